@@ -3,8 +3,11 @@ import { RouterProvider } from "@tanstack/react-router";
 import { StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 import { ProblemError } from "./api/problem";
+import { pinBase } from "./base";
 import { router } from "./router";
 import "./styles.css";
+
+pinBase();
 
 const queries = new QueryClient({
   defaultOptions: {

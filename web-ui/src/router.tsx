@@ -1,5 +1,6 @@
 // Every page and what its address may say.
 import { createRootRoute, createRoute, createRouter, Link, redirect } from "@tanstack/react-router";
+import { uiRoot } from "./base";
 import { MessagesPage } from "./messages/MessagesPage";
 import { messagesSearch } from "./messages/search";
 import { OverviewPage } from "./overview/OverviewPage";
@@ -88,7 +89,7 @@ export const router = createRouter({
     processors,
     processor.addChildren([status, logs, results]),
   ]),
-  basepath: new URL(document.baseURI).pathname,
+  basepath: uiRoot.pathname,
   parseSearch,
   stringifySearch,
   defaultErrorComponent: ({ error }) => <ProblemNotice error={error} what="This page broke" />,

@@ -1,18 +1,19 @@
 // Typed calls of the node's API; what they answer goes through JSON.parse, so payloads of records are not read by it.
 import createClient from "openapi-fetch";
+import { uiRoot } from "../base";
 import { problemOf } from "./problem";
 import type { components, paths } from "./schema";
 
 export type Schemas = components["schemas"];
 
-/** Where the node's door is, seen from the page's `<base href>`: `/ui/` and `/api/` are neighbours. */
-export const door = new URL("..", document.baseURI);
+/** The parent of `/ui/` and `/api/`. */
+const serverRoot = new URL("..", uiRoot);
 
-export function doorUrl(path: string): string {
-  return new URL(path.replace(/^\//, ""), door).href;
+export function serverUrl(path: string): string {
+  return new URL(path.replace(/^\//, ""), serverRoot).href;
 }
 
-export const api = createClient<paths>({ baseUrl: door.href.replace(/\/$/, "") });
+export const api = createClient<paths>({ baseUrl: serverRoot.href.replace(/\/$/, "") });
 
 interface Answer<Data> {
   data?: Data;

@@ -1,7 +1,7 @@
 // Records as rows. Keys and values stay text from the wire to the page: the envelope is taken apart by its text, and a
 // number in a payload is never made a number.
 import { elements, integerOf, members, stringOf } from "../json/text";
-import { doorUrl } from "./client";
+import { serverUrl } from "./client";
 import { problemOfResponse } from "./problem";
 
 /** How keys and values are asked for: as the topic's serdes or the default formats give them, or raw. */
@@ -116,7 +116,7 @@ export function recordsUrl({ topic, format, ...query }: RecordsQuery): string {
     parameters.set("key_format", format);
     parameters.set("value_format", format);
   }
-  return doorUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records?${parameters.toString()}`);
+  return serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records?${parameters.toString()}`);
 }
 
 export async function fetchRecords(query: RecordsQuery, signal?: AbortSignal): Promise<RecordsPage> {
@@ -183,7 +183,7 @@ export function produceBody(record: NewRecord): string {
 /** Writes one record; where it is. */
 export async function produce(topic: string, record: NewRecord): Promise<{ partition: number; offset: number }> {
   const formats = new URLSearchParams({ key_format: record.keyFormat, value_format: record.valueFormat });
-  const url = doorUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records?${formats.toString()}`);
+  const url = serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records?${formats.toString()}`);
   const response = await fetch(url, {
     method: "POST",
     headers: { "content-type": "application/json" },

@@ -1,7 +1,7 @@
 // What is around every page: the way to the others, the zone and theme, the keys.
 import { Link, Outlet } from "@tanstack/react-router";
 import { useCallback, useState } from "react";
-import { doorUrl } from "../api/client";
+import { serverUrl } from "../api/client";
 import type { Zone } from "../time";
 import { Dialog } from "./Dialog";
 import { KEYS, useKeyboard } from "./keyboard";
@@ -33,7 +33,7 @@ export function Shell() {
           <Link to="/processors" activeOptions={{ includeSearch: false }}>
             Processors
           </Link>
-          <a href={doorUrl("/docs")}>API</a>
+          <a href={serverUrl("/docs")}>API</a>
         </nav>
         <div className={styles.end}>
           <select aria-label="Times in" value={zone} onChange={(event) => setZone(event.target.value as Zone)}>

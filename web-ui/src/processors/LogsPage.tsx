@@ -1,7 +1,7 @@
 // What a processor's module logs, as it does.
 import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useState, useSyncExternalStore } from "react";
-import { doorUrl } from "../api/client";
+import { serverUrl } from "../api/client";
 import { follow, type StreamState } from "../api/events";
 import { StreamBadge } from "../messages/LiveMessages";
 import { Empty, ProblemNotice } from "../parts/Notice";
@@ -27,7 +27,7 @@ function Logs({ processor }: { processor: string }) {
   useEffect(() => {
     const stop = new AbortController();
     void follow({
-      url: doorUrl(`/api/v1/processors/${encodeURIComponent(processor)}/logs`),
+      url: serverUrl(`/api/v1/processors/${encodeURIComponent(processor)}/logs`),
       signal: stop.signal,
       onState: setState,
       onEvent: ({ event, data }) => {

@@ -1,6 +1,6 @@
 // What the node says of modules and processors.
 import { queryOptions } from "@tanstack/react-query";
-import { answered, api, doorUrl, exact, type Schemas } from "../api/client";
+import { answered, api, serverUrl, exact, type Schemas } from "../api/client";
 import { problemOfResponse } from "../api/problem";
 
 export type Module = Schemas["Module"];
@@ -64,7 +64,7 @@ export function lagOf(status: Status): number | null {
 
 /** A module's bytes go as they are. */
 export async function uploadModule(file: Blob): Promise<Module> {
-  const response = await fetch(doorUrl("/api/v1/modules"), {
+  const response = await fetch(serverUrl("/api/v1/modules"), {
     method: "POST",
     headers: { "content-type": "application/wasm" },
     body: file,
