@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Client, Options};
-use gateway::{Build, GatewayParts, Limits, Readiness};
+use gateway::{AllowedHosts, Build, GatewayParts, Limits, Readiness};
 use model::TopicName;
 use plugin::running::{Deployed, DeploymentError, Followed, ProcessorStatus};
 use plugin::{
@@ -108,7 +108,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         },
         readiness,
         limits: Limits::default(),
-        allowed_hosts: vec!["door.example".to_owned()],
+        allowed_hosts: AllowedHosts::default(),
     };
     readiness_sender.send_replace(Readiness::Ready);
     let (stop_sender, stop) = watch::channel(false);

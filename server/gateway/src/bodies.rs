@@ -1,7 +1,10 @@
 //! Bodies of requests: taken within limits of size, time and memory, and then parsed where they lie.
 
+mod encoding;
+
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{FromRequest, Request};
@@ -12,9 +15,10 @@ use http_body_util::BodyExt;
 use plugin::host::MODULE_BYTES_MAX;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::encoding::{ContentEncoding, utf8_text};
 use crate::gateway::{BODY_PERMIT_BYTES, Gateway};
 use crate::problem::Problem;
 
@@ -31,7 +35,7 @@ pub(crate) type SmallBody = JsonBody<SMALL_BYTES_MAX>;
 /// The body of a request that says it is JSON. It counts against the memory for bodies until it is dropped.
 pub(crate) struct JsonBody<const BYTES_MAX: usize> {
     pub(crate) bytes: Bytes,
-    _room: Option<OwnedSemaphorePermit>,
+    _memory: BodyMemory,
 }
 
 impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
@@ -64,19 +68,26 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
             return Err(unsupported("this request wants a body of type application/json"));
         }
         let limit = gateway.limits.body_bytes_max.min(BYTES_MAX);
-        if announced_bytes(&request).is_some_and(|length| length > limit as u64) {
-            return Err(too_large(limit));
-        }
+        check_announced(&request, limit)?;
+        let encoding = ContentEncoding::of(request.headers())?;
         let until = Instant::now() + gateway.limits.body_wait_max;
         let gathered = timeout_at(until, gather(request.into_body(), gateway, limit)).await;
-        gathered.map_err(|_| timed_out())?
+        let (bytes, memory) = gathered.map_err(|_| timed_out())??;
+        let (bytes, memory) = match encoding {
+            Some(encoding) => encoding.decode(bytes, limit, BodyMemory::shared(gateway)).await?,
+            None => (bytes, memory),
+        };
+        Ok(JsonBody {
+            bytes: utf8_text(bytes)?,
+            _memory: memory,
+        })
     }
 }
 
 /// A module that is uploaded. It has one of the few places for modules until it is dropped.
 pub(crate) struct ModuleBody {
     pub(crate) bytes: Bytes,
-    _place: OwnedSemaphorePermit,
+    _memory: BodyMemory,
 }
 
 impl FromRequest<Gateway> for ModuleBody {
@@ -87,18 +98,21 @@ impl FromRequest<Gateway> for ModuleBody {
             return Err(unsupported("this request wants a body of type application/wasm"));
         }
         let announced = announced_bytes(&request);
-        if announced.is_some_and(|length| length > MODULE_BYTES_MAX as u64) {
-            return Err(too_large(MODULE_BYTES_MAX));
-        }
+        check_announced(&request, MODULE_BYTES_MAX)?;
+        let encoding = ContentEncoding::of(request.headers())?;
         let place = gateway.uploads.clone().acquire_owned();
         let place = timeout(gateway.limits.body_wait_max, place)
             .await
             .map_err(|_| overloaded())?;
-        let place = place.expect("the semaphore is never closed");
+        let memory = BodyMemory::reserved(place.expect("the semaphore is never closed"));
         let gathered = gather_module(request.into_body(), announced);
         let bytes = timeout(gateway.limits.upload_wait_max, gathered).await;
         let bytes = bytes.map_err(|_| timed_out())??;
-        Ok(ModuleBody { bytes, _place: place })
+        let (bytes, memory) = match encoding {
+            Some(encoding) => encoding.decode(bytes, MODULE_BYTES_MAX, memory).await?,
+            None => (bytes, memory),
+        };
+        Ok(ModuleBody { bytes, _memory: memory })
     }
 }
 
@@ -127,15 +141,20 @@ fn announced_bytes(request: &Request) -> Option<u64> {
     request.headers().get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
+fn check_announced(request: &Request, limit: usize) -> Result<(), Problem> {
+    match announced_bytes(request) {
+        Some(length) if length > limit as u64 => {
+            let detail = format!("the body is {length} bytes, larger than the limit of {limit} bytes");
+            Err(Problem::of_status(StatusCode::PAYLOAD_TOO_LARGE, detail))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Takes the body as it comes, each piece only while there is room for it.
-async fn gather<const BYTES_MAX: usize>(
-    mut body: Body,
-    gateway: &Gateway,
-    limit: usize,
-) -> Result<JsonBody<BYTES_MAX>, Problem> {
+async fn gather(mut body: Body, gateway: &Gateway, limit: usize) -> Result<(Bytes, BodyMemory), Problem> {
     let mut bytes = BytesMut::new();
-    let mut room: Option<OwnedSemaphorePermit> = None;
-    let mut paid_bytes = 0;
+    let mut memory = BodyMemory::shared(gateway);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Problem::invalid(format!("the body broke off: {error}")))?;
         let Ok(piece) = frame.into_data() else { continue };
@@ -143,25 +162,51 @@ async fn gather<const BYTES_MAX: usize>(
             return Err(too_large(limit));
         }
         bytes.extend_from_slice(&piece);
-        let owed = bytes.capacity().saturating_sub(paid_bytes).div_ceil(BODY_PERMIT_BYTES);
-        if owed > 0 {
-            let permits = u32::try_from(owed).unwrap_or(u32::MAX);
-            let permit = gateway.bodies.clone().try_acquire_many_owned(permits);
-            let permit = permit.map_err(|_| overloaded())?;
-            match &mut room {
-                Some(room) => room.merge(permit),
-                None => room = Some(permit),
-            }
-            paid_bytes += owed * BODY_PERMIT_BYTES;
-        }
+        memory.grow_to(bytes.capacity())?;
     }
-    Ok(JsonBody {
-        bytes: bytes.freeze(),
-        _room: room,
-    })
+    Ok((bytes.freeze(), memory))
 }
 
-fn unsupported(detail: &'static str) -> Problem {
+/// The memory that one body is charged for. It is released on drop.
+struct BodyMemory {
+    /// `None` if `held` already covers the largest body.
+    budget: Option<Arc<Semaphore>>,
+    held: Option<OwnedSemaphorePermit>,
+}
+
+impl BodyMemory {
+    /// An empty share of the memory for all JSON bodies.
+    fn shared(gateway: &Gateway) -> Self {
+        BodyMemory {
+            budget: Some(gateway.bodies.clone()),
+            held: None,
+        }
+    }
+
+    /// The memory that comes with an upload slot.
+    fn reserved(slot: OwnedSemaphorePermit) -> Self {
+        BodyMemory {
+            budget: None,
+            held: Some(slot),
+        }
+    }
+
+    fn grow_to(&mut self, bytes: usize) -> Result<(), Problem> {
+        let Some(budget) = self.budget.clone() else {
+            return Ok(());
+        };
+        let paid = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let owed = u32::try_from(bytes.div_ceil(BODY_PERMIT_BYTES).saturating_sub(paid)).unwrap_or(u32::MAX);
+        let permit = budget.try_acquire_many_owned(owed).map_err(|_| overloaded())?;
+        match &mut self.held {
+            Some(held) => held.merge(permit),
+            None => self.held = Some(permit),
+        }
+        Ok(())
+    }
+}
+
+fn unsupported(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
 }
 
@@ -174,7 +219,7 @@ fn too_large(limit: usize) -> Problem {
     Problem::new(
         StatusCode::PAYLOAD_TOO_LARGE,
         "body_too_large",
-        format!("a body may have {limit} bytes at most"),
+        format!("the body is larger than the limit of {limit} bytes"),
     )
 }
 

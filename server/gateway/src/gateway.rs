@@ -10,6 +10,7 @@ use tokio::sync::{Semaphore, watch};
 use crate::coders::Coders;
 use crate::compaction::Compaction;
 use crate::deployments::Changes;
+use crate::hosts::AllowedHosts;
 use crate::metrics::Metrics;
 
 /// What the door may be asked to bear.
@@ -27,8 +28,10 @@ pub struct Limits {
     pub upload_wait_max: Duration,
     /// The most that a request's line and headers may have together.
     pub header_bytes_max: usize,
-    /// How long a request's headers may take to arrive, on a new connection and on one that was kept.
+    /// How long a new connection may take to send the headers of its first request.
     pub header_wait_max: Duration,
+    /// How long a kept connection may take to send the headers of its next request; `None` for no limit.
+    pub idle_max: Option<Duration>,
     /// How many connections are served at once; more wait to be accepted.
     pub connections_max: usize,
     /// How many event streams are open at once.
@@ -47,6 +50,7 @@ impl Default for Limits {
             upload_wait_max: Duration::from_secs(120),
             header_bytes_max: 16 * 1024,
             header_wait_max: Duration::from_secs(10),
+            idle_max: Some(Duration::from_secs(180)),
             connections_max: 1024,
             streams_max: 256,
             stop_wait_max: Duration::from_secs(5),
@@ -85,9 +89,7 @@ pub struct GatewayParts {
     pub build: Build,
     pub readiness: watch::Receiver<Readiness>,
     pub limits: Limits,
-    /// Hosts that requests may name beside the loopback ones and the address that they came in by: `name`, for any port,
-    /// or `name:port`. Origins of these hosts are let in, too.
-    pub allowed_hosts: Vec<String>,
+    pub allowed_hosts: AllowedHosts,
 }
 
 /// Gives what other parts of the node count, each time anew.
@@ -118,7 +120,7 @@ pub(crate) struct Shared {
     pub(crate) build: Build,
     pub(crate) readiness: watch::Receiver<Readiness>,
     pub(crate) limits: Limits,
-    pub(crate) allowed_hosts: Vec<String>,
+    pub(crate) allowed_hosts: AllowedHosts,
     pub(crate) metrics: Metrics,
     /// KiB that bodies may still take.
     pub(crate) bodies: Arc<Semaphore>,

@@ -4,13 +4,13 @@
 //! given for this port is checked (a page can point a name of its own here), the page's origin is checked, and a request
 //! that changes something must have a content type that a page cannot send unasked.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::header::{ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{ALLOW, CONTENT_TYPE, HOST, HeaderName, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
@@ -128,16 +128,15 @@ fn as_problem(mut response: Response, id: &str) -> Response {
 
 fn check(request: &Request, gateway: &Shared) -> Result<(), Problem> {
     check_header_size(request, gateway.limits.header_bytes_max)?;
-    let ends = request.extensions().get::<Ends>().copied();
-    let host = the_host(request)?;
-    if !is_allowed(&host, ends, &gateway.allowed_hosts) {
-        return Err(Problem::new(
-            StatusCode::FORBIDDEN,
-            "host_not_allowed",
-            format!("{host} is no name of this port; others can be allowed by configuration"),
-        ));
+    // Load balancers probe with any `Host` or none. The health routes expose no data and change nothing.
+    let route = request.extensions().get::<MatchedPath>();
+    if route.is_some_and(|route| route.as_str().starts_with("/health/")) {
+        return Ok(());
     }
-    check_origin(request.headers(), &host, &gateway.allowed_hosts)
+    let local_port = request.extensions().get::<Ends>().map(|ends| ends.local.port());
+    gateway
+        .allowed_hosts
+        .check(&the_host(request)?, request.headers(), local_port)
 }
 
 fn check_header_size(request: &Request, limit: usize) -> Result<(), Problem> {
@@ -176,51 +175,6 @@ fn the_host(request: &Request) -> Result<Authority, Problem> {
     }
 }
 
-fn is_allowed(host: &Authority, ends: Option<Ends>, allowed: &[String]) -> bool {
-    if is_configured(host, allowed) {
-        return true;
-    }
-    let Some(ends) = ends else { return false };
-    let port = host.port_u16().unwrap_or(80);
-    let name = host.host();
-    let address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    let is_ours = match address {
-        Ok(address) => address.is_loopback() || address == ends.local.ip().to_canonical(),
-        Err(_) => {
-            let name = name.trim_end_matches('.').to_ascii_lowercase();
-            name == "localhost" || name.ends_with(".localhost")
-        }
-    };
-    is_ours && port == ends.local.port()
-}
-
-fn is_configured(host: &Authority, allowed: &[String]) -> bool {
-    allowed
-        .iter()
-        .any(|allowed| allowed.eq_ignore_ascii_case(host.as_str()) || allowed.eq_ignore_ascii_case(host.host()))
-}
-
-/// A browser says from which page a request comes; only pages of this door may.
-fn check_origin(headers: &HeaderMap, host: &Authority, allowed: &[String]) -> Result<(), Problem> {
-    for origin in headers.get_all(ORIGIN) {
-        let authority = origin.to_str().ok().and_then(|origin| {
-            let rest = origin
-                .strip_prefix("http://")
-                .or_else(|| origin.strip_prefix("https://"))?;
-            rest.parse::<Authority>().ok()
-        });
-        let is_ours = authority.is_some_and(|authority| authority == *host || is_configured(&authority, allowed));
-        if !is_ours {
-            return Err(Problem::new(
-                StatusCode::FORBIDDEN,
-                "origin_not_allowed",
-                "requests from pages of other origins are not taken",
-            ));
-        }
-    }
-    Ok(())
-}
-
 /// Around every handler: a request that changes something has a content type that is not simple.
 pub(crate) async fn want_content_type(request: Request, next: Next) -> Result<Response, Problem> {
     let is_change = matches!(*request.method(), Method::POST | Method::PUT | Method::PATCH);
@@ -252,72 +206,4 @@ fn next_request_id() -> String {
         since.as_secs() & 0xffff_ffff
     });
     format!("{start:08x}-{:06x}", COUNT.fetch_add(1, Ordering::Relaxed))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ends(local: &str) -> Option<Ends> {
-        let local = local.parse().unwrap();
-        Some(Ends { remote: local, local })
-    }
-
-    fn allows(host: &str, local: &str, configured: &[&str]) -> bool {
-        let configured: Vec<String> = configured.iter().map(ToString::to_string).collect();
-        is_allowed(&host.parse().unwrap(), ends(local), &configured)
-    }
-
-    #[test]
-    fn loopback_names_are_allowed_with_the_port_they_came_by() {
-        for host in [
-            "localhost:8080",
-            "LOCALHOST:8080",
-            "127.0.0.1:8080",
-            "127.9.9.9:8080",
-            "[::1]:8080",
-            "a.localhost:8080",
-        ] {
-            assert!(allows(host, "127.0.0.1:8080", &[]), "{host}");
-        }
-        for host in [
-            "localhost",
-            "localhost:8081",
-            "evil.example:8080",
-            "127.0.0.1.evil.example:8080",
-            "10.0.0.1:8080",
-        ] {
-            assert!(!allows(host, "127.0.0.1:8080", &[]), "{host}");
-        }
-    }
-
-    #[test]
-    fn the_address_of_the_connection_and_configured_names_are_allowed() {
-        assert!(allows("10.0.0.1:8080", "10.0.0.1:8080", &[]));
-        assert!(allows("10.0.0.1:8080", "[::ffff:10.0.0.1]:8080", &[]));
-        assert!(allows("streams.example", "10.0.0.1:8080", &["streams.example"]));
-        assert!(allows("streams.example:9", "10.0.0.1:8080", &["streams.example"]));
-        assert!(!allows("streams.example:9", "10.0.0.1:8080", &["streams.example:8"]));
-    }
-
-    #[test]
-    fn only_origins_of_this_door_are_let_in() {
-        let host: Authority = "localhost:8080".parse().unwrap();
-        let checked = |origin: &str| {
-            let mut headers = HeaderMap::new();
-            headers.insert(ORIGIN, origin.parse().unwrap());
-            check_origin(&headers, &host, &["ui.example".to_owned()]).is_ok()
-        };
-        assert!(checked("http://localhost:8080") && checked("https://ui.example"));
-        for origin in [
-            "null",
-            "http://evil.example",
-            "http://localhost:9090",
-            "file://",
-            "http://localhost",
-        ] {
-            assert!(!checked(origin), "{origin}");
-        }
-        assert!(check_origin(&HeaderMap::new(), &host, &[]).is_ok());
-    }
 }

@@ -16,6 +16,7 @@ mod fields;
 mod format;
 mod gateway;
 mod guard;
+mod hosts;
 mod metrics;
 mod openapi;
 mod problem;
@@ -31,5 +32,6 @@ mod fake_plugins;
 
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 pub use gateway::{Build, Figure, Figures, GatewayParts, Limits, Readiness};
+pub use hosts::AllowedHosts;
 pub use openapi::{openapi, openapi_text};
 pub use server::serve;

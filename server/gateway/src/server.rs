@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -14,7 +15,7 @@ use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::gateway::{Gateway, GatewayParts, Shared};
 use crate::guard::Ends;
@@ -67,7 +68,7 @@ async fn accept(
         };
         match accepted {
             Ok((stream, permit)) => {
-                let served = connection(stream, gateway.clone(), router.clone(), stop.clone());
+                let served = connection(stream, gateway.clone(), router.clone(), room.clone(), stop.clone());
                 connections.spawn(async move {
                     served.await;
                     drop(permit);
@@ -75,7 +76,7 @@ async fn accept(
             }
             Err(error) => {
                 tracing::warn!(%error, "accepting an HTTP connection failed");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                sleep(ACCEPT_PAUSE).await;
             }
         }
         while connections.try_join_next().is_some() {}
@@ -99,7 +100,13 @@ async fn next(listener: &TcpListener, room: &Arc<Semaphore>) -> io::Result<(TcpS
     Ok((stream, permit))
 }
 
-async fn connection(stream: TcpStream, gateway: Gateway, router: Router, mut stop: watch::Receiver<bool>) {
+async fn connection(
+    stream: TcpStream,
+    gateway: Gateway,
+    router: Router,
+    room: Arc<Semaphore>,
+    mut stop: watch::Receiver<bool>,
+) {
     let (Ok(remote), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
@@ -107,23 +114,41 @@ async fn connection(stream: TcpStream, gateway: Gateway, router: Router, mut sto
     let _ = stream.set_nodelay(true);
     let _counted = gateway.metrics.connection();
     let router = TowerToHyperService::new(router);
+    let requests = &AtomicU64::new(0);
     let service = service_fn(move |mut request: Request<Incoming>| {
+        requests.fetch_add(1, Ordering::Relaxed);
         request.extensions_mut().insert(Ends { remote, local });
         router.call(request)
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(gateway.limits.header_wait_max)
+        // hyper starts this timer when the previous response ends, so it is the idle timeout.
+        .header_read_timeout(gateway.limits.idle_max)
         .max_headers(HEADERS_MAX)
         .max_buf_size(BUFFER_BYTES_MAX.max(gateway.limits.header_bytes_max))
         .serve_connection(TokioIo::new(stream), service);
     let mut serving = std::pin::pin!(serving);
-    let ended = tokio::select! {
-        ended = serving.as_mut() => ended,
-        () = stopped(&mut stop) => {
-            serving.as_mut().graceful_shutdown();
-            serving.await
+    let mut requests_before = 0;
+    let ended = loop {
+        tokio::select! {
+            biased;
+            ended = serving.as_mut() => break ended,
+            () = stopped(&mut stop) => {}
+            () = sleep(gateway.limits.header_wait_max) => {
+                let count = requests.load(Ordering::Relaxed);
+                if count == 0 {
+                    tracing::debug!(%remote, "closing HTTP connection that sent no request");
+                    return;
+                }
+                // At the connection limit, idle connections must not keep new clients waiting for minutes.
+                if count > requests_before || room.available_permits() > 0 {
+                    requests_before = count;
+                    continue;
+                }
+            }
         }
+        serving.as_mut().graceful_shutdown();
+        break serving.await;
     };
     if let Err(error) = ended {
         tracing::debug!(%error, %remote, "an HTTP connection broke off");

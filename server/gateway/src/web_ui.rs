@@ -16,6 +16,8 @@ const CONTENT_SECURITY: HeaderValue = HeaderValue::from_static(
     "default-src 'self'; object-src 'none'; base-uri 'self'; form-action 'none'; frame-ancestors 'none'",
 );
 const PAGE: &str = "index.html";
+/// The element of the built page that all its URLs are relative to.
+const BASE: &str = r#"<base href="/ui/">"#;
 /// Below it, a file's name changes with what is in it.
 const HASHED: &str = "assets/";
 
@@ -48,7 +50,7 @@ pub(crate) fn answer(files: &[File], path: &str, headers: &HeaderMap) -> Result<
         }
         None => page,
     };
-    Ok(serve(file, headers))
+    Ok(serve(file, path, headers))
 }
 
 /// Whether a path that the page does not know ends like a file. Topics are named `a.svg` too, but their pages lie deeper.
@@ -56,8 +58,17 @@ fn is_of_a_file(path: &str) -> bool {
     !path.contains('/') && path.contains('.')
 }
 
-fn serve(file: &File, headers: &HeaderMap) -> Response {
-    let compressed = file.gzip.filter(|_| accepts_gzip(headers));
+/// The page with a base URL relative to `path`, so that it works under any path prefix of a reverse proxy.
+fn page_at(page: &File, path: &str) -> String {
+    let href = match path.matches('/').count() {
+        0 => "./".to_owned(),
+        depth => "../".repeat(depth),
+    };
+    String::from_utf8_lossy(page.plain).replacen(BASE, &format!(r#"<base href="{href}">"#), 1)
+}
+
+fn serve(file: &File, path: &str, headers: &HeaderMap) -> Response {
+    let compressed = file.gzip.filter(|_| file.name != PAGE && accepts_gzip(headers));
     let suffix = if compressed.is_some() { "-gzip" } else { "" };
     let tag = format!("\"{}{suffix}\"", file.hash);
     let is_known = headers
@@ -68,6 +79,8 @@ fn serve(file: &File, headers: &HeaderMap) -> Response {
         .any(|known| known.trim().trim_start_matches("W/") == tag);
     let mut response = if is_known {
         StatusCode::NOT_MODIFIED.into_response()
+    } else if file.name == PAGE {
+        page_at(file, path).into_response()
     } else {
         compressed.unwrap_or(file.plain).into_response()
     };
@@ -226,5 +239,30 @@ mod tests {
             "{}",
             problem.detail()
         );
+    }
+
+    #[tokio::test]
+    async fn the_base_of_the_page_is_relative_to_the_request() {
+        let files = [File {
+            name: PAGE,
+            hash: "cc",
+            plain: BASE.as_bytes(),
+            gzip: Some(b"not rewritten"),
+        }];
+        for (path, href) in [
+            ("", "./"),
+            ("topics", "./"),
+            ("topics/", "../"),
+            ("groups/a%2Fb", "../"),
+            ("topics/a/messages", "../../"),
+        ] {
+            let page = answer(&files, path, &headers(&[("accept-encoding", "gzip")])).unwrap();
+            assert_eq!(header(&page, "content-encoding"), "");
+            assert_eq!(
+                body(page).await,
+                format!(r#"<base href="{href}">"#).as_bytes(),
+                "{path}"
+            );
+        }
     }
 }

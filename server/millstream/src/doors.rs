@@ -1,11 +1,14 @@
 //! The node's sockets: bound early, so that a port in use is told before anything is written, and opened late.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use broker::Advertised;
-use metadata::config_keys::{BrokerSettings, ConnectionSettings, Endpoint, Listener as Setting, SecurityProtocol};
+use gateway::AllowedHosts;
+use metadata::config_keys::{
+    Address, BrokerSettings, ConnectionSettings, Endpoint, Listener as Setting, SecurityProtocol,
+};
 use network::{ConnectionLimits, Listener, ListenerLimits};
 use rustix::system::uname;
 use tokio::net::TcpListener;
@@ -30,6 +33,17 @@ pub(crate) struct AdvertisedEndpoints {
     pub(crate) controller: Vec<Advertised>,
 }
 
+impl AdvertisedEndpoints {
+    /// The address to give to Kafka clients as `bootstrap.servers`.
+    pub(crate) fn bootstrap(&self) -> String {
+        let address = self.broker.first().map(|endpoint| Address {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        });
+        address.map(|address| address.to_string()).unwrap_or_default()
+    }
+}
+
 impl Doors {
     pub(crate) async fn bind(settings: &BrokerSettings) -> anyhow::Result<Self> {
         let limits = limits(&settings.connections);
@@ -47,6 +61,61 @@ impl Doors {
             controller: advertise(&settings.listeners.advertised_controller, &self.controller)?,
         })
     }
+
+    /// The base URL at which a local client reaches the first HTTP listener.
+    pub(crate) fn http_url(&self) -> Option<String> {
+        self.http.first()?.local_addr().ok().map(connectable_url)
+    }
+}
+
+/// The host names that the HTTP API accepts.
+pub(crate) fn allowed_hosts(settings: &BrokerSettings, advertised: &AdvertisedEndpoints) -> AllowedHosts {
+    // A resolver is not asked for the qualified name because it could delay the start.
+    let hosts_file = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
+    let mut own = machine_names(&machine_name(), &hosts_file);
+    let endpoints = advertised.broker.iter().chain(&advertised.controller);
+    own.extend(endpoints.map(|endpoint| endpoint.host.clone()));
+    own.extend(
+        settings
+            .listeners
+            .broker
+            .iter()
+            .filter_map(|listener| listener.host.clone()),
+    );
+    AllowedHosts {
+        configured: settings.http_allowed_hosts.clone(),
+        own,
+    }
+}
+
+fn machine_name() -> String {
+    uname().nodename().to_string_lossy().into_owned()
+}
+
+/// `name`, its first label, and the qualified names that the hosts file lists on the same line.
+fn machine_names(name: &str, hosts_file: &str) -> Vec<String> {
+    let short = name.split('.').next().unwrap_or(name);
+    let mut names = vec![name, short];
+    for line in hosts_file.lines() {
+        let aliases = line.split('#').next().unwrap_or_default().split_whitespace().skip(1);
+        if aliases.clone().any(|alias| alias == name) {
+            names.extend(aliases.filter(|alias| alias.split('.').next() == Some(short)));
+        }
+    }
+    names.sort_unstable();
+    names.dedup();
+    names.into_iter().map(str::to_owned).collect()
+}
+
+/// Browsers refuse to connect to a wildcard address, so loopback replaces it.
+fn connectable_url(mut address: SocketAddr) -> String {
+    if address.ip().is_unspecified() {
+        address.set_ip(match address {
+            SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        });
+    }
+    format!("http://{address}")
 }
 
 async fn bind(settings: &[Setting], limits: &ListenerLimits) -> anyhow::Result<Vec<Listener>> {
@@ -82,7 +151,7 @@ fn advertise(endpoints: &[Endpoint], bound: &[Listener]) -> anyhow::Result<Vec<A
             (port, _) => port,
         };
         let host = match endpoint.address.host.as_str() {
-            "" => uname().nodename().to_string_lossy().into_owned(),
+            "" => machine_name(),
             host => host.to_owned(),
         };
         Ok(Advertised {
@@ -106,5 +175,39 @@ fn limits(settings: &ConnectionSettings) -> ListenerLimits {
             idle_max,
             write_wait_max: WRITE_WAIT_MAX.min(idle_max),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn printed_addresses_can_be_given_to_clients() {
+        for (bound, url) in [
+            ("0.0.0.0:80", "http://127.0.0.1:80"),
+            ("[::]:80", "http://[::1]:80"),
+            ("192.0.2.1:80", "http://192.0.2.1:80"),
+        ] {
+            assert_eq!(connectable_url(bound.parse().unwrap()), url);
+        }
+        let endpoint = Advertised {
+            name: "PLAINTEXT".into(),
+            host: "::1".into(),
+            port: 9092,
+            security_protocol: 0,
+        };
+        let advertised = AdvertisedEndpoints {
+            broker: vec![endpoint],
+            controller: Vec::new(),
+        };
+        assert_eq!(advertised.bootstrap(), "[::1]:9092");
+    }
+
+    #[test]
+    fn the_machine_is_known_by_its_short_and_qualified_names() {
+        let hosts_file = "127.0.1.1 a.lan a other # a.old\n0.0.0.0 a.ads.example\n";
+        assert_eq!(machine_names("a", hosts_file), ["a", "a.lan"]);
+        assert_eq!(machine_names("b.lan", ""), ["b", "b.lan"]);
     }
 }

@@ -27,7 +27,7 @@ use tracing::{error, info, warn};
 
 use crate::config::{NodeConfig, ServeArgs};
 use crate::directories::{Directories, draw};
-use crate::doors::Doors;
+use crate::doors::{Doors, allowed_hosts};
 use crate::in_process::InProcessController;
 use crate::node::{self, QuorumParts};
 use crate::plugin_host::LazyHost;
@@ -50,6 +50,13 @@ const RUNTIME_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Runs a node until it is told to stop.
 pub(crate) fn run(args: ServeArgs) -> anyhow::Result<()> {
+    run_with(args, |_| {})
+}
+
+/// Like [`run`], and calls `on_ready` inside the node's runtime after the start-up lines are printed.
+///
+/// `on_ready` receives the base URL of the HTTP API, or `None` without an HTTP listener. It must not block.
+pub(crate) fn run_with(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + Send + 'static) -> anyhow::Result<()> {
     telemetry::install();
     let config = NodeConfig::load(args)?;
     raise_file_limit();
@@ -58,7 +65,7 @@ pub(crate) fn run(args: ServeArgs) -> anyhow::Result<()> {
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .build()
         .context("starting the runtime")?;
-    let result = runtime.block_on(serve(config));
+    let result = runtime.block_on(serve(config, on_ready));
     runtime.shutdown_timeout(RUNTIME_WAIT_MAX);
     result
 }
@@ -97,7 +104,7 @@ fn check_file_limit(directories: &LogDirectories) {
     }
 }
 
-async fn serve(config: NodeConfig) -> anyhow::Result<()> {
+async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> anyhow::Result<()> {
     let NodeConfig {
         static_configs,
         settings,
@@ -144,10 +151,13 @@ async fn serve(config: NodeConfig) -> anyhow::Result<()> {
     if let Some(known) = directories.known_time(clock.now()) {
         clock.hold_against(known);
     }
-    let bootstrap = advertised
-        .broker
-        .first()
-        .map_or_else(String::new, |it| format!("{}:{}", it.host, it.port));
+    let http_url = doors.http_url();
+    let greeting = greeting(&advertised.bootstrap(), http_url.as_deref());
+    let allowed_hosts = allowed_hosts(&settings, &advertised);
+    let limits = Limits {
+        idle_max: settings.http_idle_max,
+        ..Limits::default()
+    };
     let registration = Registration {
         incarnation_id: draw()?,
         listeners: advertised.broker,
@@ -191,7 +201,6 @@ async fn serve(config: NodeConfig) -> anyhow::Result<()> {
             data_directory,
         },
     );
-    let greeting = greeting(&bootstrap, &doors.http);
     open.serve_http(
         doors.http,
         GatewayParts {
@@ -205,12 +214,13 @@ async fn serve(config: NodeConfig) -> anyhow::Result<()> {
                 commit: COMMIT.unwrap_or("unknown").to_owned(),
             },
             readiness: open.readiness.subscribe(),
-            limits: Limits::default(),
-            allowed_hosts: Vec::new(),
+            limits,
+            allowed_hosts,
         },
     );
     info!("ready");
     output::tell(&greeting);
+    on_ready(http_url);
     let mut node = Node {
         quorum,
         broker,
@@ -223,13 +233,13 @@ async fn serve(config: NodeConfig) -> anyhow::Result<()> {
 }
 
 /// Where the node is found, and how to write and read a first record by HTTP.
-fn greeting(bootstrap: &str, http: &[TcpListener]) -> String {
+fn greeting(bootstrap: &str, http_url: Option<&str>) -> String {
     let mut text = format!("Kafka clients: {bootstrap}");
-    if let Some(address) = http.first().and_then(|listener| listener.local_addr().ok()) {
-        let topics = format!("http://{address}/api/v1/topics");
+    if let Some(url) = http_url {
+        let topics = format!("{url}/api/v1/topics");
         let json = "-H 'content-type: application/json'";
         text.push_str(&format!(
-            "\nHTTP: http://{address}, described at http://{address}/docs\nPage: http://{address}/ui/\n\n  \
+            "\nHTTP: {url}, described at {url}/docs\nPage: {url}/ui/\n\n  \
              curl {json} -d '{{\"name\":\"hello\",\"partitions\":3}}' {topics}\n  \
              curl {json} -d '{{\"records\":[{{\"key\":\"a\",\"value\":{{\"n\":1}}}}]}}' {topics}/hello/records\n  \
              curl '{topics}/hello/records?from=earliest&limit=10'\n"

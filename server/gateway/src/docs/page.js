@@ -3,6 +3,8 @@
 
 const METHODS = ['get', 'post', 'put', 'patch', 'delete'];
 const DEPTH_MAX = 6;
+// Includes the path prefix of a reverse proxy.
+const API_ROOT = new URL('.', location.href).href.slice(0, -1);
 let description;
 
 function element(name, text, attributes = {}) {
@@ -61,7 +63,7 @@ function table(heads, rows) {
 function curl(method, path, operation) {
   const words = ['curl'];
   if (method !== 'get') words.push(`-X ${method.toUpperCase()}`);
-  words.push(`'${location.origin}${path}'`);
+  words.push(`'${API_ROOT}${path}'`);
   const body = operation.requestBody && operation.requestBody.content['application/json'];
   if (body) words.push(`-H 'content-type: application/json' -d '${JSON.stringify(example(body.schema))}'`);
   return words.join(' ');
@@ -125,7 +127,7 @@ function show() {
   }
 }
 
-fetch('/openapi.json')
+fetch('openapi.json')
   .then((answer) => answer.json())
   .then((document) => { description = document; show(); })
   .catch((error) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use axum::http::header::ACCEPT;
-use axum::http::{HeaderMap, HeaderName};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
@@ -27,7 +27,7 @@ const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const EVENT_STREAM: &str = "text/event-stream";
-pub(super) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -189,7 +189,7 @@ pub(crate) async fn consume(
         if wanted.limit.is_some() || wanted.wait.is_some() {
             return Err(Problem::invalid("`limit` and `wait` do not go with a stream"));
         }
-        let from = match headers.get(LAST_EVENT_ID) {
+        let from = match last_event_id(&headers) {
             Some(id) => last_event(id.to_str().ok())?,
             None => wanted.from()?,
         };
@@ -217,6 +217,11 @@ pub(super) fn wants_stream(headers: &HeaderMap) -> bool {
     })
 }
 
+/// Some clients always send `Last-Event-ID`, and leave it empty on their first connection.
+pub(super) fn last_event_id(headers: &HeaderMap) -> Option<&HeaderValue> {
+    headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty())
+}
+
 fn last_event(id: Option<&str>) -> Result<From, Problem> {
     let cursor = id.and_then(Cursor::parse);
     cursor
@@ -226,7 +231,8 @@ fn last_event(id: Option<&str>) -> Result<From, Problem> {
 
 impl ConsumeParameters {
     fn from(&self) -> Result<From, Problem> {
-        match (&self.from, &self.cursor) {
+        let [from, cursor] = [&self.from, &self.cursor].map(|text| text.as_deref().filter(|text| !text.is_empty()));
+        match (from, cursor) {
             (Some(_), Some(_)) => Err(Problem::invalid("`from` and `cursor` do not go together")),
             (None, None) => Ok(From::Earliest),
             (Some(from), None) => {

@@ -53,6 +53,38 @@ pub(crate) async fn ready(State(gateway): State<Gateway>) -> Result<Json<Health>
     Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable())
 }
 
+/// Check liveness with OPTIONS
+///
+/// The same as GET. HAProxy's health checks use OPTIONS by default.
+#[utoipa::path(
+    options,
+    path = "/health/live",
+    tag = "operations",
+    operation_id = "health_live_options",
+    responses((status = 200, description = "The process is running", body = Health))
+)]
+pub(crate) async fn live_options() -> Json<Health> {
+    live().await
+}
+
+/// Check readiness with OPTIONS
+///
+/// The same as GET. HAProxy's health checks use OPTIONS by default.
+#[utoipa::path(
+    options,
+    path = "/health/ready",
+    tag = "operations",
+    operation_id = "health_ready_options",
+    responses(
+        (status = 200, description = "The node is ready", body = Health),
+        (status = 503, description = "The node is starting or stopping", body = Document,
+            content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health>, Problem> {
+    ready(gateway).await
+}
+
 /// Metrics in Prometheus' text form
 #[utoipa::path(
     get,

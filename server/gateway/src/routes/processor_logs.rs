@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use utoipa::{IntoParams, ToSchema};
 
-use super::consume::{LAST_EVENT_ID, wants_stream};
+use super::consume::{last_event_id, wants_stream};
 use super::parameters::{NamedProcessor, Parameters};
 use super::processors::unknown;
 use super::stream::{Open, event_headers, write_event};
@@ -147,7 +147,7 @@ pub(crate) async fn logs(
         if wanted.limit.is_some() {
             return Err(Problem::invalid("`limit` does not go with a stream"));
         }
-        let next = match headers.get(LAST_EVENT_ID) {
+        let next = match last_event_id(&headers) {
             Some(id) => last_event(id.to_str().ok())?,
             None => wanted.from.unwrap_or(0),
         };

@@ -2,6 +2,7 @@
 
 mod coded_records;
 mod deployments;
+mod proxies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -74,7 +75,7 @@ impl Door {
             },
             readiness: ready,
             limits,
-            allowed_hosts: Vec::new(),
+            allowed_hosts: crate::AllowedHosts::default(),
         };
         let serving = tokio::spawn(crate::serve(vec![listener], parts, stopped));
         Door {
@@ -130,9 +131,9 @@ impl Door {
         stream
     }
 
-    async fn exchange(&self, text: &str) -> (u16, String, String) {
+    async fn exchange(&self, request: &(impl AsRef<[u8]> + ?Sized)) -> (u16, String, String) {
         let mut stream = self.connect().await;
-        stream.write_all(text.as_bytes()).await.unwrap();
+        stream.write_all(request.as_ref()).await.unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.unwrap();
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
@@ -201,7 +202,10 @@ async fn every_change_wants_a_content_type_that_no_page_can_send_unasked() {
     let door = Door::open(Limits::default()).await;
     for (path, methods) in documented() {
         let target = path.replace(['{', '}'], "");
-        for method in methods.iter().filter(|method| *method != "GET" && *method != "DELETE") {
+        for method in methods
+            .iter()
+            .filter(|method| !["GET", "DELETE", "OPTIONS"].contains(&method.as_str()))
+        {
             for headers in [
                 "",
                 "Content-Type: text/plain\r\n",
@@ -276,11 +280,11 @@ async fn a_topic_is_described_with_its_compaction_where_there_is_one() {
 #[tokio::test]
 async fn other_names_for_this_port_are_refused() {
     let door = Door::open(Limits::default()).await;
-    let text = "GET /health/live HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
+    let text = "GET /metrics HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
     let (status, _, body) = door.exchange(text).await;
     assert!(status == 403 && body.contains("host_not_allowed"), "{body}");
     let (status, _, body) = door
-        .call("GET", "/health/live", "Origin: http://evil.example\r\n", "")
+        .call("GET", "/metrics", "Origin: http://evil.example\r\n", "")
         .await;
     assert!(status == 403 && body.contains("origin_not_allowed"), "{body}");
 }

@@ -1,13 +1,13 @@
 //! The UI's routes: where it is, and the way there.
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, Uri};
 use axum::response::{Redirect, Response};
 
-use super::parameters::Named;
 use crate::problem::{Document, Problem};
 use crate::web_ui::{FILES, answer};
 
-const PLACE: &str = "/ui/";
+/// Relative, so that the redirect keeps the path prefix of a reverse proxy.
+const UI_LOCATION: &str = "ui/";
 
 /// To the UI
 #[utoipa::path(
@@ -18,7 +18,19 @@ const PLACE: &str = "/ui/";
     responses((status = 307, description = "The UI is at `/ui/`"))
 )]
 pub(crate) async fn root() -> Redirect {
-    Redirect::temporary(PLACE)
+    Redirect::temporary(UI_LOCATION)
+}
+
+/// Redirect to the web UI
+#[utoipa::path(
+    get,
+    path = "/ui",
+    tag = "operations",
+    operation_id = "ui_without_slash",
+    responses((status = 307, description = "The UI is at `/ui/`"))
+)]
+pub(crate) async fn without_slash() -> Redirect {
+    Redirect::temporary(UI_LOCATION)
 }
 
 /// The browser's UI
@@ -50,6 +62,7 @@ pub(crate) async fn page(headers: HeaderMap) -> Result<Response, Problem> {
             content_type = "application/problem+json"),
     )
 )]
-pub(crate) async fn file(Named(path): Named, headers: HeaderMap) -> Result<Response, Problem> {
-    answer(FILES, &path, &headers)
+pub(crate) async fn file(uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
+    // The path stays percent-encoded: for the browser, `%2F` in a group id does not add a level.
+    answer(FILES, uri.path().strip_prefix("/ui/").unwrap_or_default(), &headers)
 }

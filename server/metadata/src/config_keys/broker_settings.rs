@@ -192,6 +192,10 @@ pub struct BrokerSettings {
     pub controlled_shutdown: bool,
     /// `millstream.http.listeners`; empty for no gateway.
     pub http_listeners: Vec<SocketAddr>,
+    /// `millstream.http.allowed.hosts`.
+    pub http_allowed_hosts: Vec<String>,
+    /// `millstream.http.connections.max.idle.ms`; `None` if idle connections stay open.
+    pub http_idle_max: Option<Duration>,
     /// What holds for topics without overrides; [`TopicSettings::resolve`] for the others.
     pub topic_defaults: TopicSettings,
     pub(super) topic_default_texts: Configs,
@@ -250,6 +254,10 @@ impl BrokerSettings {
             delete_topics: values.boolean("delete.topic.enable")?,
             controlled_shutdown: values.boolean("controlled.shutdown.enable")?,
             http_listeners: http_listeners(values)?,
+            http_allowed_hosts: http_allowed_hosts(values)?,
+            http_idle_max: limit(values, "millstream.http.connections.max.idle.ms")?
+                .filter(|millis| *millis > 0)
+                .map(Duration::from_millis),
             topic_defaults: TopicSettings::defaults(&topic_default_texts),
             topic_default_texts,
         })
@@ -498,6 +506,23 @@ fn http_listeners(values: &BrokerValues) -> Result<Vec<SocketAddr>, ConfigError>
         .collect()
 }
 
+fn http_allowed_hosts(values: &BrokerValues) -> Result<Vec<String>, ConfigError> {
+    let name = "millstream.http.allowed.hosts";
+    let entries = values.list(name)?;
+    let is_valid = |entry: &str| {
+        let host = entry.strip_prefix("*.").unwrap_or(entry);
+        let address = Address::parse(host).or_else(|| Address::parse(&format!("{host}:80")));
+        entry == "*" || address.is_some_and(|address| !address.host.starts_with('.'))
+    };
+    match entries.iter().find(|entry| !is_valid(entry)) {
+        Some(entry) => {
+            let reason = "expected name, name:port, *.suffix or *, without a scheme or path";
+            Err(ConfigError::invalid(name, entry, reason.to_owned()))
+        }
+        None => Ok(entries),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -612,5 +637,18 @@ mod tests {
         let overrides = settings.expect("valid").connections.connections_per_ip_overrides;
         assert_eq!(overrides.get("::1"), Some(&6));
         assert_eq!(overrides.get("127.0.0.1"), Some(&5));
+    }
+
+    #[test]
+    fn allowed_hosts_that_could_never_match_are_refused() {
+        let resolve = |hosts| BrokerSettings::resolve(&configs(&format!("millstream.http.allowed.hosts={hosts}")));
+        let settings = resolve("a.example, b:8443,*.svc,*,[::1]").expect("valid");
+        assert_eq!(
+            settings.http_allowed_hosts,
+            ["a.example", "b:8443", "*.svc", "*", "[::1]"]
+        );
+        for entry in ["https://a", "a/b", "a b", "*a", "a.*", "*.", ".a", "a:x", "::1"] {
+            assert!(resolve(entry).expect_err(entry).to_string().contains("*.suffix"));
+        }
     }
 }

@@ -17,6 +17,22 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .doc(
             "What an acknowledged record has behind it: fsync on every in-sync replica, or their memory (replicated).",
         ),
+    list("millstream.http.allowed.hosts")
+        .default("")
+        .check(Check::Entries)
+        .in_effect()
+        .doc(
+            "Additional host names accepted in the Host and Origin headers of HTTP requests: name, name:port, *.suffix \
+             or *. IP addresses, localhost, the machine's name and advertised names are always accepted as Host.",
+        ),
+    long("millstream.http.connections.max.idle.ms")
+        .default("180000")
+        .at_least(-1)
+        .in_effect()
+        .doc(
+            "How long an HTTP connection may be idle between requests; -1 or 0 for no limit. Set it higher than the idle \
+             timeout of your load balancer.",
+        ),
     list("millstream.http.listeners")
         .default("http://127.0.0.1:8080")
         .check(Check::Entries)
@@ -37,7 +53,7 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .in_effect()
         .doc("How fast the logs are read through in search of damage that nobody has come upon; 0 for not at all."),
     string("millstream.produce.validation")
-        .default("batch")
+        .default("records")
         .check(Check::OneOf(VALIDATIONS))
         .in_effect()
         .doc("How far produced batches are checked: header and checksum (batch), or every record in them (records)."),
@@ -55,7 +71,7 @@ pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
             "What an acknowledged record has behind it: fsync on every in-sync replica, or their memory (replicated).",
         ),
     string("millstream.produce.validation")
-        .default("batch")
+        .default("records")
         .check(Check::OneOf(VALIDATIONS))
         .in_effect()
         .internal()
