@@ -51,7 +51,8 @@ def wait_processed(door, processor, topic):
         found = status(door, processor)
         if found["state"] == "failed":
             raise AssertionError(f"{processor} has stopped: {found}")
-        positions = {task["partition"]: task["position"] for task in found["tasks"] if task["state"] == "running"}
+        active = [task for task in found["tasks"] if task["state"] in ("running", "rejecting")]
+        positions = {task["partition"]: task["position"] for task in active}
         return positions == dict(enumerate(door.ends(topic)))
 
     wait_until(is_done, f"{processor} has processed {topic}")

@@ -133,6 +133,16 @@ class Node:
             text = answer.read()
         return json.loads(text) if text else None
 
+    def await_status(self, name, **expected):
+        """Waits until the processor's first task has the expected fields, and returns the processor's status."""
+        path = f"/api/v1/processors/{name}/status"
+
+        def holds():
+            return any(expected.items() <= task.items() for task in self.http("GET", path)["tasks"][:1])
+
+        harness.wait_for(holds, f"{name} has {expected}", WAIT_SECONDS)
+        return self.http("GET", path)
+
     def undeploy(self, name):
         self.send(DEPLOYMENTS_TOPIC, [(f"processor/{name}", None)])
 
@@ -457,6 +467,36 @@ def plugins_stay_with_the_topic_they_were_bound_to(node):
     node.http("DELETE", f"/api/v1/modules/{digest}")
 
 
+def a_row_from_the_future_is_rejected_and_closes_no_window(node):
+    node.create("a-in", 1)
+    module = (plugins_folder() / "delay-statistics.wasm").read_bytes()
+    spec = {
+        "module": node.http("POST", "/api/v1/modules", module, "application/wasm")["sha256"],
+        "input": "a-in", "from": "earliest", "output": "a-out", "emit": "update", "config": {"time_field": "at"},
+        "window": {"type": "tumbling", "size_ms": MINUTE, "grace_ms": 0},
+    }
+    node.create("a-out", 1)
+    node.http("PUT", "/api/v1/processors/a", json.dumps(spec).encode())
+    node.send("a-in", [("k", '{"delay": 9, "at": "9999-01-01T00:00:00Z"}')])
+    node.await_status("a", state="rejecting", future_rows=1, stream_time=None)
+    node.server.stop()
+    node.server.start()
+    status = node.await_status("a", state="rejecting", future_rows=1)
+    assert status["state"] == "rejecting" and "max_future_ms" in status["last_rejection"], status
+    node.send("a-in", [("k", '{"delay": 2, "at": "2023-11-14T23:14:00+01:00"}')])
+    node.await_latest("a-out", {("k", START): {"count": 1, "minimum": 2, "average": 2}})
+    node.await_status("a", state="running", future_rows=1, late=0)
+
+
+def a_processor_whose_output_takes_no_result_is_rejecting(node):
+    node.create("a-in", 1)
+    node.create("a-out", 1, {"max.message.bytes": "70"})
+    node.deploy("a", module=node.upload("window-aggregates"))
+    node.send("a-in", [("k", "1")])
+    node.await_count("a-dead-letter", 1)
+    assert "a-out" in node.await_status("a", state="rejecting")["last_rejection"]
+
+
 CASES = [
     counts_go_on_after_a_restart,
     kill_9_in_the_middle_loses_and_doubles_nothing,
@@ -466,6 +506,8 @@ CASES = [
     a_new_version_goes_on_from_the_state_of_the_last,
     one_poison_row_is_one_dead_letter,
     a_result_that_its_topic_does_not_take_is_a_dead_letter,
+    a_row_from_the_future_is_rejected_and_closes_no_window,
+    a_processor_whose_output_takes_no_result_is_rejecting,
     what_is_deleted_leaves_nothing,
     latest_is_the_end_as_it_was_at_the_start,
     final_results_come_once,

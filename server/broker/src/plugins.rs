@@ -22,6 +22,7 @@ use std::time::Duration;
 use client::{CallContext, Client};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use plugin::{Host, RunningPlugins};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::node::Broker;
@@ -74,12 +75,14 @@ impl Plugins {
         let deployments = Arc::new(Deployments::new(board.clone()));
         let stores = Stores::new(data_directory.join(STORES_FOLDER), StoresSettings::default());
         let reached = [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC].map(|topic| (topic, Arc::new(AtomicBool::new(false))));
+        let (progress, progressed) = watch::channel(());
         let [of_modules, of_deployments] = reached.clone().map(|(topic, reached)| Source {
             broker: broker.clone(),
             client: client.clone(),
             context: context.clone(),
             topic,
             reached,
+            progress: progress.clone(),
         });
         let mut followers = JoinSet::new();
         followers.spawn(follow(of_modules, modules.clone()));
@@ -97,6 +100,7 @@ impl Plugins {
             running: Arc::new(NodePlugins {
                 broker: broker.clone(),
                 reached,
+                progressed,
                 modules,
                 deployments,
                 board,

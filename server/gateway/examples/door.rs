@@ -7,7 +7,7 @@ use std::time::Duration;
 use client::{Client, Options};
 use gateway::{AllowedHosts, Build, GatewayParts, Limits, Readiness};
 use model::TopicName;
-use plugin::running::{Deployed, DeploymentError, Followed, ProcessorStatus};
+use plugin::running::{Deployed, DeploymentError, Followed, NextChange, ProcessorStatus};
 use plugin::{
     Deployment, Digest, Host, Logs, Measurements, Module, ModuleError, ModuleInfo, ProcessorName, RunningPlugins,
     TopicPlugins,
@@ -28,6 +28,10 @@ impl Host for NoPlugins {
 impl RunningPlugins for NoPlugins {
     fn followed(&self) -> Followed {
         Followed::default()
+    }
+
+    fn next_change(&self) -> NextChange {
+        Box::pin(std::future::pending())
     }
 
     fn modules(&self) -> Vec<ModuleInfo> {

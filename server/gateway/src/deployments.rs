@@ -16,7 +16,6 @@ use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, PLUGINS_TOPIC, encode_value};
 use plugin::{Deployment, ProcessorName, TopicPlugins};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
 
 use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem};
@@ -25,8 +24,6 @@ pub(crate) use topics::{delete_changelog, prepare_topics};
 
 /// How long this node may take to see a record that was written.
 const FOLLOW_WAIT_MAX: Duration = Duration::from_secs(15);
-/// How often it is looked whether it has.
-const FOLLOW_LOOK_EVERY: Duration = Duration::from_millis(5);
 /// How many records are under way at a time: pieces of modules are large, and records of others wait behind them.
 const RECORDS_AT_ONCE: usize = 8;
 /// Both topics have one partition.
@@ -146,18 +143,15 @@ impl<'a> Writer<'a> {
     }
 
     async fn await_followed(&self, kept: Kept, end: Offset) -> Result<(), Problem> {
-        let until = Instant::now() + FOLLOW_WAIT_MAX;
-        while kept.followed(self.gateway) < end {
-            if Instant::now() >= until {
-                let detail = format!(
-                    "this node has not seen offset {end} of {} yet; what was asked for may be done later",
-                    kept.topic()
-                );
-                return Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "not_followed", detail).retryable());
-            }
-            sleep(FOLLOW_LOOK_EVERY).await;
+        let is_followed = || kept.followed(self.gateway) >= end;
+        if self.gateway.await_plugins(FOLLOW_WAIT_MAX, is_followed).await {
+            return Ok(());
         }
-        Ok(())
+        let detail = format!(
+            "this node has not read offset {end} of {} yet; the change may still take effect",
+            kept.topic()
+        );
+        Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "not_followed", detail).retryable())
     }
 }
 

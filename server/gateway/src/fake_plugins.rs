@@ -13,13 +13,14 @@ use bytes::Bytes;
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, ModuleRecord, PLUGINS_TOPIC, PluginsKey, decode_value};
 use plugin::partitioner::Topic;
-use plugin::running::{Deployed, DeploymentError, Followed, ProcessorStatus, TaskPhase, TaskStatus};
+use plugin::running::{Deployed, DeploymentError, Followed, NextChange, ProcessorStatus, TaskPhase, TaskStatus};
 use plugin::serde::{Datum, Part};
 use plugin::{
     Batch, Deployment, Descriptor, Digest, Host, InstanceSettings, Logs, Measurements, Module, ModuleError, ModuleInfo,
     Parameter, Partitioner, ProcessorName, RunningPlugins, Serde, TopicPlugins, Trap, TrapKind, Validator,
     WindowAggregator, World,
 };
+use tokio::sync::watch;
 
 use crate::fake_node::FakeNode;
 
@@ -34,7 +35,8 @@ pub(crate) struct FakePlugins {
     /// Whether nothing of the deployments is seen.
     held: AtomicBool,
     /// Whether the ends of the topics have not been seen yet.
-    pub(crate) behind: AtomicBool,
+    behind: AtomicBool,
+    changes: watch::Sender<()>,
     /// How often it was looked in vain whether a deployment has been seen.
     pub(crate) looks: AtomicUsize,
     /// How many instances were made.
@@ -59,6 +61,7 @@ impl FakePlugins {
             refusal: Mutex::default(),
             held: AtomicBool::new(false),
             behind: AtomicBool::new(false),
+            changes: watch::Sender::new(()),
             looks: AtomicUsize::new(0),
             instances: Arc::default(),
         })
@@ -67,6 +70,12 @@ impl FakePlugins {
     /// Stops following the deployments, or goes on.
     pub(crate) fn hold(&self, held: bool) {
         self.held.store(held, Ordering::SeqCst);
+        self.changes.send_replace(());
+    }
+
+    pub(crate) fn set_behind(&self, behind: bool) {
+        self.behind.store(behind, Ordering::SeqCst);
+        self.changes.send_replace(());
     }
 
     fn state(&self) -> State {
@@ -178,6 +187,11 @@ impl RunningPlugins for FakePlugins {
         }
     }
 
+    fn next_change(&self) -> NextChange {
+        let mut changes = self.changes.subscribe();
+        Box::pin(async move { changes.changed().await.unwrap() })
+    }
+
     fn modules(&self) -> Vec<ModuleInfo> {
         let modules = self.state().modules;
         modules.values().map(|bytes| self.native(bytes).unwrap().info).collect()
@@ -271,6 +285,9 @@ pub(crate) fn task(partition: i32, phase: TaskPhase) -> TaskStatus {
         late: 3,
         null_keys: 2,
         rejected: 1,
+        future_rows: 1,
+        is_rejecting: false,
+        last_rejection: None,
         guest_calls: 5,
         traps: 4,
         phase,

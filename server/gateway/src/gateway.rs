@@ -167,4 +167,18 @@ impl Shared {
             stop,
         }
     }
+
+    /// Waits up to `wait_max` until `is_reached`, a condition on how far the plugin topics have been read.
+    pub(crate) async fn await_plugins(&self, wait_max: Duration, is_reached: impl Fn() -> bool) -> bool {
+        let waiting = async {
+            loop {
+                let change = self.plugins.next_change();
+                if is_reached() {
+                    break;
+                }
+                change.await;
+            }
+        };
+        is_reached() || tokio::time::timeout(wait_max, waiting).await.is_ok()
+    }
 }

@@ -26,8 +26,6 @@ const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
 /// How long a request waits for what is deployed to be known.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
-/// How often it is looked whether it is.
-const CATCH_UP_LOOK_EVERY: Duration = Duration::from_millis(2);
 /// What a header costs beside its name and value: colon, blank, end of line.
 const HEADER_OVERHEAD_BYTES: usize = 4;
 
@@ -83,15 +81,14 @@ fn needs_plugins(route: &str) -> bool {
 /// Comes back when this node knows what is deployed: just after a start, nothing shows that is there all the same, and a
 /// record would go past the plugins of its topic.
 async fn caught_up(gateway: &Shared) -> Result<(), Problem> {
-    let until = tokio::time::Instant::now() + CATCH_UP_WAIT_MAX;
-    while !gateway.plugins.is_caught_up() {
-        if tokio::time::Instant::now() >= until {
-            let detail = "this node has not read yet what is deployed";
-            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable());
-        }
-        tokio::time::sleep(CATCH_UP_LOOK_EVERY).await;
+    if gateway
+        .await_plugins(CATCH_UP_WAIT_MAX, || gateway.plugins.is_caught_up())
+        .await
+    {
+        return Ok(());
     }
-    Ok(())
+    let detail = "this node is still loading its modules and deployments";
+    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable())
 }
 
 /// Every answer of 400 and up leaves as a problem document, also those that the framework made.

@@ -10,6 +10,7 @@ use client::admin::OffsetSpec;
 use client::{CallContext, Chunk, Client, Error, Isolation, Start, Tail, TailOptions};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use plugin::calendar::parse_millis;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -42,7 +43,7 @@ pub(crate) enum From {
 }
 
 impl From {
-    /// `earliest`, `latest`, `offset:N` or `time:MS`.
+    /// `earliest`, `latest`, `offset:N` or `time:T`, where T is milliseconds since 1970 or an RFC 3339 time.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let number = |text: &str| {
             let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -52,7 +53,14 @@ impl From {
             None if text == "earliest" => Some(From::Earliest),
             None if text == "latest" => Some(From::Latest),
             Some(("offset", offset)) => Offset::from_wire(number(offset)?).map(From::Offset),
-            Some(("time", millis)) => Timestamp::from_wire(number(millis)?).map(From::Time),
+            Some(("time", time)) => {
+                let millis = number(time).or_else(|| parse_millis(time)).or_else(|| {
+                    // An unescaped `+` in a query arrives as a space.
+                    let (local, offset) = time.rsplit_once(' ')?;
+                    parse_millis(&format!("{local}+{offset}"))
+                });
+                Timestamp::from_wire(millis?).map(From::Time)
+            }
             _ => None,
         }
     }

@@ -15,6 +15,7 @@ mod processor_status;
 mod processors;
 mod produce;
 mod stream;
+mod time_field;
 mod topic_plugins;
 mod topics;
 mod ui;

@@ -142,6 +142,9 @@ pub struct Deployment {
     pub output: TopicName,
     pub window: WindowSpec,
     pub emit: EmitSpec,
+    /// How far an event time may be ahead of the wall clock. `None` for no limit, as in records that predate the field.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub max_future_ms: Option<i64>,
     #[serde(default)]
     pub config: BTreeMap<String, String>,
     pub paused: bool,
@@ -260,7 +263,7 @@ pub fn decode_value<T: for<'de> Deserialize<'de>>(value: &[u8]) -> Result<T, Rec
 
 /// The text is no place to begin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`from` is earliest, latest, offset:N or time:MS")]
+#[error("expected earliest, latest, offset:N or time:T, where T is milliseconds since 1970 or an RFC 3339 time")]
 pub struct FromError;
 
 impl fmt::Display for From {
@@ -283,7 +286,10 @@ impl std::str::FromStr for From {
             None if text == "earliest" => Ok(From::Earliest),
             None if text == "latest" => Ok(From::Latest),
             Some(("offset", offset)) => Ok(From::Offset(Offset::from_wire(number(offset)?).ok_or(FromError)?)),
-            Some(("time", time)) => Ok(From::Time(Timestamp::from_wire(number(time)?).ok_or(FromError)?)),
+            Some(("time", time)) => {
+                let millis = time.parse().ok().or_else(|| crate::calendar::parse_millis(time));
+                millis.and_then(Timestamp::from_wire).map(From::Time).ok_or(FromError)
+            }
             _ => Err(FromError),
         }
     }
@@ -384,6 +390,7 @@ mod tests {
                 grace_ms: 0,
             },
             emit: EmitSpec::Final,
+            max_future_ms: None,
             config: BTreeMap::from([("value_field".to_owned(), "delay".to_owned())]),
             paused: false,
         }

@@ -6,6 +6,9 @@
 
 pub mod batch;
 pub mod builtin;
+// One source file for the SDK and the server, so that plugins and the HTTP API accept the same times.
+#[path = "../../../plugins/sdk/rust/src/calendar.rs"]
+pub mod calendar;
 pub mod columns;
 pub mod deployment;
 pub mod descriptor;

@@ -11,6 +11,8 @@ use crate::columns::{self, ColumnsError, NULL, ROWS_MAX};
 
 /// Most bytes that one call may give out.
 pub const OUTPUT_BYTES_MAX: usize = 64 << 20;
+/// The maximum number of headers in one call. A header uses memory even if its name and value are empty.
+const OUTPUT_HEADERS_MAX: usize = 1 << 20;
 
 /// The columns of emitted rows before they have been checked.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -77,6 +79,7 @@ pub struct Output {
     bounds: OutputBounds,
     rows: Vec<OutputRow>,
     size_bytes: usize,
+    headers: usize,
 }
 
 impl Output {
@@ -86,10 +89,12 @@ impl Output {
             bounds,
             rows: Vec::new(),
             size_bytes: 0,
+            headers: 0,
         }
     }
 
-    /// Takes a guest's columns. Keys and values stay shares of their arena.
+    /// Takes a guest's columns. Keys and values are copied: a slice would keep the whole arena alive while only the
+    /// slice counts against the limit.
     ///
     /// # Errors
     /// If the columns are unsound or refer to outputs or origins that are not there; nothing of them was taken.
@@ -103,6 +108,9 @@ impl Output {
         columns::check_optional_length("origins", columns.origins.len(), rows)?;
         columns::check_spans("spans", &columns.spans, &columns.arena)?;
         columns::check_headers(rows, &columns.header_index, &columns.header_spans, &columns.arena)?;
+        // Spans may overlap, so the size is checked before anything is copied.
+        let size_bytes = span_bytes(&columns.spans).saturating_add(span_bytes(&columns.header_spans));
+        self.check_limits(rows, columns.header_spans.len() / 4, size_bytes)?;
         let rows = (0..rows)
             .map(|row| self.read(columns, row))
             .collect::<Result<Vec<_>, _>>()?;
@@ -138,12 +146,24 @@ impl Output {
     }
 
     fn add(&mut self, rows: Vec<OutputRow>) -> Result<(), ColumnsError> {
-        let size_bytes = self.size_bytes + rows.iter().map(OutputRow::size_bytes).sum::<usize>();
-        columns::check_limit("rows in one call", self.rows.len() + rows.len(), ROWS_MAX)?;
-        columns::check_limit("bytes in one call", size_bytes, OUTPUT_BYTES_MAX)?;
-        self.size_bytes = size_bytes;
+        let size_bytes = rows.iter().map(OutputRow::size_bytes).sum();
+        let headers = rows.iter().map(|row| row.headers.len()).sum();
+        self.check_limits(rows.len(), headers, size_bytes)?;
+        self.size_bytes += size_bytes;
+        self.headers += headers;
         self.rows.extend(rows);
         Ok(())
+    }
+
+    /// Whether this much more output fits into the call.
+    fn check_limits(&self, rows: usize, headers: usize, size_bytes: usize) -> Result<(), ColumnsError> {
+        columns::check_limit("rows in one call", self.rows.len() + rows, ROWS_MAX)?;
+        columns::check_limit("headers in one call", self.headers + headers, OUTPUT_HEADERS_MAX)?;
+        columns::check_limit(
+            "bytes in one call",
+            self.size_bytes.saturating_add(size_bytes),
+            OUTPUT_BYTES_MAX,
+        )
     }
 
     fn check_output(&self, row: usize, output: u32) -> Result<(), ColumnsError> {
@@ -181,11 +201,20 @@ impl Output {
             partition: PartitionIndex::from_wire(partition),
             timestamp: timestamp.map(Timestamp::from_millis),
             origin,
-            key: columns::share_at(&columns.spans, 2 * row, &columns.arena),
-            value: columns::share_at(&columns.spans, 2 * row + 1, &columns.arena),
+            key: copy_at(&columns.spans, 2 * row, &columns.arena),
+            value: copy_at(&columns.spans, 2 * row + 1, &columns.arena),
             headers: headers_at(columns, row)?,
         })
     }
+}
+
+fn copy_at(spans: &[u32], index: usize, arena: &[u8]) -> Option<Bytes> {
+    columns::bytes_at(spans, index, arena).map(Bytes::copy_from_slice)
+}
+
+fn span_bytes(spans: &[u32]) -> usize {
+    let lengths = spans.iter().skip(1).step_by(2).filter(|length| **length != NULL);
+    lengths.fold(0, |sum, length| sum.saturating_add(*length as usize))
 }
 
 fn below(column: &'static str, row: usize, value: u32, limit: u32) -> Result<(), ColumnsError> {
@@ -209,7 +238,7 @@ fn headers_at(columns: &RowsColumns, row: usize) -> Result<Vec<Header>, ColumnsE
         .map(|header| {
             let name = columns::bytes_at(&columns.header_spans, 2 * header, &columns.arena).unwrap_or_default();
             let name = std::str::from_utf8(name).map_err(|_| ColumnsError::HeaderNameText(header))?;
-            let value = columns::share_at(&columns.header_spans, 2 * header + 1, &columns.arena);
+            let value = copy_at(&columns.header_spans, 2 * header + 1, &columns.arena);
             Ok(Header {
                 name: Cow::Owned(name.to_owned()),
                 value,
@@ -303,6 +332,36 @@ mod tests {
                 _ => columns.origins = values,
             }
             let _ = output().emit(&columns);
+        }
+    }
+
+    #[test]
+    fn rows_do_not_keep_their_arena_alive() {
+        let columns = RowsColumns {
+            arena: vec![b'a'; 1 << 20].into(),
+            ..two_rows()
+        };
+        let mut output = output();
+        output.emit(&columns).unwrap();
+        assert!(columns.arena.is_unique());
+        assert_eq!(output.rows().len(), 2);
+    }
+
+    #[test]
+    fn overlapping_and_empty_headers_are_bounded() {
+        for (count, name_bytes, limit) in [
+            (65, 1 << 20, "bytes in one call"),
+            (OUTPUT_HEADERS_MAX + 1, 0, "headers in one call"),
+        ] {
+            let columns = RowsColumns {
+                header_index: vec![0, 0, u32::try_from(count).unwrap()],
+                header_spans: [0, name_bytes, 0, NULL].repeat(count),
+                // Not UTF-8: reading a name before checking the size would give a different error.
+                arena: vec![0xff; 1 << 20].into(),
+                ..two_rows()
+            };
+            let error = output().emit(&columns).unwrap_err().to_string();
+            assert!(error.contains(limit), "{error}");
         }
     }
 }

@@ -3,6 +3,7 @@
 //! Who serves users holds a [`RunningPlugins`] and neither knows where modules are kept nor what a task is. Changes do not
 //! go this way: they are records of the topics in [`crate::deployment`], and show here once they have been followed.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
@@ -57,6 +58,12 @@ pub struct TaskStatus {
     pub null_keys: u64,
     /// Rows and results that went to the dead-letter topic.
     pub rejected: u64,
+    /// Rows whose event time was too far ahead of the wall clock. They are also counted in `rejected`.
+    pub future_rows: u64,
+    /// Whether all recent rows, or all recent results, were rejected.
+    pub is_rejecting: bool,
+    /// The reason for the most recent rejection.
+    pub last_rejection: Option<String>,
     /// Since the task started.
     pub guest_calls: u64,
     /// Since the task started.
@@ -94,6 +101,9 @@ pub enum DeploymentError {
     OrphansState(String),
 }
 
+/// See [`RunningPlugins::next_change`].
+pub type NextChange = Pin<Box<dyn Future<Output = ()> + Send>>;
+
 /// The plugins of this node.
 pub trait RunningPlugins: Send + Sync {
     /// How far this node has followed the topics of modules and deployments.
@@ -102,6 +112,10 @@ pub trait RunningPlugins: Send + Sync {
     /// Whether both topics have been read to their ends since the node started, or are not there. Before that, what does
     /// not show here may be there all the same.
     fn is_caught_up(&self) -> bool;
+
+    /// Resolves when [`Self::followed`] or [`Self::is_caught_up`] may have changed since this call. To miss no change, call
+    /// it before reading them.
+    fn next_change(&self) -> NextChange;
 
     /// Every module, by digest.
     fn modules(&self) -> Vec<ModuleInfo>;

@@ -6,9 +6,10 @@
 //!
 //! ```text
 //! progress  key   | 0x00 |
-//!           value | version u8 = 1 | task epoch u32 | position i64 | stream time i64, -1 for none
+//!           value | version u8 = 1 or 2 | task epoch u32 | position i64 | stream time i64, -1 for none
 //!                 | windows u8 (1 tumbling, 2 hopping) | size i64 | advance i64 | grace i64 | emit u8 (1 update, 2 final)
 //!                 | processed u64 | late u64 | late rows u64 | null keys u64 | rejected u64 |
+//!       version 2 | future rows u64 | consecutive rejections u64 | reason length u32 | last reason, UTF-8 … |
 //! pane      key   | 0x01 | window start i64 | key … |
 //!           value | version u8 = 1 | greatest event time i64 | accumulator … |
 //! ```
@@ -17,12 +18,15 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::{Offset, Timestamp};
 
 use crate::emit::Emit;
+use crate::rejections::Rejections;
 use crate::task::Counters;
 use crate::window::{Hopping, Tumbling, Windows};
 
 const PROGRESS: u8 = 0;
 const PANE: u8 = 1;
 const VERSION: u8 = 1;
+/// The version of the progress record once a row has been rejected.
+const VERSION_WITH_REJECTIONS: u8 = 2;
 const TUMBLING: u8 = 1;
 const HOPPING: u8 = 2;
 const UPDATE: u8 = 1;
@@ -148,7 +152,7 @@ impl PaneState {
     /// If the bytes are no value of this version's.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
-        version(&mut bytes)?;
+        version(&mut bytes, VERSION)?;
         let timestamp = bytes.try_get_i64().map_err(|_| ChangelogError::Length(length))?;
         Ok(PaneState {
             timestamp: time("greatest event time", timestamp)?,
@@ -168,13 +172,19 @@ pub struct Progress {
     pub grace_ms: i64,
     pub emit: Emit,
     pub counters: Counters,
+    pub rejections: Rejections,
 }
 
 impl Progress {
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::new();
-        bytes.put_u8(VERSION);
+        let has_rejections = self.counters.future_rows > 0 || self.rejections != Rejections::default();
+        bytes.put_u8(if has_rejections {
+            VERSION_WITH_REJECTIONS
+        } else {
+            VERSION
+        });
         bytes.put_u32(self.epoch.get());
         bytes.put_i64(self.position.get());
         bytes.put_i64(self.stream_time.map_or(-1, Timestamp::millis));
@@ -195,9 +205,17 @@ impl Progress {
             late_rows,
             null_keys,
             rejected,
+            future_rows,
         } = self.counters;
         for counter in [processed, late, late_rows, null_keys, rejected] {
             bytes.put_u64(counter);
+        }
+        if has_rejections {
+            let reason = self.rejections.last_reason.as_deref().unwrap_or_default();
+            bytes.put_u64(future_rows);
+            bytes.put_u64(self.rejections.consecutive);
+            bytes.put_u32(u32::try_from(reason.len()).expect("reasons are truncated"));
+            bytes.put_slice(reason.as_bytes());
         }
         bytes.freeze()
     }
@@ -206,13 +224,28 @@ impl Progress {
     /// If the bytes are no value of this version's.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
-        version(&mut bytes)?;
-        let progress = Self::decode_fields(&mut bytes).map_err(|error| error.of(length))?;
+        let version = version(&mut bytes, VERSION_WITH_REJECTIONS)?;
+        let mut progress = Self::decode_fields(&mut bytes).map_err(|error| error.of(length))?;
+        if version == VERSION_WITH_REJECTIONS {
+            progress
+                .decode_rejections(&mut bytes)
+                .map_err(|error| error.of(length))?;
+        }
         if bytes.is_empty() {
             Ok(progress)
         } else {
             Err(ChangelogError::Length(length))
         }
+    }
+
+    fn decode_rejections(&mut self, bytes: &mut Bytes) -> Result<(), FieldError> {
+        self.counters.future_rows = bytes.try_get_u64()?;
+        self.rejections.consecutive = bytes.try_get_u64()?;
+        let length = bytes.try_get_u32()? as usize;
+        let reason = bytes.get(..length).ok_or(FieldError::Short)?;
+        self.rejections.last_reason = (length > 0).then(|| String::from_utf8_lossy(reason).into_owned());
+        bytes.advance(length);
+        Ok(())
     }
 
     fn decode_fields(bytes: &mut Bytes) -> Result<Self, FieldError> {
@@ -243,6 +276,7 @@ impl Progress {
             late_rows: bytes.try_get_u64()?,
             null_keys: bytes.try_get_u64()?,
             rejected: bytes.try_get_u64()?,
+            future_rows: 0,
         };
         let position = Offset::from_wire(position).ok_or(FieldError::Value("position", position))?;
         let stream_time = match stream_time {
@@ -257,6 +291,7 @@ impl Progress {
             grace_ms,
             emit,
             counters,
+            rejections: Rejections::default(),
         })
     }
 }
@@ -281,9 +316,9 @@ impl From<bytes::TryGetError> for FieldError {
     }
 }
 
-fn version(bytes: &mut Bytes) -> Result<(), ChangelogError> {
+fn version(bytes: &mut Bytes, newest: u8) -> Result<u8, ChangelogError> {
     match bytes.try_get_u8().map_err(|_| ChangelogError::Length(0))? {
-        VERSION => Ok(()),
+        known if (VERSION..=newest).contains(&known) => Ok(known),
         other => Err(ChangelogError::Version(other)),
     }
 }
@@ -314,7 +349,9 @@ mod tests {
             0..1i64 << 60,
         );
         let emit = prop_oneof![Just(Emit::Update), Just(Emit::Final)];
-        (times, windows, emit, any::<[u64; 5]>()).prop_map(|(times, windows, emit, counts)| {
+        let rejections = prop::option::of((any::<u64>(), any::<u64>(), prop::option::of(".+")));
+        (times, windows, emit, any::<[u64; 5]>(), rejections).prop_map(|(times, windows, emit, counts, rejections)| {
+            let (future_rows, consecutive, last_reason) = rejections.unwrap_or_default();
             let (epoch, position, stream_time, grace_ms) = times;
             let [processed, late, late_rows, null_keys, rejected] = counts;
             Progress {
@@ -330,6 +367,11 @@ mod tests {
                     late_rows,
                     null_keys,
                     rejected,
+                    future_rows,
+                },
+                rejections: Rejections {
+                    consecutive,
+                    last_reason,
                 },
             }
         })
@@ -356,7 +398,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(bytes: Vec<u8>, progress in any_progress(), cut in 0..100usize) {
+        fn any_bytes_are_read_or_refused(bytes: Vec<u8>, progress in any_progress(), cut in 0..150usize) {
             let _ = ChangelogKey::decode(bytes.clone().into());
             let _ = PaneState::decode(bytes.clone().into());
             let _ = Progress::decode(bytes.into());
@@ -368,7 +410,7 @@ mod tests {
 
     /// These bytes are on disks: they change with a new version only.
     #[test]
-    fn the_bytes_of_version_1_stay() {
+    fn the_bytes_of_versions_1_and_2_stay() {
         let key = pane_key(Timestamp::from_millis(0x0102), b"k");
         assert_eq!(key.as_ref(), [1, 0, 0, 0, 0, 0, 0, 1, 2, b'k']);
         let state = PaneState {
@@ -389,7 +431,9 @@ mod tests {
                 late_rows: 3,
                 null_keys: 4,
                 rejected: 5,
+                future_rows: 0,
             },
+            rejections: Rejections::default(),
         };
         let number = |value: i64| value.to_be_bytes().to_vec();
         let expected = [
@@ -408,5 +452,10 @@ mod tests {
             number(5),
         ];
         assert_eq!(progress.encode().as_ref(), expected.concat());
+        let mut progress = progress;
+        progress.counters.future_rows = 6;
+        progress.rejections.reject("r");
+        let version_2 = [&[2], &expected.concat()[1..], &number(6), &number(1), b"\0\0\0\x01r"].concat();
+        assert_eq!(progress.encode(), version_2);
     }
 }

@@ -7,6 +7,7 @@
 pub mod changelog;
 pub mod emit;
 mod late;
+mod rejections;
 pub mod store;
 pub mod task;
 pub mod watermark;
@@ -16,6 +17,7 @@ pub mod window_cases;
 
 pub use changelog::{ChangelogRecord, TaskEpoch};
 pub use emit::Emit;
+pub use rejections::Rejections;
 pub use store::{MemoryStore, ScanLimit, Store, StoreError};
 pub use task::{
     Calls, Commit, Counters, DeadLetter, DeadLetterSource, Effect, InvalidTimestamps, Limits, Refusal, Refused,

@@ -29,6 +29,7 @@ use model::{Offset, Timestamp};
 use plugin::{Batch, Window, WindowAggregator};
 
 use crate::changelog::{ChangelogKey, ChangelogRecord, PaneState, Progress, pane_bound, pane_key};
+use crate::rejections::Rejections;
 use crate::store::{ScanLimit, Store, StoreError};
 use crate::watermark::Watermark;
 use crate::window::TIME_MS_MAX;
@@ -48,6 +49,8 @@ pub struct Counters {
     pub null_keys: u64,
     /// Rows and results that went to the dead-letter topic.
     pub rejected: u64,
+    /// Rows whose event time was too far ahead of the wall clock. They are also counted in `rejected`.
+    pub future_rows: u64,
 }
 
 impl Counters {
@@ -57,6 +60,7 @@ impl Counters {
         self.late_rows += other.late_rows;
         self.null_keys += other.null_keys;
         self.rejected += other.rejected;
+        self.future_rows += other.future_rows;
     }
 }
 
@@ -99,6 +103,8 @@ pub struct Task {
     watermark: Watermark,
     position: Offset,
     counters: Counters,
+    rejections: Rejections,
+    wall_clock: Option<Timestamp>,
     calls: Calls,
     /// How often in a row the task has backed off.
     attempt: u32,
@@ -124,6 +130,11 @@ impl Task {
             restoration.apply(record)?;
         }
         restoration.finish(aggregator)
+    }
+
+    /// Sets the time from which [`TaskOptions::max_future_ms`] is measured. Until it is set, there is no limit.
+    pub fn set_wall_clock(&mut self, now: Timestamp) {
+        self.wall_clock = Some(now);
     }
 
     /// Takes the rows that were read; `next` is the position after them, which may lie beyond the last row. Rows below
@@ -176,6 +187,12 @@ impl Task {
     #[must_use]
     pub fn counters(&self) -> Counters {
         self.counters
+    }
+
+    /// The most recent rows that went to the dead-letter topic or had no key.
+    #[must_use]
+    pub fn rejections(&self) -> &Rejections {
+        &self.rejections
     }
 
     #[must_use]
@@ -298,6 +315,7 @@ impl Task {
             grace_ms: self.options.grace_ms(),
             emit: self.options.emit,
             counters: self.counters,
+            rejections: self.rejections.clone(),
         }
     }
 }

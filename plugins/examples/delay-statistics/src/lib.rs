@@ -1,12 +1,10 @@
 //! Count, minimum and average of a number field in windows: for flights the delay, for stocks the price.
 //!
 //! Rows are grouped by their key, or by the field `key_field`. Event time is the record's timestamp, or the field
-//! `time_field`: milliseconds since 1970, or a text such as `2001-01-14 21:55`.
-
-mod calendar;
+//! `time_field`: milliseconds since 1970, or text such as `2001-01-14T21:55:00+01:00`.
 
 use millstream_sdk::{
-    Assigned, Descriptor, Firing, Key, Keying, Output, Plugin, Row, WindowAggregator, host, keyed_aggregator,
+    Assigned, Descriptor, Firing, Key, Keying, Output, Plugin, Row, WindowAggregator, calendar, host, keyed_aggregator,
 };
 use serde_json::{Number, Value, json};
 
@@ -71,10 +69,10 @@ impl Keying for DelayStatistics {
         let timestamp = self.time_field.as_ref().map(|name| {
             let time = match value.get(name) {
                 Some(Value::Number(number)) => number.as_i64(),
-                Some(Value::String(text)) => calendar::millis(text),
+                Some(Value::String(text)) => calendar::parse_millis(text),
                 _ => None,
             };
-            time.ok_or_else(|| format!("field {name:?} is no time"))
+            time.ok_or_else(|| format!("field {name:?} is not an RFC 3339 time or milliseconds since 1970"))
         });
         Ok(Assigned {
             key,

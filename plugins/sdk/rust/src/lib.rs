@@ -15,6 +15,7 @@
 //! and is used by one thread. It may be replaced between any two calls: what must not be lost belongs into accumulators.
 
 pub mod bindings;
+pub mod calendar;
 #[doc(hidden)]
 pub mod glue;
 pub mod host;

@@ -47,7 +47,9 @@ pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, WindowErro
         EmitSpec::Update => Emit::Update,
         EmitSpec::Final => Emit::Final,
     };
-    TaskOptions::new(windows, grace_ms, emit)
+    let mut options = TaskOptions::new(windows, grace_ms, emit)?;
+    options.max_future_ms = deployment.max_future_ms;
+    Ok(options)
 }
 
 fn field(field: &'static str, reason: impl Into<String>) -> DeploymentError {
@@ -193,6 +195,7 @@ mod tests {
             },
             emit: EmitSpec::Update,
             config: [("aggregate".to_owned(), "count".to_owned())].into(),
+            max_future_ms: None,
             paused: false,
         }
     }

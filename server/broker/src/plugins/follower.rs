@@ -47,6 +47,8 @@ pub(super) struct Source {
     pub(super) topic: &'static str,
     /// The topic's end has been seen: told to those who must know what is not there.
     pub(super) reached: Arc<AtomicBool>,
+    /// Notified after the followed offset or `reached` may have advanced.
+    pub(super) progress: watch::Sender<()>,
 }
 
 /// Never returns.
@@ -83,6 +85,7 @@ pub(super) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
                 let is_end = fetched.next >= fetched.end;
                 take(&follower, fetched).await;
                 source.reached.fetch_or(is_end, Ordering::AcqRel);
+                source.progress.send_replace(());
             }
             Err(Error::OutOfRange { log_start, .. }) => {
                 warn!(topic = source.topic, offset = %log_start, "records were deleted: following the topic from its start");
@@ -211,11 +214,13 @@ mod tests {
                 go_on: Mutex::new(go_on),
                 reached_at_reset,
             });
+            let (progress, mut progressed) = watch::channel(());
             let source = Source {
                 broker: node.broker.clone(),
                 client: node.client.clone(),
                 context: CallContext::anonymous(),
                 topic: TOPIC,
+                progress,
                 reached: reached.clone(),
             };
             let follower = tokio::spawn(follow(source, held));
@@ -231,9 +236,7 @@ mod tests {
             node.send(TOPIC, "k", None).await;
             takes.wait_for(|taken| *taken == 2).await.unwrap();
             let_go_on.send(()).unwrap();
-            while !reached.load(Ordering::Acquire) {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
+            progressed.wait_for(|()| reached.load(Ordering::Acquire)).await.unwrap();
             follower.abort();
             node.stop().await;
         });

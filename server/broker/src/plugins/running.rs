@@ -7,12 +7,13 @@ use bytes::Bytes;
 use model::{PartitionIndex, TopicName};
 use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::descriptor::Task;
-use plugin::running::{Deployed, DeploymentError, Followed, ProcessorStatus};
+use plugin::running::{Deployed, DeploymentError, Followed, NextChange, ProcessorStatus};
 use plugin::{
     Digest, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleError, ModuleInfo, RunningPlugins,
 };
 
 use streams::changelog::ChangelogKey;
+use tokio::sync::watch;
 
 use super::check;
 use super::{Deployments, Modules};
@@ -23,6 +24,7 @@ pub(super) struct NodePlugins {
     pub(super) broker: Arc<Broker>,
     /// The topics that are followed, and whether their ends have been seen.
     pub(super) reached: [(&'static str, Arc<AtomicBool>); 2],
+    pub(super) progressed: watch::Receiver<()>,
     pub(super) modules: Arc<Modules>,
     pub(super) deployments: Arc<Deployments>,
     pub(super) board: Arc<TaskBoard>,
@@ -77,6 +79,20 @@ impl RunningPlugins for NodePlugins {
         self.reached
             .iter()
             .all(|(topic, reached)| reached.load(Ordering::Acquire) || view.image.topics.by_name(topic).is_none())
+    }
+
+    fn next_change(&self) -> NextChange {
+        // The metadata matters too: a topic that was deleted counts as caught up.
+        let (mut progressed, mut views) = (self.progressed.clone(), self.broker.views());
+        progressed.mark_unchanged();
+        views.mark_unchanged();
+        Box::pin(async move {
+            tokio::select! {
+                Ok(()) = progressed.changed() => {}
+                Ok(()) = views.changed() => {}
+                else => std::future::pending().await,
+            }
+        })
     }
 
     fn modules(&self) -> Vec<ModuleInfo> {

@@ -6,12 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use model::{BrokerId, Offset, PartitionIndex};
 use plugin::ProcessorName;
 use plugin::running::{TaskPhase, TaskStatus};
-use streams::Task;
+use streams::{Rejections, Task};
 use tokio::sync::watch;
 
 /// The place of one task on the board.
 pub(super) struct Place {
     status: Mutex<TaskStatus>,
+    /// Results that became dead letters since the task started.
+    results: Mutex<Rejections>,
     /// Shared with the board: counts the changes of phases.
     changes: watch::Sender<u64>,
 }
@@ -20,6 +22,10 @@ impl Place {
     /// A thread that panicked left whole values behind.
     fn lock(&self) -> MutexGuard<'_, TaskStatus> {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn results(&self) -> MutexGuard<'_, Rejections> {
+        self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn status(&self) -> TaskStatus {
@@ -38,6 +44,11 @@ impl Place {
     /// Shows the task as it is now; `refused` results have been refused by their topic since it started.
     pub(super) fn show(&self, task: &Task, refused: u64) {
         let (counters, calls) = (task.counters(), task.calls());
+        let results = self.results().clone();
+        let sources = [task.rejections(), &results];
+        let persistent = sources
+            .into_iter()
+            .find(|source| source.is_persistent(counters.processed));
         let mut status = self.lock();
         status.position = Some(task.position());
         status.end_offset = status.end_offset.max(Some(task.position()));
@@ -46,6 +57,12 @@ impl Place {
         status.late = counters.late;
         status.null_keys = counters.null_keys;
         status.rejected = counters.rejected + refused;
+        status.future_rows = counters.future_rows;
+        status.is_rejecting = persistent.is_some();
+        status.last_rejection = persistent
+            .into_iter()
+            .chain(sources)
+            .find_map(|source| source.last_reason.clone());
         status.guest_calls = calls.guest_calls;
         status.traps = calls.traps;
     }
@@ -95,12 +112,16 @@ impl TaskBoard {
             late: 0,
             null_keys: 0,
             rejected: 0,
+            future_rows: 0,
+            is_rejecting: false,
+            last_rejection: None,
             guest_calls: 0,
             traps: 0,
             phase,
         };
         let place = Arc::new(Place {
             status: Mutex::new(status),
+            results: Mutex::default(),
             changes: self.changes.clone(),
         });
         self.lock()

@@ -41,7 +41,10 @@ impl Job {
         for letter in &dead_letters {
             let fields = match letter.source {
                 DeadLetterSource::Row(offset) => vec![("offset".to_owned(), offset.to_string())],
-                DeadLetterSource::Window(window) => vec![("window".to_owned(), window.start.millis().to_string())],
+                DeadLetterSource::Window(window) => {
+                    self.place.results().reject(&letter.reason);
+                    vec![("window".to_owned(), window.start.millis().to_string())]
+                }
             };
             self.log(Level::Warn, format!("dead letter: {}", letter.reason), fields);
         }
@@ -82,7 +85,10 @@ impl Job {
         }
         let records = results.iter().map(record).collect();
         for (outcome, result) in self.send(output, records).await?.into_iter().zip(&results) {
-            let Err(error) = outcome else { continue };
+            let Err(error) = outcome else {
+                self.place.results().accept();
+                continue;
+            };
             if !is_records_own(&error) {
                 return Err(Halt::Again(format!("writing to {output}: {error}")));
             }
@@ -93,6 +99,7 @@ impl Job {
 
     fn refuse(&self, sender: &dead_letters::Sender, result: &ResultRow, reason: &str) -> ProduceRecord {
         self.log(Level::Warn, format!("dead letter: {reason}"), Vec::new());
+        self.place.results().reject(reason);
         sender.refused_result(result, reason)
     }
 

@@ -251,6 +251,7 @@ impl Job {
             grace_ms: options.grace_ms(),
             emit: options.emit,
             counters: Counters::default(),
+            rejections: streams::Rejections::default(),
         };
         let record = ChangelogRecord {
             key: ChangelogKey::Progress.encode(),

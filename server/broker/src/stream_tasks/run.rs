@@ -207,6 +207,7 @@ impl Job {
     async fn fold(&mut self, mut task: Task, steps: Vec<Step>, refused: &mut u64) -> Result<Task, Halt> {
         for Step { batch, next } in steps {
             self.wait_while_paused(task.position()).await?;
+            task.set_wall_clock(self.parts.broker.clock().now());
             let on_rows: Call = Box::new(move |task, effects| task.on_rows(&batch, next, effects));
             task = self.advance(task, on_rows, refused).await?;
             if task.position() < next {

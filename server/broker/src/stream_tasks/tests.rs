@@ -43,6 +43,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         },
         emit: EmitSpec::Update,
         config: BTreeMap::new(),
+        max_future_ms: None,
         paused: false,
     }
 }

@@ -24,7 +24,7 @@ const OWN_LABEL: &str = "label_";
 /// A family of one number a processor.
 type Family = (&'static str, &'static str, &'static str, fn(&ProcessorStatus) -> i64);
 
-const FAMILIES: [Family; 7] = [
+const FAMILIES: [Family; 8] = [
     (
         "millstream_processor_lag_records",
         "gauge",
@@ -48,6 +48,12 @@ const FAMILIES: [Family; 7] = [
         "counter",
         "Rows and results that went to the dead letters.",
         |status| sum(status, |task| task.rejected),
+    ),
+    (
+        "millstream_processor_future_rows_total",
+        "counter",
+        "Rows rejected because their event time was too far in the future.",
+        |status| sum(status, |task| task.future_rows),
     ),
     (
         "millstream_processor_null_keys_total",
@@ -119,7 +125,7 @@ fn write_statuses(text: &mut String, statuses: &[ProcessorStatus]) {
         let processor = escaped(status.deployed.name.as_str());
         let mut counts: BTreeMap<TaskState, i64> = BTreeMap::new();
         for task in &status.tasks {
-            *counts.entry(TaskState::of(&task.phase)).or_default() += 1;
+            *counts.entry(TaskState::of(task)).or_default() += 1;
         }
         for (state, count) in counts {
             let labels = format!("processor=\"{processor}\",state=\"{}\"", state.name());

@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
+use plugin::deployment::FromError;
 use plugin::serde::Part;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -36,8 +37,9 @@ pub(crate) struct ConsumeParameters {
     /// The partition to read; without it, all, merged by time.
     #[param(minimum = 0)]
     partition: Option<i32>,
-    /// Where to begin: `earliest` (if nothing is said), `latest`, `offset:N` or `time:MS`.
-    #[param(pattern = "^(earliest|latest|offset:[0-9]+|time:[0-9]+)$")]
+    /// Where to begin: `earliest` (if nothing is said), `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+    /// or an RFC 3339 time.
+    #[param(pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<String>,
     /// How many records to bring at most. Not for streams.
     #[param(minimum = 1, maximum = 10_000, default = 100)]
@@ -235,9 +237,7 @@ impl ConsumeParameters {
         match (from, cursor) {
             (Some(_), Some(_)) => Err(Problem::invalid("`from` and `cursor` do not go together")),
             (None, None) => Ok(From::Earliest),
-            (Some(from), None) => {
-                From::parse(from).ok_or_else(|| Problem::invalid("`from` is earliest, latest, offset:N or time:MS"))
-            }
+            (Some(from), None) => From::parse(from).ok_or_else(|| Problem::invalid(format!("`from`: {FromError}"))),
             (None, Some(cursor)) => Cursor::parse(cursor)
                 .map(From::Cursor)
                 .ok_or_else(|| Problem::invalid("`cursor` is not the `next` of an answer")),

@@ -2,12 +2,15 @@
 
 use plugin::Digest;
 use plugin::deployment::{Deployment, EmitSpec, From, WindowKind, WindowSpec};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::fields::{config, optional, parsed, required};
 use crate::problem::Problem;
+
+/// By default, an event time may be ahead of the wall clock by the grace period plus this.
+const CLOCK_SKEW_MS: i64 = 60_000;
 
 /// A processor to be deployed.
 #[derive(Deserialize, ToSchema)]
@@ -21,9 +24,10 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = String, required)]
     input: Option<&'a RawValue>,
-    /// Where a new processor begins to read: `earliest`, `latest`, `offset:N` or `time:MS`.
+    /// Where a new processor begins to read: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+    /// or an RFC 3339 time.
     #[serde(borrow, default)]
-    #[schema(value_type = String, required, pattern = "^(earliest|latest|offset:[0-9]+|time:[0-9]+)$")]
+    #[schema(value_type = String, required, pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<&'a RawValue>,
     /// The topic of the results; created with as many partitions as the input, unless it is there.
     #[serde(borrow, default)]
@@ -36,6 +40,12 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = Emit, required)]
     emit: Option<&'a RawValue>,
+    /// How far a row's event time may be ahead of the node's clock; null for no limit. A row beyond the limit goes to the
+    /// dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` + 60000 and an
+    /// existing one keeps its value.
+    #[serde(borrow, default, deserialize_with = "keep_null")]
+    #[schema(value_type = Option<i64>, minimum = 0)]
+    max_future_ms: Option<&'a RawValue>,
     /// What the module is set to, by the names of its parameters.
     #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
@@ -105,13 +115,15 @@ impl ProcessorSpec<'_> {
             return Err(Problem::field("window", "it is an object"));
         }
         let window: WindowFields<'_> = required("window", self.window)?;
+        let window = window.read()?;
         let deployment = Deployment {
             version: 1,
             module,
             input,
             from,
             output,
-            window: window.read()?,
+            window,
+            max_future_ms: self.max_future_ms(&window)?,
             emit: emit(self.emit)?,
             config: config(self.config)?,
             paused: false,
@@ -127,6 +139,26 @@ impl ProcessorSpec<'_> {
         }
         Ok(deployment)
     }
+
+    pub(super) fn sets_max_future(&self) -> bool {
+        self.max_future_ms.is_some()
+    }
+
+    fn max_future_ms(&self, window: &WindowSpec) -> Result<Option<i64>, Problem> {
+        match optional::<Option<i64>>("max_future_ms", self.max_future_ms)? {
+            None => Ok(Some(window.grace_ms.saturating_add(CLOCK_SKEW_MS))),
+            Some(Some(..0)) => Err(Problem::field(
+                "max_future_ms",
+                "must be at least 0, or null for no limit",
+            )),
+            Some(limit) => Ok(limit),
+        }
+    }
+}
+
+/// Distinguishes an explicit `null` from an omitted field.
+fn keep_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
 }
 
 fn emit(written: Option<&RawValue>) -> Result<EmitSpec, Problem> {

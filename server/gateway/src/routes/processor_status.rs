@@ -18,26 +18,34 @@ pub(crate) struct ProcessorStatus {
     state: ProcessorState,
     #[schema(minimum = 1)]
     version: u64,
+    /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    future_rows: u64,
+    /// The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none.
+    #[schema(required)]
+    last_rejection: Option<String>,
     /// By partition of the input.
     tasks: Vec<ProcessorTask>,
 }
 
-/// Whether it is meant to run; `failed`: some task has stopped.
+/// The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent rows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ProcessorState {
     Running,
     Paused,
     Failed,
+    Rejecting,
 }
 
 impl ProcessorState {
-    pub(crate) fn of<'a>(deployment: &Deployment, tasks: impl IntoIterator<Item = &'a TaskStatus>) -> Self {
-        let mut phases = tasks.into_iter().map(|task| &task.phase);
-        if phases.any(|phase| matches!(phase, TaskPhase::Stopped { .. })) {
+    pub(crate) fn of(deployment: &Deployment, tasks: &[TaskStatus]) -> Self {
+        let any_is = |state| tasks.iter().any(|task| TaskState::of(task) == state);
+        if any_is(TaskState::Stopped) {
             ProcessorState::Failed
         } else if deployment.paused {
             ProcessorState::Paused
+        } else if any_is(TaskState::Rejecting) {
+            ProcessorState::Rejecting
         } else {
             ProcessorState::Running
         }
@@ -66,6 +74,11 @@ pub(crate) struct ProcessorTask {
     late: u64,
     /// Rows and results that went to the dead letters.
     rejected: u64,
+    /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    future_rows: u64,
+    /// The reason for the most recent rejection; null if there was none.
+    #[schema(required)]
+    last_rejection: Option<String>,
     state: TaskState,
     /// Why it backs off, or has stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,7 +93,8 @@ pub(crate) struct ProcessorTask {
     traps: u64,
 }
 
-/// `backing_off`: it tries again by itself; `stopped`: it goes on when the processor is deployed or resumed anew.
+/// The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
+/// or resumed. `rejecting`: it is running, but its last 5 rows or results, or all rows so far, were rejected or had no key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum TaskState {
@@ -89,12 +103,14 @@ pub(crate) enum TaskState {
     Paused,
     BackingOff,
     Stopped,
+    Rejecting,
 }
 
 impl TaskState {
-    pub(crate) const fn of(phase: &TaskPhase) -> Self {
-        match phase {
+    pub(crate) const fn of(task: &TaskStatus) -> Self {
+        match task.phase {
             TaskPhase::Restoring => TaskState::Restoring,
+            TaskPhase::Running if task.is_rejecting => TaskState::Rejecting,
             TaskPhase::Running => TaskState::Running,
             TaskPhase::Paused => TaskState::Paused,
             TaskPhase::BackingOff { .. } => TaskState::BackingOff,
@@ -109,6 +125,7 @@ impl TaskState {
             TaskState::Paused => "paused",
             TaskState::BackingOff => "backing_off",
             TaskState::Stopped => "stopped",
+            TaskState::Rejecting => "rejecting",
         }
     }
 }
@@ -128,7 +145,9 @@ impl ProcessorTask {
             stream_time: task.stream_time.map(|time| time.millis()),
             late: task.late,
             rejected: task.rejected,
-            state: TaskState::of(&task.phase),
+            state: TaskState::of(task),
+            future_rows: task.future_rows,
+            last_rejection: task.last_rejection.clone(),
             reason,
             processed: task.processed,
             null_keys: task.null_keys,
@@ -136,6 +155,15 @@ impl ProcessorTask {
             traps: task.traps,
         }
     }
+}
+
+pub(super) fn future_rows(tasks: &[TaskStatus]) -> u64 {
+    tasks.iter().map(|task| task.future_rows).fold(0, u64::saturating_add)
+}
+
+pub(super) fn last_rejection(tasks: &[TaskStatus]) -> Option<String> {
+    let rejecting = tasks.iter().filter(|task| task.is_rejecting);
+    rejecting.chain(tasks).find_map(|task| task.last_rejection.clone())
 }
 
 /// How many offsets of the input lie before the task; never below zero, for the end may be an old one.
@@ -166,6 +194,8 @@ pub(crate) async fn status(
     Ok(Json(ProcessorStatus {
         state: ProcessorState::of(&status.deployed.deployment, &status.tasks),
         version: status.deployed.deployment.version,
+        future_rows: future_rows(&status.tasks),
+        last_rejection: last_rejection(&status.tasks),
         tasks,
     }))
 }

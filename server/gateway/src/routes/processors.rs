@@ -15,7 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedProcessor, Parameters};
 use super::processor_spec::{Emit, ProcessorSpec, ProcessorWindow};
-use super::processor_status::ProcessorState;
+use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
 use crate::deployments::{Kept, Writer, blocking, delete_changelog, prepare_topics};
 use crate::fields::{check_parameters, shown_config};
@@ -33,6 +33,11 @@ pub(crate) struct Processor {
     #[schema(minimum = 1)]
     version: u64,
     state: ProcessorState,
+    /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    future_rows: u64,
+    /// The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none.
+    #[schema(required)]
+    last_rejection: Option<String>,
     /// The SHA-256 of its module.
     module: String,
     input: String,
@@ -40,6 +45,9 @@ pub(crate) struct Processor {
     output: String,
     window: ProcessorWindow,
     emit: Emit,
+    /// How far a row's event time may be ahead of the node's clock; null for no limit.
+    #[schema(required)]
+    max_future_ms: Option<i64>,
     /// Without what the module calls secret.
     config: BTreeMap<String, String>,
     /// Where rows go that the processor refuses or breaks at.
@@ -72,19 +80,24 @@ impl Processor {
     fn show(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Self {
         let module = gateway.plugins.module(&deployment.module);
         let descriptors = module.iter().map(|module| &module.descriptor);
+        let tasks = gateway
+            .plugins
+            .status(name)
+            .map(|status| status.tasks)
+            .unwrap_or_default();
         Processor {
             name: name.to_string(),
             version: deployment.version,
-            state: ProcessorState::of(
-                deployment,
-                gateway.plugins.status(name).iter().flat_map(|status| &status.tasks),
-            ),
+            state: ProcessorState::of(deployment, &tasks),
+            future_rows: future_rows(&tasks),
+            last_rejection: last_rejection(&tasks),
             module: deployment.module.to_string(),
             input: deployment.input.to_string(),
             from: deployment.from.to_string(),
             output: deployment.output.to_string(),
             window: ProcessorWindow::show(&deployment.window),
             emit: Emit::show(deployment.emit),
+            max_future_ms: deployment.max_future_ms,
             config: shown_config(&deployment.config, descriptors),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
@@ -119,13 +132,20 @@ pub(crate) async fn deploy(
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<(StatusCode, Json<Processor>), Problem> {
-    let wanted = body.parse::<ProcessorSpec<'_>>()?.read()?;
+    let spec: ProcessorSpec<'_> = body.parse()?;
+    let mut wanted = spec.read()?;
     check_topics(&name, &wanted)?;
     let writer = Writer::new(&gateway, &context);
     let _turn = gateway.changes.deployments.lock().await;
     writer.catch_up(Kept::Modules).await?;
     writer.catch_up(Kept::Deployments).await?;
     let current = gateway.plugins.processor(&name);
+    // A client that does not know the field must be able to repeat its request without changing the processor.
+    if let Some(current) = &current
+        && !spec.sets_max_future()
+    {
+        wanted.max_future_ms = current.deployment.max_future_ms;
+    }
     let (status, deployment) = match &current {
         Some(current) => (StatusCode::OK, after(wanted, &current.deployment)),
         None => (StatusCode::CREATED, wanted),

@@ -15,6 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::outgoing::Outgoing;
 use super::parameters::{Caller, NamedTopic, Parameters};
+use super::time_field;
 use crate::bodies::{RecordsBody, SmallBody, at_most};
 use crate::format::Format;
 use crate::gateway::Gateway;
@@ -69,8 +70,8 @@ pub(crate) struct NewRecord<'a> {
     /// no key.
     #[schema(minimum = 0)]
     partition: Option<i32>,
-    /// Milliseconds since 1970; without it, now.
-    #[schema(minimum = 0)]
+    #[serde(default, deserialize_with = "time_field::deserialize")]
+    #[schema(schema_with = time_field::schema)]
     timestamp: Option<i64>,
 }
 
@@ -267,7 +268,7 @@ impl NewRecord<'_> {
             None => None,
         };
         let timestamp = match self.timestamp {
-            Some(millis) => Some(Timestamp::from_wire(millis).ok_or("`timestamp` is from 0 on")?),
+            Some(millis) => Some(Timestamp::from_wire(millis).ok_or("`timestamp` must not be before 1970")?),
             None => None,
         };
         let headers = self.headers.into_iter().map(Header::read);

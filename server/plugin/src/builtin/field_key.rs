@@ -9,12 +9,12 @@ use crate::error::{Rejection, Trap};
 use crate::keying::{Keying, Keys, KeysColumns};
 
 /// A row whose value is null, or lacks the key field, has no key. A value that is no JSON object, or whose time field is
-/// no whole number, is rejected.
+/// not a time, is rejected.
 #[derive(Clone, Debug, Default)]
 pub struct FieldKey {
     /// `None`: rows keep their key.
     pub key_field: Option<String>,
-    /// Milliseconds since 1970. `None`: rows keep their timestamp.
+    /// Milliseconds since 1970, or a date and time. `None`: rows keep their timestamp.
     pub time_field: Option<String>,
 }
 
@@ -77,8 +77,8 @@ impl FieldKey {
             None => own,
             Some(name) => fields
                 .get(name)
-                .and_then(Value::as_i64)
-                .ok_or_else(|| format!("field {name:?} is no whole number"))?,
+                .and_then(|time| time.as_i64().or_else(|| crate::calendar::parse_millis(time.as_str()?)))
+                .ok_or_else(|| format!("field {name:?} is not an RFC 3339 time or milliseconds since 1970"))?,
         };
         Ok(Assigned { key, timestamp })
     }
@@ -95,7 +95,7 @@ mod tests {
         let mut builder = BatchBuilder::new(0, PartitionIndex::new(0), Offset::ZERO);
         let values: [Option<&[u8]>; 6] = [
             Some(br#"{"origin":"ABC","at":5}"#),
-            Some(br#"{"origin":7,"at":6}"#),
+            Some(br#"{"origin":7,"at":"1970-01-01T01:00:00.006+01:00"}"#),
             Some(br#"{"at":7}"#),
             Some(br#"{"origin":"ABC","at":"8"}"#),
             Some(b"[]"),

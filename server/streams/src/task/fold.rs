@@ -16,6 +16,7 @@ use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, 
 use crate::changelog::{ChangelogError, ChangelogRecord, PaneState, pane_key};
 use crate::emit::Emit;
 use crate::late::admit;
+use crate::rejections::Rejections;
 use crate::store::StoreError;
 use crate::watermark::Watermark;
 use crate::window::TIME_MS_MAX;
@@ -45,6 +46,25 @@ impl Unit {
                 processed: rows as u64,
                 ..Counters::default()
             },
+        }
+    }
+
+    /// Records the outcome of each of this unit's `rows`, in offset order.
+    pub(super) fn track_rejections(&self, rows: &Batch, rejections: &mut Rejections) {
+        let dead = self.dead_letters.iter().filter_map(|letter| match letter.source {
+            DeadLetterSource::Row(offset) => Some((offset, letter.reason.as_str())),
+            DeadLetterSource::Window(_) => None,
+        });
+        let keyless = self.refusals.iter().filter(|refusal| refusal.why == Refused::NullKey);
+        let reasons: BTreeMap<_, _> = keyless
+            .map(|refusal| (refusal.offset, "the row has no key"))
+            .chain(dead)
+            .collect();
+        for row in rows.rows() {
+            match reasons.get(&row.offset()) {
+                Some(reason) => rejections.reject(reason),
+                None => rejections.accept(),
+            }
         }
     }
 
@@ -147,6 +167,11 @@ impl Task {
                 unit.give_up(&row, reason);
                 continue;
             }
+            if let Some(reason) = self.future_rejection(event_time) {
+                unit.counters.future_rows += 1;
+                unit.give_up(&row, reason);
+                continue;
+            }
             let key = keys
                 .and_then(|keys| keys.key(row.index()))
                 .unwrap_or_else(|| row.shared_key());
@@ -174,6 +199,14 @@ impl Task {
             }
         }
         Ok(())
+    }
+
+    /// The reason to reject an event time that would close the windows of all rows with a correct clock.
+    fn future_rejection(&self, event_time: Timestamp) -> Option<String> {
+        let limit_ms = self.options.max_future_ms?;
+        let ahead_ms = event_time.millis().saturating_sub(self.wall_clock?.millis());
+        (ahead_ms > limit_ms)
+            .then(|| format!("event time {event_time} is {ahead_ms} ms in the future; max_future_ms is {limit_ms}"))
     }
 
     fn admit_row(

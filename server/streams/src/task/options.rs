@@ -78,6 +78,8 @@ pub struct TaskOptions {
     /// How many outputs the processor has.
     pub outputs: u32,
     pub invalid_timestamps: InvalidTimestamps,
+    /// How far an event time may be ahead of [the wall clock](super::Task::set_wall_clock); `None` for no limit.
+    pub max_future_ms: Option<i64>,
     /// Where to begin if the changelog does not say.
     pub start: Offset,
     pub epoch: TaskEpoch,
@@ -96,6 +98,7 @@ impl TaskOptions {
             emit,
             outputs: 1,
             invalid_timestamps: InvalidTimestamps::DeadLetter,
+            max_future_ms: None,
             start: Offset::ZERO,
             epoch: TaskEpoch::default(),
             limits: Limits::default(),

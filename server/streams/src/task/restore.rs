@@ -113,6 +113,8 @@ impl Restoration {
             counters: progress
                 .as_ref()
                 .map_or_else(Counters::default, |progress| progress.counters),
+            rejections: progress.map(|progress| progress.rejections).unwrap_or_default(),
+            wall_clock: None,
             options,
             aggregator,
             store,

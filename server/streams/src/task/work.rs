@@ -113,10 +113,11 @@ impl Task {
             let end = ranges
                 .last()
                 .map_or(next, |following| batch.row(following.start).offset());
-            let setback = match self.fold(&batch.slice(range.clone())) {
+            let rows = batch.slice(range.clone());
+            let setback = match self.fold(&rows) {
                 Ok(unit) => {
                     budget.gone_well = true;
-                    self.settle(unit, end, &mut budget, open, effects)?;
+                    self.settle(unit, &rows, end, &mut budget, open, effects)?;
                     continue;
                 }
                 Err(setback) => setback,
@@ -141,7 +142,7 @@ impl Task {
                 | Setback::TooLarge { reason, given_up } => {
                     let mut unit = *given_up;
                     unit.give_up(&batch.row(range.start), reason);
-                    self.settle(unit, end, &mut budget, open, effects)?;
+                    self.settle(unit, &rows, end, &mut budget, open, effects)?;
                 }
             }
         }
@@ -156,6 +157,7 @@ impl Task {
     fn settle(
         &mut self,
         unit: Unit,
+        rows: &Batch,
         end: Offset,
         budget: &mut TrapBudget,
         open: &mut OpenCommit,
@@ -167,6 +169,7 @@ impl Task {
         self.store.apply(&unit.changes)?;
         self.watermark = unit.watermark;
         self.counters.add(&unit.counters);
+        unit.track_rejections(rows, &mut self.rejections);
         self.position = end;
         open.take_changes(unit.changes);
         open.take_results(unit.results);

@@ -9,6 +9,8 @@ mod plugin_trouble;
 #[cfg(test)]
 mod properties;
 #[cfg(test)]
+mod rejecting;
+#[cfg(test)]
 mod restoring;
 #[cfg(test)]
 mod worked_examples;

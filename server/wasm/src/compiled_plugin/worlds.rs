@@ -23,7 +23,8 @@ const KEYING: &str = "keying";
 const MIGRATION: &str = "migration";
 
 /// # Errors
-/// If an import or export is missing or has no place in the world.
+/// If an export is missing or an import is not available. Additional exports are ignored: toolchains such as
+/// componentize-py add their own.
 pub(super) fn recognize(component: &Component, engine: &wasmtime::Engine) -> Result<World, ModuleError> {
     let of_component = component.component_type();
     let exports: Vec<&str> = of_component.exports(engine).map(|(name, _)| name).collect();
@@ -50,24 +51,25 @@ fn of_exports(exports: &[&str]) -> Result<World, ModuleError> {
     if let (Some((one, _)), Some((other, _))) = (first, kinds.next()) {
         return Err(ModuleError::Ambiguous(one.to_owned(), other.to_owned()));
     }
-    let world = first.map(|(_, world)| world);
-    let aggregates = world.is_some_and(World::aggregates);
-    for export in exports {
-        let known = match interface(export) {
-            Some(LIFECYCLE) => true,
-            Some(KEYING | MIGRATION) => aggregates,
-            Some(name) => KINDS.iter().any(|(kind, _)| *kind == name),
-            None => false,
-        };
-        if !known {
+    let missing = |what: String| Err(ModuleError::MissingExport(what));
+    let Some((_, world)) = first else {
+        // The author probably meant this export to be the plugin: an unsupported kind or version.
+        if let Some(export) = exports
+            .iter()
+            .find(|export| export.contains(':') && interface(export) != Some(LIFECYCLE))
+        {
             return Err(ModuleError::Export((*export).to_owned()));
         }
-    }
-    let missing = |what: String| Err(ModuleError::MissingExport(what));
-    let Some(world) = world else {
         let names: Vec<String> = KINDS.iter().map(|(name, _)| format!("{PACKAGE}{name}@0.1.0")).collect();
         return missing(format!("that makes it a plugin, one of {}", names.join(", ")));
     };
+    // Ignoring another version of our own interface, such as `keying`, would silently change the results.
+    if let Some(export) = exports
+        .iter()
+        .find(|export| export.starts_with(PACKAGE) && interface(export).is_none())
+    {
+        return Err(ModuleError::Export((*export).to_owned()));
+    }
     if find(LIFECYCLE).is_none() {
         return missing(format!("{PACKAGE}{LIFECYCLE}@0.1.0"));
     }
@@ -108,7 +110,6 @@ mod tests {
         let text = |names: &[&str]| of(names).unwrap_err().to_string();
         assert!(text(&["lifecycle"]).contains("millstream:plugin/aggregation@0.1.0"));
         assert!(text(&["coding"]).contains("lacks the export millstream:plugin/lifecycle@0.1.0"));
-        assert!(text(&["lifecycle", "coding", "keying"]).contains("exports millstream:plugin/keying@0.1.0"));
         assert!(text(&["lifecycle", "processing"]).contains("exports millstream:plugin/processing@0.1.0"));
         let both = text(&["lifecycle", "coding", "validation"]);
         assert!(both.contains("coding") && both.contains("validation"), "{both}");
@@ -126,5 +127,20 @@ mod tests {
         ] {
             assert_eq!(interface(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn additional_exports_are_ignored_unless_they_are_another_version_of_ours() {
+        let with = |extra| {
+            of_exports(&[
+                extra,
+                "millstream:plugin/lifecycle@0.1.0",
+                "millstream:plugin/coding@0.1.0",
+            ])
+        };
+        for extra in ["exports", "wasi:cli/run@0.2.0", "millstream:plugin/keying@0.1.0"] {
+            assert_eq!(with(extra), Ok(World::Serde), "{extra}");
+        }
+        assert!(with("millstream:plugin/keying@0.2.0").is_err());
     }
 }

@@ -5,6 +5,7 @@ use plugin::builtin::{DelayStatistics, FieldKey, KeyPartitioner};
 use plugin::partitioner::{Partitioner, Topic};
 use plugin::{Batch, OutputBounds, WindowAggregator};
 use proptest::prelude::*;
+use streams::changelog::Progress;
 use streams::window_cases::{Case, CaseError, Params, Tally};
 use streams::{Commit, Effect, Emit, Hopping, MemoryStore, Task, TaskOptions, TaskState, Windows};
 
@@ -77,6 +78,9 @@ fn comparable(effect: Effect) -> Commit {
         panic!("{effect:?}");
     };
     commit.dead_letters.iter_mut().for_each(|letter| letter.reason.clear());
+    let mut progress = Progress::decode(commit.changelog[0].value.take().unwrap()).unwrap();
+    progress.rejections.last_reason = None;
+    commit.changelog[0].value = Some(progress.encode());
     for result in &mut commit.results {
         let value: serde_json::Value = serde_json::from_slice(result.value.as_deref().unwrap()).unwrap();
         let fields: std::collections::BTreeMap<_, _> = value.as_object().unwrap().iter().collect();
@@ -90,7 +94,10 @@ fn any_value() -> impl Strategy<Value = String> {
         (-1_000..1_000i64).prop_map(|n| n.to_string()),
         (-1e6..1e6f64).prop_map(|n| n.to_string())
     ];
-    let time = 0..200i64;
+    let time = prop_oneof![
+        (0..200i64).prop_map(|millis| millis.to_string()),
+        (0..200i64).prop_map(|millis| format!(r#""1970-01-01T01:00:00.{millis:03}+01:00""#))
+    ];
     let origin = prop_oneof![Just("\"JFK\""), Just("\"LAX\""), Just("7"), Just("null")];
     prop_oneof![
         9 => (number, time, origin)

@@ -235,6 +235,9 @@ async fn a_processor_gets_the_topics_that_it_needs() {
         expected[field] = value.into();
     }
     expected["version"] = 1.into();
+    expected["max_future_ms"] = 60_000.into();
+    expected["future_rows"] = 0.into();
+    expected["last_rejection"] = serde_json::Value::Null;
     expected["config"] = serde_json::json!({});
     assert_eq!((status, &body), (201, &expected));
     assert_eq!(door.json("GET", "processors/delays", "").await, (200, expected.clone()));
@@ -438,7 +441,7 @@ async fn an_answer_waits_until_the_node_has_seen_the_change() {
         let (door, spec) = (door.clone(), spec(&digest));
         async move { door.deploy("delays", &spec).await }
     });
-    while door.plugins.looks.load(Ordering::SeqCst) < 3 {
+    while door.plugins.looks.load(Ordering::SeqCst) < 2 {
         assert!(!asking.is_finished(), "answered before the node has seen it");
         tokio::task::yield_now().await;
     }
@@ -449,7 +452,7 @@ async fn an_answer_waits_until_the_node_has_seen_the_change() {
 #[tokio::test]
 async fn just_after_a_start_nothing_goes_past_the_plugins_that_are_not_known_yet() {
     let door = Arc::new(Door::open(Limits::default()).await);
-    door.plugins.behind.store(true, Ordering::SeqCst);
+    door.plugins.set_behind(true);
     for (method, target, body) in [
         ("GET", "processors", ""),
         ("GET", "modules", ""),
@@ -461,7 +464,7 @@ async fn just_after_a_start_nothing_goes_past_the_plugins_that_are_not_known_yet
             let door = door.clone();
             async move { door.json(method, target, body).await }
         });
-        while door.plugins.looks.load(Ordering::SeqCst) < 3 {
+        while door.plugins.looks.load(Ordering::SeqCst) < 2 {
             assert!(
                 !asking.is_finished(),
                 "{target} answered before it is known what is deployed"
@@ -469,9 +472,9 @@ async fn just_after_a_start_nothing_goes_past_the_plugins_that_are_not_known_yet
             tokio::task::yield_now().await;
         }
         assert_eq!(door.node.log_end("one"), 0, "{target}");
-        door.plugins.behind.store(false, Ordering::SeqCst);
+        door.plugins.set_behind(false);
         assert_eq!(asking.await.unwrap().0, 200, "{target}");
-        door.plugins.behind.store(true, Ordering::SeqCst);
+        door.plugins.set_behind(true);
     }
 }
 
@@ -580,7 +583,10 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
     let digest = door.module(AGGREGATOR).await;
     door.deploy("delays", &spec(&digest)).await;
     let (_, body) = door.json("GET", "processors/delays/status", "").await;
-    assert_eq!(body, serde_json::json!({"state": "running", "version": 1, "tasks": []}));
+    assert_eq!(
+        body,
+        serde_json::json!({"state": "running", "version": 1, "tasks": [], "future_rows": 0, "last_rejection": null})
+    );
     let reason = "it broke at everything".to_owned();
     let tasks = vec![task(0, TaskPhase::Running), task(1, TaskPhase::Stopped { reason })];
     door.plugins.phases.lock().unwrap().insert(name("delays"), tasks);
@@ -589,7 +595,7 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
     let expected = serde_json::json!({
         "partition": 1, "broker": 1, "position": 40, "end_offset": 42, "lag": 2, "stream_time": 1000, "late": 3,
         "rejected": 1, "state": "stopped", "reason": "it broke at everything", "processed": 40, "null_keys": 2,
-        "guest_calls": 5, "traps": 4,
+        "guest_calls": 5, "traps": 4, "future_rows": 1, "last_rejection": null,
     });
     assert_eq!(body["tasks"][1], expected);
     assert!(body["tasks"][0].get("reason").is_none());
@@ -794,4 +800,70 @@ async fn plugins_are_bound_to_a_topic_and_taken_away() {
         door.json("GET", "topics/one/plugins", "").await.1,
         serde_json::json!({"config": {}})
     );
+}
+
+#[tokio::test]
+async fn an_omitted_future_bound_keeps_the_deployed_one() {
+    let server = Door::open(Limits::default()).await;
+    let mut omitted = spec(&server.module(AGGREGATOR).await);
+    omitted["window"]["grace_ms"] = 500.into();
+    assert_eq!(server.deploy("p", &omitted).await.1["max_future_ms"], 60_500);
+    let mut explicit = omitted.clone();
+    for (version, bound) in [(2, Some(0)), (3, None)] {
+        explicit["max_future_ms"] = bound.into();
+        for spec in [&explicit, &omitted] {
+            let (_, body) = server.deploy("p", spec).await;
+            assert_eq!(
+                (body["version"].as_i64(), body["max_future_ms"].as_i64()),
+                (Some(version), bound)
+            );
+        }
+    }
+    let stored = server.node.records(DEPLOYMENTS_TOPIC).pop().unwrap().value.unwrap();
+    assert!(
+        !String::from_utf8_lossy(&stored).contains("max_future_ms"),
+        "the same record as before the field existed"
+    );
+    for invalid in ["-1", "1.5", "true"] {
+        explicit["max_future_ms"] = serde_json::from_str(invalid).unwrap();
+        assert_eq!(server.deploy("p", &explicit).await.1["field"], "max_future_ms");
+    }
+}
+
+#[tokio::test]
+async fn a_rejecting_task_shows_in_status_list_and_metrics() {
+    let server = Door::open(Limits::default()).await;
+    server.deploy("p", &spec(&server.module(AGGREGATOR).await)).await;
+    let mut tasks = vec![task(0, TaskPhase::Running), task(1, TaskPhase::Running)];
+    tasks[0].last_rejection = Some("earlier".into());
+    tasks[1].last_rejection = Some("not JSON".into());
+    tasks[1].is_rejecting = true;
+    server.plugins.phases.lock().unwrap().insert(name("p"), tasks);
+    let (_, status) = server.json("GET", "processors/p/status", "").await;
+    let (_, list) = server.json("GET", "processors", "").await;
+    for (shown, future_rows) in [(&status, 2), (&list["processors"][0], 2), (&status["tasks"][1], 1)] {
+        assert_eq!(shown["state"], "rejecting");
+        assert_eq!(shown["last_rejection"], "not JSON");
+        assert_eq!(shown["future_rows"], future_rows);
+    }
+    let (_, _, metrics) = server.call("GET", "/metrics", "", "").await;
+    assert!(metrics.contains(r#"millstream_processor_future_rows_total{processor="p"} 2"#));
+    assert!(metrics.contains(r#"millstream_processor_tasks{processor="p",state="rejecting"} 1"#));
+}
+
+#[tokio::test]
+async fn a_compressed_module_is_deployed_from_an_rfc_3339_time() {
+    let server = Door::open(Limits::default()).await;
+    let module = AGGREGATOR.as_bytes();
+    proxies::post(
+        &server,
+        "/api/v1/modules",
+        "application/wasm",
+        "gzip",
+        &proxies::gzip(module),
+    )
+    .await;
+    let mut spec = spec(&digest_of(module).to_string());
+    spec["from"] = "time:1970-01-01T01:00:02+01:00".into();
+    assert_eq!(server.deploy("p", &spec).await.1["from"], "time:2000");
 }
