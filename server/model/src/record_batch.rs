@@ -21,11 +21,14 @@
 //! allocates no more than the bytes at hand or the caller's [`DecompressionLimit`] justify.
 
 mod builder;
+mod chunks;
 mod compression;
 mod header;
+mod lz4_frame;
 mod reader;
 mod short_record;
 mod varint;
+mod walk;
 
 pub use builder::{BatchBuilder, BatchOptions, BatchProducer};
 pub use compression::{Compression, DecompressionLimit, Decompressor, compress, decompress};
@@ -33,10 +36,8 @@ pub use header::{
     Attributes, BASE_OFFSET_AT, Batch, BatchHeader, BatchMut, Batches, CHECKSUMMED_FROM, HEADER_BYTES,
     LENGTH_PREFIX_BYTES, MAGIC, TimestampType,
 };
-pub use reader::{
-    ControlType, HeaderView, Headers, KEYLESS_LISTED_MAX, Record, RecordHeader, RecordReader, RecordView, Records,
-    Walk, keyless_records, records, walk,
-};
+pub use reader::{ControlType, HeaderView, Headers, Record, RecordHeader, RecordReader, RecordView, Records, records};
+pub use walk::{RECORDS_LISTED_MAX, Walk, keyless_records, records_with_timestamp, walk};
 
 /// Why bytes are no record batch of version 2.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

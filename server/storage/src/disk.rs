@@ -14,6 +14,7 @@ mod sim;
 use std::io::{self, IoSlice};
 use std::path::Path;
 
+use model::Timestamp;
 use rustix::io::Errno;
 
 pub use guarded::{DirectoryFailure, FailureKind, GuardedDisk, GuardedFigures, GuardedFile, RESERVE_FILE, Shortage};
@@ -136,6 +137,15 @@ pub trait File: Clone + Send + Sync + 'static {
     /// # Errors
     /// As the file system says.
     fn size_bytes(&self) -> io::Result<u64>;
+
+    /// The file's modification time, or `None` if it is unknown.
+    ///
+    /// # Errors
+    /// If the file system fails.
+    fn modified(&self) -> io::Result<Option<Timestamp>>;
+
+    /// Sets the modification time if the file system allows it. Otherwise the file only looks newer than it is.
+    fn set_modified(&self, time: Timestamp);
 
     /// Reads what is there at `position`, at most `buffer.len()` bytes; 0 at the end.
     ///

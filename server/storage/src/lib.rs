@@ -37,7 +37,9 @@ pub use leader_epochs::{EpochEnd, EpochStart, LeaderEpochs};
 pub use log_directory::LogDirectory;
 pub use log_reader::{DamagedRange, LogReader, Read, ReadError, ReadRequest, TimestampOffset};
 pub use options::{CompressionPolicy, Durability, LogOptions};
-pub use partition_log::{AppendAs, AppendError, Appended, Origin, PartitionLog, SyncDone, SyncHandle};
+pub use partition_log::{
+    AppendAs, AppendError, Appended, IncomingBatch, Origin, PartitionLog, SyncDone, SyncHandle, ValidatedBatch,
+};
 pub use producer_state::{ActiveProducer, DuplicateBatch, ProducerError, ProducerStates};
 pub use recovery::{OpenError, Recovery, Start};
 pub use retention::{DeleteRecordsError, Removed};

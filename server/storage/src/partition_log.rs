@@ -40,7 +40,7 @@ pub(crate) use active::Active;
 pub(crate) use sync::SyncState;
 pub use sync::{SyncDone, SyncHandle};
 pub(crate) use truncation::rewrite_index_files;
-pub use validation::AppendError;
+pub use validation::{AppendError, IncomingBatch, ValidatedBatch};
 
 /// Who hands a batch to a leader's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

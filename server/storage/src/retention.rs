@@ -3,6 +3,8 @@
 //! Only whole segments go, from the front, and only if all their records lie below the high watermark. They are renamed
 //! (`.deleted`) at once and unlinked later by the shell, so that readers have time to finish.
 //!
+//! The age of a segment is that of its newest record. If no record has a timestamp, the file's modification time counts.
+//!
 //! A time further in the future than the topic takes from producers is not believed: it may have been written under another
 //! setting, or by another program. Such a segment goes with the one behind it, whose time tells that it is old as well.
 //!
@@ -17,7 +19,7 @@ use std::sync::atomic::Ordering;
 use model::{Offset, Timestamp};
 use tracing::info;
 
-use crate::disk::Disk;
+use crate::disk::{Disk, File};
 use crate::file_names::{DELETED_SUFFIX, Kind, suffixed};
 use crate::partition_log::PartitionLog;
 use crate::segment::{Segment, Wait};
@@ -114,12 +116,15 @@ impl<D: Disk> PartitionLog<D> {
         };
         let mut expired = Expired::default();
         for (index, segment) in self.segments().iter().enumerate() {
-            let Some(largest) = self.largest_timestamp(segment)? else {
-                // Without timestamps nothing is known of its age; where they are damaged, that of the next one tells.
-                if segment.holes().is_empty() {
-                    break;
-                }
-                continue;
+            let largest = match self.largest_timestamp(segment)? {
+                Some(largest) => largest,
+                // An empty or wholly damaged segment expires together with the next one.
+                None if segment.size() <= damaged_bytes(segment) => continue,
+                None => match segment.log.modified()? {
+                    Some(modified) => modified,
+                    None if segment.holes().is_empty() => break,
+                    None => continue,
+                },
             };
             let ahead_ms = largest.millis().saturating_sub(now.millis());
             expired.future_segments += usize::from(ahead_ms > FUTURE_MS);
@@ -210,6 +215,14 @@ impl<D: Disk> PartitionLog<D> {
         self.shared().log_start.store(offset.get(), Ordering::Release);
         Ok(())
     }
+}
+
+fn damaged_bytes<F: File>(segment: &Segment<F>) -> u64 {
+    segment
+        .holes()
+        .iter()
+        .map(|hole| hole.bytes.end - hole.bytes.start)
+        .sum()
 }
 
 /// Takes files of a segment out of the log by their names; those that are there, to be removed later, go into `files`.

@@ -88,9 +88,6 @@ const XERIAL_MAGIC_BYTES: usize = 8;
 const SNAPPY_CHUNK_BYTES: usize = 32 << 10;
 /// A snappy copy element of three bytes yields at most 64 bytes, so a block that claims more than this is lying.
 const SNAPPY_RATIO_MAX: usize = 22;
-/// Zstd's own greatest window without asking for more (128 MiB); smaller limits ask for smaller windows.
-const ZSTD_WINDOW_LOG_MAX: u32 = 27;
-const ZSTD_WINDOW_LOG_MIN: u32 = 10;
 /// The levels that Kafka's producer uses unless told.
 const ZSTD_LEVEL_DEFAULT: i32 = 3;
 /// What is read at a time where everything is wanted.
@@ -183,13 +180,10 @@ impl<'a> Decompressor<'a> {
             Compression::Gzip => Codec::Gzip(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
             Compression::Snappy => Codec::Snappy(SnappyReader::new(input, limit.get())),
             Compression::Lz4 => Codec::Lz4(Box::new(lz4_flex::frame::FrameDecoder::new(input))),
+            // The window stays at zstd's default maximum of 128 MiB whatever the limit is. Streaming encoders declare
+            // megabytes for the smallest batch, and only the part of the window that is filled takes memory.
             Compression::Zstd => {
-                let mut decoder =
-                    zstd::stream::read::Decoder::with_buffer(input).map_err(|error| unreadable(&error))?;
-                let window_log =
-                    (usize::BITS - limit.get().leading_zeros()).clamp(ZSTD_WINDOW_LOG_MIN, ZSTD_WINDOW_LOG_MAX);
-                decoder.window_log_max(window_log).map_err(|error| unreadable(&error))?;
-                Codec::Zstd(decoder)
+                Codec::Zstd(zstd::stream::read::Decoder::with_buffer(input).map_err(|error| unreadable(&error))?)
             }
         };
         Ok(Decompressor {
@@ -220,7 +214,7 @@ impl<'a> Decompressor<'a> {
 }
 
 /// Snappy blocks, with or without snappy-java's framing.
-struct SnappyReader<'a> {
+pub(super) struct SnappyReader<'a> {
     rest: &'a [u8],
     framed: bool,
     block: Cursor<Vec<u8>>,
@@ -228,7 +222,7 @@ struct SnappyReader<'a> {
 }
 
 impl<'a> SnappyReader<'a> {
-    fn new(input: &'a [u8], limit: usize) -> Self {
+    pub(super) fn new(input: &'a [u8], limit: usize) -> Self {
         let framed = input.len() >= XERIAL_HEADER.len() && input.starts_with(&XERIAL_HEADER[..XERIAL_MAGIC_BYTES]);
         let rest = if framed { &input[XERIAL_HEADER.len()..] } else { input };
         SnappyReader {
@@ -245,21 +239,30 @@ impl<'a> SnappyReader<'a> {
             if read > 0 || output.is_empty() || self.rest.is_empty() {
                 return Ok(read);
             }
-            let compressed = self.next_block()?;
-            let claimed = snap::raw::decompress_len(compressed).map_err(|error| unreadable(&error))?;
-            if claimed > self.limit {
-                return Err(BatchError::DecompressedTooLarge { limit: self.limit });
-            }
-            if claimed / SNAPPY_RATIO_MAX > compressed.len() {
-                return Err(BatchError::Compressed(
-                    "snappy block claims an impossible length".to_owned(),
-                ));
-            }
-            let block = snap::raw::Decoder::new()
-                .decompress_vec(compressed)
-                .map_err(|error| unreadable(&error))?;
+            let mut block = std::mem::take(self.block.get_mut());
+            let size = self.decompress_block(&mut block)?;
+            block.truncate(size.unwrap_or(0));
             self.block = Cursor::new(block);
         }
+    }
+
+    /// Decompresses the next block to the front of `buffer` and returns its size, or `None` at the end.
+    pub(super) fn decompress_block(&mut self, buffer: &mut Vec<u8>) -> Result<Option<usize>, BatchError> {
+        if self.rest.is_empty() {
+            return Ok(None);
+        }
+        let compressed = self.next_block()?;
+        let claimed = snap::raw::decompress_len(compressed).map_err(|error| unreadable(&error))?;
+        if claimed / SNAPPY_RATIO_MAX > compressed.len() {
+            return Err(BatchError::Compressed(
+                "snappy block claims an impossible length".to_owned(),
+            ));
+        }
+        if claimed > self.limit {
+            return Err(BatchError::DecompressedTooLarge { limit: self.limit });
+        }
+        let size = snap::raw::Decoder::new().decompress(compressed, room(buffer, claimed));
+        size.map(Some).map_err(|error| unreadable(&error))
     }
 
     fn next_block(&mut self) -> Result<&'a [u8], BatchError> {
@@ -275,6 +278,14 @@ impl<'a> SnappyReader<'a> {
     }
 }
 
-fn unreadable(error: &dyn std::error::Error) -> BatchError {
+pub(super) fn unreadable(error: &dyn std::error::Error) -> BatchError {
     BatchError::Compressed(error.to_string())
+}
+
+/// The first `bytes` of `buffer`, which grows if it is shorter. Old content is not cleared.
+pub(super) fn room(buffer: &mut Vec<u8>, bytes: usize) -> &mut [u8] {
+    if buffer.len() < bytes {
+        *buffer = vec![0; bytes];
+    }
+    &mut buffer[..bytes]
 }

@@ -1,4 +1,4 @@
-//! Records out of batches: a walk that copies nothing, a streaming reader, and an iterator of owned records.
+//! Records out of batches: a streaming reader and an iterator of owned records.
 //!
 //! A record is `length, attributes, timestamp delta, offset delta, key, value, headers`; every number but the attributes
 //! byte is a zigzag varint, every text or blob has its length before it, -1 meaning null (not allowed for header keys).
@@ -95,7 +95,7 @@ pub struct RecordHeader {
 }
 
 /// A record as it stands, before the batch's offset and timestamp are added.
-struct RawRecord<'a> {
+pub(super) struct RawRecord<'a> {
     timestamp_delta: i64,
     offset_delta: i32,
     key: Option<&'a [u8]>,
@@ -162,7 +162,7 @@ impl From<RawRecord<'_>> for ShortRecord {
 
 /// A record's time, or the log's if that stamped the batch.
 #[inline]
-fn timestamp(header: &BatchHeader, delta: i64) -> i64 {
+pub(super) fn timestamp(header: &BatchHeader, delta: i64) -> i64 {
     match header.attributes.timestamp_type() {
         TimestampType::CreateTime => header.base_timestamp.wrapping_add(delta),
         TimestampType::LogAppendTime => header.max_timestamp,
@@ -188,7 +188,7 @@ fn take_header<'a>(input: &mut &'a [u8]) -> Result<HeaderView<'a>, &'static str>
 
 /// Takes one record off uncompressed `input`.
 #[inline]
-fn take_record<'a>(input: &mut &'a [u8], index: i32) -> Result<RawRecord<'a>, BatchError> {
+pub(super) fn take_record<'a>(input: &mut &'a [u8], index: i32) -> Result<RawRecord<'a>, BatchError> {
     let malformed = |what| BatchError::Record { index, what };
     let length = take_varint(input).ok_or(malformed("bad length"))?;
     let length = usize::try_from(length).map_err(|_| malformed("negative length"))?;
@@ -197,104 +197,6 @@ fn take_record<'a>(input: &mut &'a [u8], index: i32) -> Result<RawRecord<'a>, Ba
         .ok_or(malformed("longer than its batch"))?;
     *input = rest;
     RawRecord::parse(body).map_err(malformed)
-}
-
-/// What a walk over a batch found. The greatest timestamp is that of the records, or of the batch if the log stamped it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Walk {
-    /// -1 if no record has a timestamp.
-    pub max_timestamp: i64,
-    /// -1 if no record has a timestamp.
-    pub min_timestamp: i64,
-    /// Offset delta of the first record with the greatest timestamp.
-    pub max_timestamp_delta: i32,
-    pub keyless_count: i32,
-}
-
-impl Walk {
-    const EMPTY: Walk = Walk {
-        max_timestamp: -1,
-        min_timestamp: -1,
-        max_timestamp_delta: 0,
-        keyless_count: 0,
-    };
-
-    #[inline]
-    fn note(&mut self, index: i32, timestamp: i64, keyless: bool) {
-        if timestamp > self.max_timestamp {
-            self.max_timestamp = timestamp;
-            self.max_timestamp_delta = index;
-        }
-        if index == 0 || timestamp < self.min_timestamp {
-            self.min_timestamp = timestamp;
-        }
-        self.keyless_count += i32::from(keyless);
-    }
-}
-
-/// Checks that a producer's batch is whole: as many records as the header says, their lengths adding up to its size and
-/// their offset deltas running 0, 1, … n-1. Compressed batches are decompressed piecewise, at most one record at a time
-/// in memory.
-///
-/// # Errors
-/// The first fault found.
-pub fn walk(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchError> {
-    let header = &batch.header;
-    let compression = header.attributes.compression()?;
-    let mut walk = Walk::EMPTY;
-    let mut check = |record: &ShortRecord, index: i32| {
-        if record.offset_delta != index {
-            return Err(BatchError::Record {
-                index,
-                what: "offset delta is not its index",
-            });
-        }
-        walk.note(index, timestamp(header, record.timestamp_delta), record.is_keyless);
-        Ok(())
-    };
-    if compression == Compression::None {
-        let mut rest = batch.payload();
-        for index in 0..header.record_count {
-            let record = match ShortRecord::take(&mut rest) {
-                Some(record) => record,
-                None => take_record(&mut rest, index)?.into(),
-            };
-            check(&record, index)?;
-        }
-        if !rest.is_empty() {
-            return Err(BatchError::TrailingBytes(header.record_count));
-        }
-    } else {
-        let mut reader = RecordReader::new(*batch, limit)?;
-        while let Some((raw, index)) = reader.next_raw()? {
-            check(&raw.into(), index)?;
-        }
-    }
-    if header.last_offset_delta != header.record_count - 1 {
-        return Err(BatchError::Record {
-            index: header.record_count,
-            what: "record count is not last offset delta + 1",
-        });
-    }
-    Ok(walk)
-}
-
-/// How many indexes [`keyless_records`] lists at most: an answer with more would help nobody.
-pub const KEYLESS_LISTED_MAX: usize = 1000;
-
-/// The indexes of the records without a key, for the answer to one who sent them to a compacted topic (KIP-467).
-///
-/// # Errors
-/// As [`walk`].
-pub fn keyless_records(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Vec<i32>, BatchError> {
-    let mut keyless = Vec::new();
-    let mut reader = RecordReader::new(*batch, limit)?;
-    while let Some((raw, index)) = reader.next_raw()? {
-        if raw.key.is_none() && keyless.len() < KEYLESS_LISTED_MAX {
-            keyless.push(index);
-        }
-    }
-    Ok(keyless)
 }
 
 /// Reads one batch record by record, holding one record (and one codec window) in memory.

@@ -2,7 +2,7 @@
 
 /// The longest encoding of an i32.
 pub(super) const VARINT_BYTES_MAX: usize = 5;
-const VARLONG_BYTES_MAX: usize = 10;
+pub(super) const VARLONG_BYTES_MAX: usize = 10;
 
 /// Takes an i64 off the front of `input`; `None` if it is cut short or too long.
 #[inline]

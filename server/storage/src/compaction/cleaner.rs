@@ -200,6 +200,12 @@ impl<D: Disk> Cleaning<D> {
                 remove_cleaned(&self.disk, &self.directory, replaced[0].base_offset)?;
                 continue;
             }
+            // Records without timestamps expire by the file's modification time, which compaction must not reset.
+            if output.active.largest_timestamp() < 0
+                && let Some(modified) = replaced[count - 1].log.modified()?
+            {
+                output.active.segment.log.set_modified(modified);
+            }
             let segment = output.finish(&self.disk, &self.directory)?;
             return Ok(Some(CleanedSegment { segment, replaced }));
         }

@@ -125,7 +125,10 @@ impl<D: Disk> View<D> {
         if lag_ms <= 0 {
             return Ok(false);
         }
-        let largest = segment.largest_timestamp(Wait::Allowed)?;
+        let largest = match segment.largest_timestamp(Wait::Allowed)? {
+            None => segment.log.modified()?,
+            largest => largest,
+        };
         Ok(largest.is_some_and(|largest| largest.millis() > now.millis().saturating_sub(lag_ms)))
     }
 

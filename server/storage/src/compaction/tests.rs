@@ -11,7 +11,7 @@ use model::record_batch::{
 use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use super::*;
-use crate::{AppendAs, Disk, LogOptions, Origin, PartitionLog, ReadRequest, SimDisk, Start, Wait};
+use crate::{AppendAs, Disk, File, LogOptions, Origin, PartitionLog, ReadRequest, SimDisk, Start, Wait};
 
 const DIRECTORY: &str = "/t-0";
 const NOW: i64 = 1_700_000_000_000;
@@ -730,4 +730,22 @@ fn a_segment_that_another_program_has_cleaned_is_believed() {
     other.log = open(&other.disk, options());
     assert_eq!(other.rows(), "0:a=1 1:b=1 3:c=1 5:d=1 7:k=4 8:e=1 9:z=1");
     assert_eq!(other.count(".bases"), 0, "what is of no use goes");
+}
+
+#[test]
+fn records_without_timestamps_are_as_old_as_their_file_before_and_after_compaction() {
+    let mut options = options();
+    options.compaction.lag_ms_min = DAY_MS;
+    let mut bench = Bench::new(options);
+    for row in ["a=1", "a=2"] {
+        bench.append(&batch(BatchOptions::default(), row, -1), Origin::Client);
+    }
+    bench.roll();
+    let written = Timestamp::from_millis(NOW);
+    bench.log.segments()[0].log.set_modified(written);
+    assert_eq!(bench.backlog().cleanable_bytes, 0);
+    bench.now += 2 * DAY_MS;
+    bench.clean();
+    assert_eq!(bench.rows(), "1:a=2");
+    assert_eq!(bench.log.segments()[0].log.modified().unwrap(), Some(written));
 }

@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use model::Timestamp;
 use rustix::io::Errno;
 use tracing::{error, info, warn};
 
@@ -503,6 +504,17 @@ impl<D: Disk> Disk for GuardedDisk<D> {
 impl<D: Disk> File for GuardedFile<D> {
     fn size_bytes(&self) -> io::Result<u64> {
         self.guard.note_read("asking for a file's size", self.file.size_bytes())
+    }
+
+    fn modified(&self) -> io::Result<Option<Timestamp>> {
+        self.guard
+            .note_read("reading a modification time", self.file.modified())
+    }
+
+    fn set_modified(&self, time: Timestamp) {
+        if self.guard.check().is_ok() {
+            self.file.set_modified(time);
+        }
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {

@@ -7,7 +7,9 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, UNIX_EPOCH};
 
+use model::Timestamp;
 use rustix::io::ReadWriteFlags;
 
 use super::{DirectoryEntry, Disk, File, OpenMode, Room, is_out_of_files};
@@ -136,6 +138,18 @@ impl Disk for RealDisk {
 impl File for RealFile {
     fn size_bytes(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
+    }
+
+    fn modified(&self) -> io::Result<Option<Timestamp>> {
+        let elapsed = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH).ok();
+        let millis = elapsed.and_then(|elapsed| i64::try_from(elapsed.as_millis()).ok());
+        Ok(millis.map(Timestamp::from_millis))
+    }
+
+    fn set_modified(&self, time: Timestamp) {
+        if let Ok(millis) = u64::try_from(time.millis()) {
+            let _ = self.0.set_modified(UNIX_EPOCH + Duration::from_millis(millis));
+        }
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {

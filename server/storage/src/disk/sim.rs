@@ -9,6 +9,8 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use model::Timestamp;
+
 use super::{DirectoryEntry, Disk, File, OpenMode, Room};
 
 /// What writes are torn at.
@@ -86,6 +88,8 @@ struct Node {
     bytes: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<Change>,
+    /// The simulated disk has no clock: only [`File::set_modified`] sets this.
+    modified: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug)]
@@ -526,6 +530,14 @@ impl SimFile {
 impl File for SimFile {
     fn size_bytes(&self) -> io::Result<u64> {
         self.node(Operation::Read, |node| node.bytes.len() as u64)
+    }
+
+    fn modified(&self) -> io::Result<Option<Timestamp>> {
+        self.node(Operation::Read, |node| node.modified)
+    }
+
+    fn set_modified(&self, time: Timestamp) {
+        let _ = self.node(Operation::Write, |node| node.modified = Some(time));
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {

@@ -10,7 +10,7 @@ use std::io::IoSlice;
 use model::record_batch::{BatchHeader, HEADER_BYTES, TimestampType};
 use model::{LeaderEpoch, Timestamp};
 
-use super::validation::{Prepared, prepare, sound_batch};
+use super::validation::{IncomingBatch, Prepared};
 use super::{AppendError, Appended, Note, Origin, PartitionLog, marker};
 use crate::disk::Disk;
 
@@ -64,16 +64,17 @@ impl<D: Disk> PartitionLog<D> {
     /// it; a write that fails takes all that were in it.
     pub fn append_all<'a>(
         &mut self,
-        batches: impl IntoIterator<Item = &'a [u8]>,
+        batches: impl IntoIterator<Item = impl Into<IncomingBatch<'a>>>,
         epoch: LeaderEpoch,
         origin: Origin,
         now: Timestamp,
     ) -> Vec<Result<Appended, AppendError>> {
         let mut outcomes = Vec::new();
         let mut gathered = Gathered::default();
-        for records in batches {
+        for batch in batches {
+            let batch = batch.into();
             let outcome = loop {
-                match self.gather(records, &mut gathered, epoch, origin, now) {
+                match self.gather(batch, &mut gathered, epoch, origin, now) {
                     Ok(Some(appended)) => break Ok(appended),
                     Ok(None) => self.write_gathered(&mut gathered, &mut outcomes, now),
                     Err(error) => break Err(error),
@@ -94,7 +95,7 @@ impl<D: Disk> PartitionLog<D> {
     /// What becomes of a batch once it is written, or was written before; `None` where the others are to be written first.
     fn gather<'a>(
         &self,
-        records: &'a [u8],
+        batch: IncomingBatch<'a>,
         gathered: &mut Gathered<'a>,
         epoch: LeaderEpoch,
         origin: Origin,
@@ -103,13 +104,15 @@ impl<D: Disk> PartitionLog<D> {
         if self.is_offline() {
             return Err(AppendError::Offline);
         }
-        let batch = sound_batch(records, &self.options, origin)?;
+        let Prepared {
+            mut header, payload, ..
+        } = batch.validate(&self.options, origin, now)?;
         if origin != Origin::Quorum {
-            match gathered.sequel(&batch.header) {
+            match gathered.sequel(&header) {
                 Sequel::OfGathered => {}
                 Sequel::Unclear => return Ok(None),
                 Sequel::OfTheLog => {
-                    if let Some(duplicate) = self.producers.check(&batch.header)? {
+                    if let Some(duplicate) = self.producers.check(&header)? {
                         let stamped = self.options.timestamp_type == TimestampType::LogAppendTime;
                         return Ok(Some(Appended {
                             first_offset: duplicate.first_offset,
@@ -123,7 +126,6 @@ impl<D: Disk> PartitionLog<D> {
                 }
             }
         }
-        let Prepared { mut header, payload } = prepare(&batch, &self.options, origin, now)?;
         let end = gathered.notes.last().map(|(last, _)| last.next_offset());
         header.base_offset = end.unwrap_or_else(|| self.log_end_offset()).get();
         header.partition_leader_epoch = self.latest_epoch().map_or(epoch, |latest| latest.max(epoch)).get();

@@ -121,6 +121,23 @@ on_both_disks! {
     lost_or_senseless_indexes_change_no_answer => index_suite;
     a_truncated_log_goes_on_at_its_new_end => truncate_suite;
     retention_goes_by_time_size_and_log_start => retention_suite;
+    records_without_timestamps_expire_by_modification_time => untimed_retention_suite;
+}
+
+fn untimed_retention_suite<D: Disk>(disk: &D, path: &Path) {
+    let options = LogOptions {
+        retention_ms: Some(1000),
+        ..LogOptions::default()
+    };
+    let (mut log, _) = open(disk, path, options, Start::default());
+    for time in [Timestamp::from_millis(-1), NOW] {
+        log.append(&batch_with(BatchOptions::default(), &["v"], time), CLIENT, NOW)
+            .unwrap();
+        log.roll(NOW).unwrap();
+    }
+    log.segments()[0].log.set_modified(at(500));
+    let mut removed_at = |time| log.enforce_retention(at(time), Offset::new(2)).unwrap().segments;
+    assert_eq!((removed_at(1500), removed_at(1501)), (0, 2));
 }
 
 fn offsets_suite<D: Disk>(disk: &D, path: &Path) {

@@ -5,9 +5,11 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
 use model::record_batch::{
-    Attributes, Batch, BatchBuilder, BatchError, BatchHeader, BatchOptions, BatchProducer, Compression, HEADER_BYTES,
-    RecordReader, TimestampType, Walk, keyless_records, walk,
+    Attributes, Batch, BatchBuilder, BatchError, BatchHeader, BatchOptions, BatchProducer, Compression,
+    DecompressionLimit, HEADER_BYTES, RECORDS_LISTED_MAX, RecordReader, TimestampType, Walk, keyless_records,
+    records_with_timestamp, walk,
 };
 use model::{ErrorCode, Timestamp};
 
@@ -16,15 +18,12 @@ use crate::disk;
 use crate::options::{CompressionPolicy, LogOptions};
 use crate::producer_state::ProducerError;
 
-/// How many records an error names at most.
-const RECORDS_NAMED_MAX: usize = 1000;
-
 /// Why a batch is not appended.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
     #[error("the batch is damaged")]
     Corrupt(#[source] BatchError),
-    #[error("batch of {size_bytes} bytes is larger than the {size_bytes_max} allowed")]
+    #[error("record batch of {size_bytes} bytes exceeds the limit of {size_bytes_max} bytes (max.message.bytes)")]
     TooLarge { size_bytes: usize, size_bytes_max: usize },
     #[error("{0}")]
     InvalidBatch(&'static str),
@@ -32,6 +31,8 @@ pub enum AppendError {
     InvalidRecords { what: &'static str, records: Vec<i32> },
     #[error("{} of the records have a timestamp outside of the allowed range", .records.len())]
     InvalidTimestamp { records: Vec<i32> },
+    #[error("a producer must not set the timestamp type to LogAppendTime")]
+    InvalidTimestampType { records: Vec<i32> },
     #[error("the producer's batch is refused")]
     Producer(#[from] ProducerError),
     #[error("offset {first} does not follow the log's end {log_end}")]
@@ -61,10 +62,16 @@ impl AppendError {
             AppendError::Corrupt(BatchError::OffsetOverflow) => ErrorCode::InvalidRecord,
             AppendError::Corrupt(BatchError::Record { .. } | BatchError::TrailingBytes(_)) => ErrorCode::InvalidRecord,
             AppendError::Corrupt(BatchError::DecompressedTooLarge { .. }) => ErrorCode::InvalidRecord,
+            // The checksum is right, so the batch was built that way. CORRUPT_MESSAGE would make the producer retry it.
+            AppendError::Corrupt(BatchError::Compressed(_) | BatchError::UnknownCompression(_)) => {
+                ErrorCode::InvalidRecord
+            }
             AppendError::Corrupt(_) => ErrorCode::CorruptMessage,
             AppendError::TooLarge { .. } => ErrorCode::MessageTooLarge,
             AppendError::InvalidBatch(_) | AppendError::InvalidRecords { .. } => ErrorCode::InvalidRecord,
-            AppendError::InvalidTimestamp { .. } => ErrorCode::InvalidTimestamp,
+            AppendError::InvalidTimestamp { .. } | AppendError::InvalidTimestampType { .. } => {
+                ErrorCode::InvalidTimestamp
+            }
             AppendError::Producer(ProducerError::Fenced { .. }) => ErrorCode::InvalidProducerEpoch,
             AppendError::Producer(ProducerError::OutOfOrder { .. }) => ErrorCode::OutOfOrderSequenceNumber,
             AppendError::OffsetsGoBack { .. } | AppendError::OffsetsExhausted => ErrorCode::UnknownServerError,
@@ -96,18 +103,86 @@ impl From<BatchError> for AppendError {
     }
 }
 
+/// One batch for a leader to append.
+#[derive(Clone, Copy, Debug)]
+pub enum IncomingBatch<'a> {
+    /// As it was sent. The log validates it.
+    Raw(&'a [u8]),
+    Validated(&'a ValidatedBatch),
+}
+
+impl<'a> From<&'a [u8]> for IncomingBatch<'a> {
+    fn from(records: &'a [u8]) -> Self {
+        IncomingBatch::Raw(records)
+    }
+}
+
+impl<'a> IncomingBatch<'a> {
+    pub(super) fn validate(
+        self,
+        options: &LogOptions,
+        origin: Origin,
+        now: Timestamp,
+    ) -> Result<Prepared<'a>, AppendError> {
+        match self {
+            IncomingBatch::Raw(records) => prepare(&sound_batch(records, options, origin)?, options, origin, now),
+            IncomingBatch::Validated(batch) => Ok(Prepared {
+                header: batch.header,
+                payload: Cow::Borrowed(&batch.payload),
+                inspected_bytes: batch.inspected_bytes,
+            }),
+        }
+    }
+}
+
+/// A producer's batch that has passed all checks that do not depend on the log's content. Making one needs no access to
+/// the log, so decompression can run on any thread without holding up other writers.
+#[derive(Debug)]
+pub struct ValidatedBatch {
+    header: BatchHeader,
+    payload: Bytes,
+    inspected_bytes: usize,
+}
+
+impl ValidatedBatch {
+    /// Validates `records` and converts them to the topic's compression.
+    ///
+    /// # Errors
+    /// The error that appending `records` with [`Origin::Client`] would give.
+    pub fn new(records: &Bytes, options: &LogOptions, now: Timestamp) -> Result<Self, AppendError> {
+        let prepared = IncomingBatch::Raw(records).validate(options, Origin::Client, now)?;
+        Ok(ValidatedBatch {
+            header: prepared.header,
+            payload: match prepared.payload {
+                Cow::Borrowed(payload) => records.slice_ref(payload),
+                Cow::Owned(payload) => payload.into(),
+            },
+            inspected_bytes: prepared.inspected_bytes,
+        })
+    }
+
+    /// The size of the batch in the log.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.header.size_bytes()
+    }
+
+    /// The uncompressed size of the records, or 0 if validation did not read them.
+    #[must_use]
+    pub fn inspected_bytes(&self) -> usize {
+        self.inspected_bytes
+    }
+}
+
 /// A batch ready to be written but for its offset and epoch.
 pub(super) struct Prepared<'a> {
     pub(super) header: BatchHeader,
     pub(super) payload: Cow<'a, [u8]>,
+    inspected_bytes: usize,
 }
 
 /// The one batch in `records`, its header and checksum checked: what every later step relies on.
-pub(super) fn sound_batch<'a>(
-    records: &'a [u8],
-    options: &LogOptions,
-    origin: Origin,
-) -> Result<Batch<'a>, AppendError> {
+fn sound_batch<'a>(records: &'a [u8], options: &LogOptions, origin: Origin) -> Result<Batch<'a>, AppendError> {
     let (batch, rest) = Batch::split_first(records)?;
     let header = &batch.header;
     if !rest.is_empty() {
@@ -149,7 +224,7 @@ pub(super) fn sound_batch<'a>(
 }
 
 /// Applies the topic's rules to a sound batch.
-pub(super) fn prepare<'a>(
+fn prepare<'a>(
     batch: &Batch<'a>,
     options: &LogOptions,
     origin: Origin,
@@ -161,6 +236,7 @@ pub(super) fn prepare<'a>(
         return Ok(Prepared {
             header,
             payload: Cow::Borrowed(batch.payload()),
+            inspected_bytes: 0,
         });
     }
     let target = match options.compression {
@@ -170,6 +246,20 @@ pub(super) fn prepare<'a>(
         } if wanted != compression => Some((wanted, level)),
         _ => None,
     };
+    let is_marked = header.attributes.timestamp_type() == TimestampType::LogAppendTime;
+    if is_marked && (options.timestamp_type == TimestampType::LogAppendTime || header.max_timestamp == -1) {
+        let records = (0..header.record_count).take(RECORDS_LISTED_MAX).collect();
+        return Err(AppendError::InvalidTimestampType { records });
+    }
+    // As in Kafka, a CreateTime topic clears the mark. Consumers then see the records' own timestamps, so those count.
+    let mut unmarked = *batch;
+    unmarked.header = header.with_max_timestamp(TimestampType::CreateTime, header.max_timestamp);
+    let batch = &unmarked;
+    // Recompression holds all records in memory, so it has a lower cap than validation, which streams.
+    let limit = match target {
+        Some(_) => DecompressionLimit::bytes(options.decompression_limit.get().min(DecompressionLimit::DEFAULT.get())),
+        None => options.decompression_limit,
+    };
     // Some clients send no greatest timestamp; then only the records know it.
     let unstamped = header.max_timestamp < header.base_timestamp;
     let is_opened = compression == Compression::None
@@ -177,12 +267,9 @@ pub(super) fn prepare<'a>(
         || options.compact
         || options.timestamp_before_max_ms != i64::MAX
         || target.is_some()
+        || is_marked
         || unstamped;
-    let found = if is_opened {
-        Some(walk(batch, options.decompression_limit)?)
-    } else {
-        None
-    };
+    let found = if is_opened { Some(walk(batch, limit)?) } else { None };
     if options.compact && !header.attributes.is_control() && found.is_some_and(|found| found.keyless_count > 0) {
         let records = keyless_records(batch, options.decompression_limit)?;
         return Err(AppendError::InvalidRecords {
@@ -190,31 +277,28 @@ pub(super) fn prepare<'a>(
             records,
         });
     }
-    let header = match options.timestamp_type {
+    let mut stamped = match options.timestamp_type {
         TimestampType::LogAppendTime => header.with_max_timestamp(TimestampType::LogAppendTime, now.millis()),
         TimestampType::CreateTime => {
             check_timestamps(batch, found.as_ref(), options, now)?;
-            let create_time = header.attributes.timestamp_type() == TimestampType::CreateTime;
-            let max_timestamp = match &found {
-                Some(found) if create_time => found.max_timestamp,
-                _ => header.max_timestamp,
-            };
+            let max_timestamp = found.map_or(header.max_timestamp, |found| found.max_timestamp);
             header.with_max_timestamp(TimestampType::CreateTime, max_timestamp)
         }
     };
-    match target {
-        Some((compression, level)) => recompress(batch, &header, compression, level, options),
+    let (header, payload) = match target {
+        Some((compression, level)) => recompress(batch, &stamped, compression, level, options)?,
         None => {
-            let mut sealed = header;
-            if header != batch.header {
-                sealed.seal(batch.payload());
+            if stamped != header {
+                stamped.seal(batch.payload());
             }
-            Ok(Prepared {
-                header: sealed,
-                payload: Cow::Borrowed(batch.payload()),
-            })
+            (stamped, Cow::Borrowed(batch.payload()))
         }
-    }
+    };
+    Ok(Prepared {
+        header,
+        payload,
+        inspected_bytes: found.map_or(0, |found| found.records_bytes),
+    })
 }
 
 /// `message.timestamp.before.max.ms` and `.after.max.ms`: how far from the broker's clock a producer's times may lie.
@@ -235,15 +319,7 @@ fn check_timestamps(
     if !is_outside(max) && (min >= earliest || options.timestamp_before_max_ms == i64::MAX) {
         return Ok(());
     }
-    let mut records = Vec::new();
-    let mut reader = RecordReader::new(*batch, options.decompression_limit)?;
-    let mut index = 0;
-    while let Some(record) = reader.next_record()? {
-        if is_outside(record.timestamp.millis()) && records.len() < RECORDS_NAMED_MAX {
-            records.push(index);
-        }
-        index += 1;
-    }
+    let records = records_with_timestamp(batch, options.decompression_limit, is_outside)?;
     if records.is_empty() {
         Ok(())
     } else {
@@ -257,7 +333,7 @@ fn recompress<'a>(
     compression: Compression,
     level: Option<i32>,
     options: &LogOptions,
-) -> Result<Prepared<'a>, AppendError> {
+) -> Result<(BatchHeader, Cow<'a, [u8]>), AppendError> {
     let attributes: Attributes = header.attributes;
     let log_append_time = match attributes.timestamp_type() {
         TimestampType::CreateTime => None,
@@ -298,8 +374,5 @@ fn recompress<'a>(
         });
     }
     let header = BatchHeader::parse(&bytes)?;
-    Ok(Prepared {
-        header,
-        payload: Cow::Owned(bytes[HEADER_BYTES..].to_vec()),
-    })
+    Ok((header, Cow::Owned(bytes[HEADER_BYTES..].to_vec())))
 }

@@ -100,14 +100,14 @@ fn compressed_batches_are_kept_as_they_are_unless_a_rule_opens_them() {
         log.append(&bytes, CLIENT, NOW).map_err(|error| error.error_code())
     };
     assert!(broken(LogOptions::default()).is_ok());
-    let corrupt = Some(ErrorCode::CorruptMessage);
+    let invalid = Some(ErrorCode::InvalidRecord);
     assert_eq!(
         broken(LogOptions {
             compact: true,
             ..LogOptions::default()
         })
         .err(),
-        corrupt
+        invalid
     );
     assert_eq!(
         broken(LogOptions {
@@ -115,7 +115,7 @@ fn compressed_batches_are_kept_as_they_are_unless_a_rule_opens_them() {
             ..LogOptions::default()
         })
         .err(),
-        corrupt
+        invalid
     );
     let compression = CompressionPolicy::Fixed {
         compression: Compression::Lz4,
@@ -127,7 +127,7 @@ fn compressed_batches_are_kept_as_they_are_unless_a_rule_opens_them() {
             ..LogOptions::default()
         })
         .err(),
-        corrupt
+        invalid
     );
 }
 
@@ -264,5 +264,44 @@ fn records_from_too_far_a_time_are_named() {
         });
         untimed.append(Timestamp::from_millis(-1), None, None, &[]).unwrap();
         log.append(&untimed.build().unwrap(), CLIENT, NOW).unwrap();
+    }
+}
+
+#[test]
+fn a_batch_marked_with_append_time_is_refused_or_gets_the_timestamps_of_its_records() {
+    let marked = BatchOptions {
+        log_append_time: Some(at(-9)),
+        ..BatchOptions::default()
+    };
+    let marked = batch_with(marked, &["a", "b"], NOW);
+    let (_, mut log) = sim_log(LogOptions::default());
+    assert_eq!(log.append(&marked, CLIENT, NOW).unwrap().max_timestamp, Some(at(1)));
+    log.set_options(LogOptions {
+        timestamp_type: TimestampType::LogAppendTime,
+        ..LogOptions::default()
+    });
+    assert_eq!(refused(&mut log, &marked).error_code(), ErrorCode::InvalidTimestamp);
+}
+
+#[test]
+fn a_batch_validated_ahead_is_stored_and_deduplicated_like_a_raw_one() {
+    for compression in Compression::ALL {
+        let options = LogOptions {
+            compression: CompressionPolicy::Fixed {
+                compression,
+                level: None,
+            },
+            ..LogOptions::default()
+        };
+        let sent = idempotent(0, &["a", "b"]);
+        let validated = ValidatedBatch::new(&sent, &options, NOW).unwrap();
+        let stored = [IncomingBatch::Raw(&sent), IncomingBatch::Validated(&validated)].map(|batch| {
+            let (_, mut log) = sim_log(options.clone());
+            let outcomes = log.append_all([batch, batch], EPOCH, Origin::Client, NOW);
+            assert!(outcomes[1].as_ref().unwrap().is_duplicate);
+            read(&log, 0).unwrap().bytes
+        });
+        assert_eq!(stored[0], stored[1]);
+        assert_eq!(stored[0].len(), validated.size_bytes());
     }
 }

@@ -1,0 +1,118 @@
+//! A walk gives the same result however the records are compressed and split into chunks.
+
+use std::io::Write;
+
+use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
+
+use super::*;
+use crate::Timestamp;
+use crate::record_batch::{BatchBuilder, BatchOptions, Compression, HEADER_BYTES, compress};
+
+const CODECS: [Compression; 4] = [
+    Compression::Gzip,
+    Compression::Snappy,
+    Compression::Lz4,
+    Compression::Zstd,
+];
+
+fn plain_batch(value_bytes: usize) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    let value = vec![7; value_bytes];
+    for (delta, time, key) in [(0, 5, Some(&b"key"[..])), (1, 1 << 40, None), (2, 3, Some(b""))] {
+        let headers = [(&b"a"[..], Some(&b"b"[..])), (b"c", None)];
+        let time = Timestamp::from_millis(time);
+        builder
+            .append_at(delta, time, key, Some(&value), headers.into_iter())
+            .unwrap();
+    }
+    builder.build().unwrap().to_vec()
+}
+
+fn plain_records(value_bytes: usize) -> Vec<u8> {
+    plain_batch(value_bytes).split_off(HEADER_BYTES)
+}
+
+/// Walks `payload` under the header of [`plain_batch`].
+fn walk_payload(compression: Compression, payload: &[u8]) -> Result<Walk, BatchError> {
+    let mut bytes = [&plain_batch(0)[..HEADER_BYTES], payload].concat();
+    let length = i32::try_from(bytes.len() - 12).unwrap();
+    bytes[8..12].copy_from_slice(&length.to_be_bytes());
+    bytes[22] = compression.code();
+    walk(&Batch::split_first(&bytes).unwrap().0, DecompressionLimit::DEFAULT)
+}
+
+fn lz4(info: FrameInfo, records: &[u8], block_bytes: usize) -> Vec<u8> {
+    let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
+    for block in records.chunks(block_bytes) {
+        encoder.write_all(block).unwrap();
+        encoder.flush().unwrap();
+    }
+    encoder.finish().unwrap()
+}
+
+#[test]
+fn records_larger_than_a_chunk_are_walked() {
+    let records = plain_records(300_000);
+    let expected = walk_payload(Compression::None, &records).unwrap();
+    assert_eq!(
+        (expected.max_timestamp, expected.records_bytes),
+        (1 << 40, records.len())
+    );
+    for codec in CODECS {
+        assert_eq!(
+            walk_payload(codec, &compress(codec, None, &records).unwrap()),
+            Ok(expected)
+        );
+    }
+    let one_block = lz4(FrameInfo::new().block_size(BlockSize::Max4MB), &records, records.len());
+    assert_eq!(walk_payload(Compression::Lz4, &one_block), Ok(expected));
+}
+
+#[test]
+fn split_records_are_judged_like_whole_ones_after_any_bit_flip() {
+    let records = plain_records(3);
+    for bit in 0..records.len() * 8 {
+        let mut records = records.clone();
+        records[bit / 8] ^= 1 << (bit % 8);
+        let expected = walk_payload(Compression::None, &records).ok();
+        for block_bytes in [1, 7, 30] {
+            let payload = lz4(FrameInfo::new(), &records, block_bytes);
+            assert_eq!(walk_payload(Compression::Lz4, &payload).ok(), expected, "bit {bit}");
+        }
+    }
+}
+
+#[test]
+fn a_truncated_payload_is_refused_and_does_not_affect_the_next_batch() {
+    for codec in CODECS {
+        let payload = compress(codec, None, &plain_records(50)).unwrap();
+        for length in 0..payload.len() {
+            assert!(walk_payload(codec, &payload[..length]).is_err(), "{codec:?} {length}");
+            walk_payload(codec, &payload).unwrap();
+        }
+    }
+}
+
+#[test]
+fn gzip_members_and_zstd_frames_may_be_concatenated() {
+    let records = plain_records(50);
+    for codec in [Compression::Gzip, Compression::Zstd] {
+        let parts = [&records[..20], &[], &records[20..]].map(|part| compress(codec, None, part).unwrap());
+        walk_payload(codec, &parts.concat()).unwrap();
+    }
+}
+
+#[test]
+fn lz4_checksums_are_verified_and_linked_blocks_are_refused() {
+    let records = plain_records(50);
+    let info = FrameInfo::new().block_checksums(true).content_checksum(true);
+    let payload = lz4(info.content_size(Some(records.len() as u64)), &records, 100);
+    walk_payload(Compression::Lz4, &payload).unwrap();
+    for at in 0..payload.len() {
+        let mut damaged = payload.clone();
+        damaged[at] ^= 1;
+        assert!(walk_payload(Compression::Lz4, &damaged).is_err(), "byte {at}");
+    }
+    let linked = lz4(FrameInfo::new().block_mode(BlockMode::Linked), &records, 100);
+    assert!(walk_payload(Compression::Lz4, &linked).is_err());
+}
