@@ -9,7 +9,7 @@ use std::path::Path;
 use anyhow::Context;
 
 const PAGE: &str = "docs/compatibility.md";
-const HEADING: &str = "## What shows it";
+const HEADING: &str = "## Test coverage";
 
 pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let page = std::fs::read_to_string(root.join(PAGE)).with_context(|| format!("read {PAGE}"))?;
