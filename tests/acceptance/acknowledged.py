@@ -1,8 +1,8 @@
-"""A workload of unique values and the check of what became of them.
+"""A workload of unique values, and a check that no acknowledged value is lost.
 
-One idempotent producer with acks=all lives through every fault and sends unique values; each delivery report is an
-acknowledgement of a value at a partition and an offset. Afterwards the topic is read whole. Every acknowledged value must
-be there, once, at its offset; a value without acknowledgement may be there once or not at all; offsets never repeat.
+One idempotent producer with acks=all runs through every fault and records the partition and offset of each acknowledged
+value. The topic is then read in full. Every acknowledged value must appear once, at its offset. An unacknowledged value
+may appear at most once. Offsets never repeat.
 """
 
 import collections
@@ -100,7 +100,7 @@ class Workload:
         return ends
 
     def abandon(self):
-        """Stops sending and forgets what is under way: its fate is open."""
+        """Stops sending and forgets what is in flight: its fate is open."""
         self._running = False
         self._thread.join()
         self._producer.purge()
@@ -162,7 +162,7 @@ def read_all(bootstrap, topic, partitions):
     try:
         while len(at_end) < partitions:
             if time.monotonic() > deadline:
-                raise TimeoutError(f"read {sum(map(len, found.values()))} records, then nothing more came")
+                raise TimeoutError(f"read {sum(map(len, found.values()))} records, then timed out")
             for message in consumer.consume(1000, timeout=1):
                 if message.error() is None:
                     number = int(message.value().split(b".", 1)[0])
@@ -190,7 +190,7 @@ def differences(acknowledged, found):
             places[number].append((partition, offset))
     for number, where in places.items():
         if len(where) > 1:
-            wrong.append(f"value {number} is there {len(where)} times: {where}")
+            wrong.append(f"value {number} appears {len(where)} times: {where}")
     for number, place in acknowledged.items():
         if number not in places:
             wrong.append(f"value {number}, acknowledged at {place}, is lost")

@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
-"""Flipped bits on the disk: all records outside the batch that was hit are served as they were written, nothing else is.
+"""Flips bits on disk and checks that undamaged batches are served unchanged and damaged ones are not served.
 
-A node is filled with plain and compacted topics under all codecs, in sealed and active segments, and ended: once cleanly,
-once by kill -9. From then on each round takes a copy of its data, flips one bit in a random file of each partition (log,
-index, time index, producer snapshot, epochs), or one in the checkpoints of the directory, starts the node over it, reads
-every partition by raw Fetch requests and compares the bytes with those that were in the files:
-- what was not hit is there, byte for byte; a damaged batch is refused with CORRUPT_MESSAGE, and a client that seeks past
-  it goes on; the end of the log stands, and a new record is appended there;
-- only the last batch of a log that was killed may be gone, if it lay behind the recorded recovery point;
-- what lies beside the log changes no answer. The metrics count what is damaged;
-- of the committed offsets of groups only those are missing that stood in a damaged batch.
-At the end the scrubber has to find by itself what nobody has read.
+A node is filled with plain and compacted topics of every codec, in sealed and active segments. It is stopped once
+cleanly and once with kill -9. Each round copies the data and flips one bit in a random file of each partition (log,
+index, time index, producer snapshot, epochs) or in the directory's checkpoints. It then starts the node, reads every
+partition with raw Fetch requests and compares the bytes with the original files:
+
+- Undamaged batches are identical. A damaged batch fails with CORRUPT_MESSAGE, and a client can seek past it.
+- The log end offset is unchanged, and a new record is appended there.
+- Only the last batch of a killed log may be lost, and only if it is past the recorded recovery point.
+- Damage to the other files changes no response. The metrics count the damage.
+- Committed group offsets are lost only if they were in a damaged batch.
+
+Finally, the scrubber must find damage that no client has read.
 
     bit-flips.py [--flips 1000] [--seed N] [--keep]
 """
@@ -138,7 +140,7 @@ class Client:
         at = 4 + 4 + 2 + len(topic) + 4
         _, error, high_watermark, _, aborted = struct.unpack_from(">ihqqi", answer, at)
         if aborted > 0:
-            raise RuntimeError("there are no transactions here")
+            raise RuntimeError("unexpected transactions")
         at += 26
         length = struct.unpack_from(">i", answer, at)[0]
         return error, high_watermark, answer[at + 4 : at + 4 + max(length, 0)]
@@ -157,7 +159,7 @@ def metric(server, name):
     for line in text.splitlines():
         if line.startswith(f"{name} "):
             return float(line.split()[1])
-    raise RuntimeError(f"there is no metric {name}")
+    raise RuntimeError(f"missing metric {name}")
 
 
 def topics():
@@ -345,7 +347,7 @@ def judge(client, partition, hit, may_be_cut, is_appended):
         wrong.append(f"batches at {missing[:5]} are not served")
     foreign = sorted(first for first in found if found[first] != expected.get(first))
     if foreign:
-        wrong.append(f"batches at {foreign[:5]} are not what was written")
+        wrong.append(f"batches at {foreign[:5]} differ from the written ones")
     is_cut = hit is not None and may_be_cut and high_watermark == hit.first and hit is partition.batches[-1]
     if high_watermark != partition.end and not is_cut:
         wrong.append(f"the end is {high_watermark} instead of {partition.end}")
@@ -421,7 +423,7 @@ class Rounds:
                 self.wrong += [f"{source.name}: {where}: {line}" for line in wrong]
         counted = metric(server, "millstream_log_damaged_ranges")
         if counted != damaged:
-            self.wrong.append(f"{source.name}: {damaged} ranges are damaged, the metric says {counted}")
+            self.wrong.append(f"{source.name}: {damaged} ranges are damaged, the metric reports {counted}")
         appending.close()
 
     def scrubbed(self, server, hits):
@@ -475,7 +477,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
     parser.add_argument("--flips", type=int, default=1000)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--keep", action="store_true", help="leave the data where it is")
+    parser.add_argument("--keep", action="store_true", help="keep the data directory")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
     dice = random.Random(options.seed)

@@ -1,8 +1,8 @@
-"""What the checks of compaction share: when a log is clean, what is left in it, the same files under another server.
+"""Helpers for the compaction tests: wait for cleaning, list the remaining records, open a log with another server.
 
-Segments end where a test says so: topics have `segment.ms` of an hour, and a record whose time is two hours after the
-one before begins a new segment, on Kafka and on Millstream. Nothing is cleaned before `clean` says so, since a dirty
-share of more than 1 does not exist.
+Tests control segment boundaries. Topics have a `segment.ms` of one hour, so a record two hours after the previous one
+starts a new segment, on Kafka and on Millstream. Nothing is cleaned until `clean` is called, because the dirty ratio
+cannot exceed 1.
 """
 
 import pathlib
@@ -150,7 +150,7 @@ def delivered(error, _message):
 
 def flush(sender):
     if sender.flush(60):
-        raise AssertionError("records are left unsent")
+        raise AssertionError("some records were not sent")
 
 
 def read(server, topic, start=OFFSET_BEGINNING, isolation="read_committed", limit=None):
@@ -216,7 +216,7 @@ def dump(server, topic, partition=0, *more):
     ended = subprocess.run(command, capture_output=True, text=True)
     batches = re.findall(r"isvalid: (\w+)", ended.stdout)
     if ended.returncode or "false" in batches or not batches:
-        raise AssertionError(f"dump-log ended with {ended.returncode}: {set(batches)}\n{ended.stderr}")
+        raise AssertionError(f"dump-log exited with {ended.returncode}: {set(batches)}\n{ended.stderr}")
     return ended.stdout
 
 

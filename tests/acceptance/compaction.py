@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
-"""Compaction from outside, with Apache Kafka 4.4.0 beside it.
+"""Black-box tests of compaction, compared with Apache Kafka 4.4.0.
 
     compaction.py [--only PART,...] [--messages N] [--mib N] [--keys N] [--record-bytes N]
 
-tester   Kafka's LogCompactionTester over this node, for each codec; the topic must really become smaller
-same     one log, written through Kafka, compacted by both: what consumers see is the same
-worked   the worked example of a compacted topic with a tombstone, on both
-offsets  the offsets of groups: many commits, cleaned, killed, and still right
-large    --mib of data with --keys keys, compacted by both: exactly the last value of each key is left
+- tester: Kafka's LogCompactionTester runs against the node for each codec. The topic must shrink.
+- same: both servers compact one log that Kafka wrote. Consumers see the same records.
+- worked: the worked example of a compacted topic with a tombstone, on both servers.
+- offsets: group offsets are correct after many commits, cleaning and kill -9.
+- large: both servers compact --mib of data with --keys keys. Exactly the last value of each key remains.
 
-The large one prints megabytes a second and CPU seconds of the cleaner's threads; `--mib 1024 --keys 100000` is the size
-that says something. Files are in the page cache.
+`large` prints megabytes per second and the CPU seconds of the cleaner threads. Use `--mib 1024 --keys 100000` for
+meaningful figures. Files are in the page cache.
 """
 
 import argparse
@@ -116,7 +116,7 @@ def one_tester(server, codec, messages, directory):
         tool.kill()
         tool.wait()
     text = "".join(said)
-    expect(code == 0, f"the tester ended with {code}:\n{text}")
+    expect(code == 0, f"the tester exited with {code}:\n{text}")
     expect(report, f"the tester never slept:\n{text}")
     verdict = re.search(r"Validated (\d+) values, (\d+) mismatches", text)
     expect(verdict is not None and int(verdict[1]) > 0 and verdict[2] == "0", f"the tester's verdict:\n{text}")
@@ -129,7 +129,7 @@ def one_tester(server, codec, messages, directory):
 def compact_now(server, said):
     topic = re.search(r"(log-cleaner-test-[\w-]+)", said)[1]
     before = compacted.segments(server, topic)
-    expect(len(before) > 2, f"{topic} has segments of {list(before.values())} bytes: too few to say anything")
+    expect(len(before) > 2, f"{topic} has segments of {list(before.values())} bytes: too few for this test")
     compacted.clean(server, topic)
     total, left = sum(before.values()), compacted.size(server, topic)
     active = list(before.values())[-1]
@@ -222,11 +222,11 @@ def compare(servers, topic, tombstones=None, isolations=("read_committed", "read
     kafka, ours = servers
     for isolation in isolations:
         theirs = compacted.read(kafka, topic, isolation=isolation)
-        equal(compacted.read(ours, topic, isolation=isolation), theirs, f"what is left, {isolation}")
+        equal(compacted.read(ours, topic, isolation=isolation), theirs, f"remaining records, {isolation}")
     for start in range(0, theirs[-1][0], 997):
         first = [compacted.read(server, topic, start=start, limit=1)[:1] for server in servers]
         equal(first[1], first[0], f"the first record from {start} on")
-    equal(compacted.ends(ours, topic), compacted.ends(kafka, topic), "where the log begins and ends")
+    equal(compacted.ends(ours, topic), compacted.ends(kafka, topic), "log start and end offsets")
     sealed = max(compacted.segments(ours, topic))
     found = sum(value is None for offset, _, value, *_ in theirs if offset < sealed)
     expect(tombstones is None or tombstones == (found > 0), f"there are {found} tombstones")
@@ -287,7 +287,7 @@ def worked_example(server):
     expected = [row for row in expected if "k3" not in row] + ["12 k9:v12"]
     equal(left(), expected, "after the tombstone's time")
     compacted.dump(server, topic)
-    return f"left are {', '.join(left())}"
+    return f"remaining: {', '.join(left())}"
 
 
 # Offsets of groups
@@ -466,7 +466,7 @@ def measured(server, topic, records, last):
     process = measure.cpu_seconds(server.process_id()) - process
     kept = sorted(offset for offset in last if offset >= 0)
     found = compacted.read(server, topic)
-    equal([row[0] for row in found], [*kept, records], "the offsets that are left")
+    equal([row[0] for row in found], [*kept, records], "remaining offsets")
     keys = {offset: key_of(key) for key, offset in enumerate(last)}
     for offset, key, value, *_ in found[:-1]:
         if key != keys[offset] or not value.startswith(b"%012d" % offset):
@@ -500,8 +500,8 @@ PARTS = {"tester": tester, "same": same, "worked": worked, "offsets": offsets, "
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", help=f"of {', '.join(PARTS)}, separated by commas")
-    parser.add_argument("--messages", type=int, default=1_000_000, help="for each codec of the tester")
+    parser.add_argument("--only", help=f"parts to run: {', '.join(PARTS)}, separated by commas")
+    parser.add_argument("--messages", type=int, default=1_000_000, help="messages per codec in the tester part")
     parser.add_argument("--mib", type=int, default=256)
     parser.add_argument("--keys", type=int, default=25_000)
     parser.add_argument("--record-bytes", type=int, default=256)

@@ -1,17 +1,16 @@
 #!/usr/bin/env python3
-"""kill -9 at each system call that changes what is on disk, one after the other, whatever the log is doing.
+"""Kills the node at each system call that changes the disk, and checks recovery.
 
-For each scenario (crash_scenarios.py) a dry run counts the calls of each kind on files of the data directory. Then, for
-each kind and each N, on a copy of the prepared data: strace kills the node where a thread makes its N-th such call,
-before the call has done anything, so that the states between two calls are seen. The node is started twice in a row;
-each time what was not answered is sent again, and all is as the scenario says: nothing acknowledged is lost, no offset
-is used twice, no batch is there twice, the log is readable to its end, and its files are as Kafka's would be. After the
-second start the node retains, compacts and records as before.
+For each scenario in crash_scenarios.py, a dry run counts the calls of each kind on the data directory. For each kind
+and each N, strace then kills a node on a copy of the prepared data just before a thread's N-th such call. The node is
+restarted twice, and unanswered requests are resent each time. No acknowledged record may be lost and no offset or batch
+may repeat. The log must be readable to its end, and its files must match Kafka's layout. After the second start,
+retention, compaction and checkpoints must still work.
 
     crash-sweep.py [--quick] [--call NAME] [--scenario NAME] [--at N] [--seed S] [--keep] [--calls-max N]
 
-strace counts by thread, so the node has one worker thread, which appends; what cleans, deletes and records works
-through its calls on one thread as well. Calls on other files are counted, and not killed at. Needs strace.
+strace counts calls per thread, so the node runs with one worker thread for appends. Cleaning, deletion and checkpoints
+also make their calls on one thread. Calls on other files are counted but not used as kill points. Needs strace.
 """
 
 import argparse
@@ -147,7 +146,7 @@ class Sweep:
             server.kill()
             ended = re.compile(r"\+\+\+ (exited|killed)")
             if scenario.starts:
-                harness.wait_for(lambda: ended.search(output.read_text()), "strace ends", WAIT_SECONDS)
+                harness.wait_for(lambda: ended.search(output.read_text()), "strace exits", WAIT_SECONDS)
             return output.read_text().splitlines(), str(server.data_directory)
         finally:
             server.kill()
@@ -182,7 +181,7 @@ class Sweep:
             server.kill()
             busy, server.settings = server.settings, {**harness.TEST_SETTINGS, **scenarios.SETTINGS}
             wrong += [f"first start: {line}" for line in self._check(cell.scenario, server, work)]
-            # Nothing was under way in the background: what lies there now, the start has left there.
+            # Nothing was in flight in the background: what lies there now, the start has left there.
             wrong += [f"first start: {line}" for line in scenarios.files_wrong(server.log_directory)]
             server.settings = busy
             wrong += [f"second start: {line}" for line in self._check(cell.scenario, server, work)]
@@ -278,13 +277,13 @@ def table(cells):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--quick", action="store_true", help=f"{QUICK_CALLS_MAX} calls of a kind in each scenario")
-    parser.add_argument("--calls-max", type=int, default=CALLS_MAX, help="of a kind in each scenario")
+    parser.add_argument("--quick", action="store_true", help=f"try {QUICK_CALLS_MAX} calls per kind and scenario")
+    parser.add_argument("--calls-max", type=int, default=CALLS_MAX, help="maximum calls per kind and scenario")
     parser.add_argument("--call", action="append", choices=list(CALLS))
     parser.add_argument("--scenario", action="append", choices=[one.name for one in scenarios.SCENARIOS])
-    parser.add_argument("--at", type=int, help="this call alone, without a dry run")
+    parser.add_argument("--at", type=int, help="kill only at the call with this number, without a dry run")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--keep", action="store_true", help="keep the data of rounds in which something is wrong")
+    parser.add_argument("--keep", action="store_true", help="keep the data of failed rounds")
     options = parser.parse_args()
     calls_max = QUICK_CALLS_MAX if options.quick else options.calls_max
     calls = options.call or list(CALLS)

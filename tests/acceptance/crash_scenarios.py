@@ -1,9 +1,9 @@
-"""What a node is doing when crash-sweep.py kills it, and what must be so afterwards.
+"""The workloads that crash-sweep.py interrupts, and the checks that follow each crash.
 
-A scenario has a topic of small segments, prepares records in it, and then does one thing that makes the log write,
-roll, delete, compact or record. An idempotent producer sends batches of unique values, a few under way at a time.
-After a crash it sends again what was not answered, and then: each acknowledged record is at its offset, nothing else
-is there, no value twice, and what is missing is what the scenario allows to be deleted.
+A scenario fills a topic with small segments, then makes the log write, roll, delete, compact or checkpoint. An
+idempotent producer sends batches of unique values, several in flight, and resends unanswered batches after a crash.
+Each acknowledged record must then be at its offset, with no extra records or duplicates. Only records that the scenario
+deletes may be missing.
 """
 
 import collections
@@ -126,7 +126,7 @@ def when_ready(ask):
                 raise
         return bool(answers)
 
-    harness.wait_for(answered, "the node takes up its partitions", WAIT_SECONDS)
+    harness.wait_for(answered, "the node loads its partitions", WAIT_SECONDS)
     return answers[0]
 
 
@@ -154,7 +154,7 @@ class Round:
 
         def now():
             if self.server.process.poll() is not None:
-                raise ConnectionResetError("the node has ended")
+                raise ConnectionResetError("the node has exited")
             return holds()
 
         harness.wait_for(now, what, WAIT_SECONDS)
@@ -177,7 +177,7 @@ class Scenario:
     configs: dict = dataclasses.field(default_factory=dict)
     prepared_batches: int = 20
     # What is kept at least of a partition, in bytes, where old segments are deleted.
-    kept_bytes: typing.Optional[int] = None
+    kept_bytes: int | None = None
     compacted: bool = False
     # The node is killed after the preparation, and `act` is its start.
     starts: bool = False
@@ -252,7 +252,7 @@ def checkpoint(round):
                 starts.get(partition, 0) == end - 2 for partition, end in ends.items()
             )
 
-        round.wait(recorded, "the checkpoints say what is so")
+        round.wait(recorded, "the checkpoints are up to date")
 
 
 def shutdown(round):
@@ -261,7 +261,7 @@ def shutdown(round):
     process.send_signal(signal.SIGTERM)
     code = process.wait(WAIT_SECONDS)
     if code not in (0, -signal.SIGKILL):
-        raise RuntimeError(f"the node ended with {code}")
+        raise RuntimeError(f"the node exited with {code}")
 
 
 def topics(round):
@@ -356,7 +356,7 @@ def _read_from(connection, partition, at):
 
 
 def differences(scenario, work, connection):
-    """What is wrong with the topic as it can be read. Nothing may be under way."""
+    """What is wrong with the topic as it can be read. Nothing may be in flight."""
     wrong = []
     places = {}
     for partition in range(PARTITIONS):
@@ -386,7 +386,7 @@ def differences(scenario, work, connection):
             wrong.append(f"partition {partition}: {kept_bytes} bytes are left, retention keeps {scenario.kept_bytes}")
         deleted_below = work.deleted_below[partition]
         if scenario.kept_bytes is None and start > deleted_below:
-            wrong.append(f"partition {partition}: starts at {start}, nobody deleted beyond {deleted_below}")
+            wrong.append(f"partition {partition}: starts at {start}, but records were deleted only below {deleted_below}")
     return wrong
 
 
@@ -414,7 +414,7 @@ def topics_wrong(work, connection):
     for topic in sorted(work.topics_deleted):
         try:
             connection.offset(topic, 0, wire.LATEST)
-            wrong.append(f"topic {topic} was deleted and is there")
+            wrong.append(f"topic {topic} was deleted but still exists")
         except wire.Refused as refused:
             if refused.code != UNKNOWN_TOPIC:
                 wrong.append(f"topic {topic} was deleted: {refused}")
@@ -428,7 +428,7 @@ def files_wrong(log_directory):
     wrong = []
     for partition in range(PARTITIONS):
         folder = pathlib.Path(log_directory) / f"{TOPIC}-{partition}"
-        wrong += [f"{file.name} is left" for file in folder.iterdir() if file.name.endswith(PASSING_SUFFIXES)]
+        wrong += [f"{file.name} was not removed" for file in folder.iterdir() if file.name.endswith(PASSING_SUFFIXES)]
         segments = sorted(folder.glob("*.log"))
         ends = [*(int(file.stem) for file in segments[1:]), 1 << 62]
         for file, end in zip(segments, ends):

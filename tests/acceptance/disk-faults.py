@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Disks that fail and clocks that jump under a node with two log directories: only what lies on the failed disk stops,
-nothing acknowledged is lost, and where the node cannot go on it ends and says why.
+"""Tests disk failures and clock jumps on a node with two log directories.
 
-The second directory is an ext4 file system of its own in an image file. Errors come from strace's injection into the
-running node, from the kernel's own switches for an ext4 that fails (its shutdown call, its error trigger), and from what
-an operator may do: a disk that is not mounted, one of another node, one that is there twice. Each case repairs the disk,
-starts again and reads everything. Needs root, and libfaketime for the clocks.
+Only partitions on the failed disk may stop, and no acknowledged record may be lost. A node that cannot continue must
+exit with the reason.
+
+The second directory is an ext4 file system in an image file. Errors come from strace injection, from ext4's shutdown
+call and error trigger, and from operator mistakes: an unmounted disk, another node's disk, a duplicated disk. Each case
+repairs the disk, restarts the node and reads everything. Needs root, and libfaketime for the clock cases.
 
     disk-faults.py [--only CASE,CASE]
 """
@@ -86,7 +87,7 @@ class Disk:
         # 1: errors were found and corrected.
         done = subprocess.run(["e2fsck", "-f", "-y", self.image], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         if done.returncode > 1:
-            raise RuntimeError(f"e2fsck ended with {done.returncode}")
+            raise RuntimeError(f"e2fsck exited with {done.returncode}")
         self.mount()
 
     def become_read_only(self):
@@ -191,7 +192,7 @@ class Node:
         for line in text.splitlines():
             if line.startswith(f"{name} "):
                 return float(line.split()[1])
-        raise RuntimeError(f"there is no metric {name}")
+        raise RuntimeError(f"missing metric {name}")
 
     def configure(self, topic, changes):
         """`None` takes the topic's own value away."""
@@ -223,16 +224,16 @@ class Node:
         try:
             code = process.wait(WAIT_SECONDS)
         except subprocess.TimeoutExpired:
-            return ["the node goes on"]
+            return ["the node is still running"]
         self.server.process = None
-        return [] if code > 0 else [f"the node ended with {code}"]
+        return [] if code > 0 else [f"the node exited with {code}"]
 
     def refuses_to_start(self, text):
         try:
             self.server.start()
         except harness.ServerError as error:
             self.server.process = None
-            return [] if text in str(error) else [f"it does not say {text!r}: {error}"]
+            return [] if text in str(error) else [f"the error does not contain {text!r}: {error}"]
         self.server.kill()
         return ["it starts"]
 
@@ -281,10 +282,10 @@ class Run:
         node = self.node([first, second], settings).start()
         node.create("t")
         sides = (node.within(first, "t"), node.within(second, "t"))
-        self.check("the partitions lie in both directories", [] if all(sides) else [f"they lie so: {sides}"])
+        self.check("both directories hold partitions", [] if all(sides) else [f"placement: {sides}"])
         for partition in range(PARTITIONS):
             if code := node.produce("t", partition):
-                self.check("records are taken", [f"t-{partition}: error {code}"])
+                self.check("records are accepted", [f"t-{partition}: error {code}"])
         # By it the controller finds what lies in a directory.
         harness.wait_for(lambda: assigned(node), "all partitions are assigned to directories")
         return disk, node, *sides
@@ -292,26 +293,26 @@ class Run:
     def goes_on_with_the_first(self, node, first, second):
         """The second directory is dead, and that is all."""
         self.check(
-            "what lies there is refused, reads too",
+            "writes and reads fail in the failed directory",
             [f"t-{it}: {code}" for it in second if (code := node.produce("t", it, 1)) != STORAGE_ERROR]
             + [f"t-{it} is read: {code}" for it in second if (code := node.fetch("t", it)[0]) != STORAGE_ERROR],
         )
-        harness.wait_for(lambda: all(node.leaders("t")[it] == -1 for it in second), "nobody leads what lies there")
+        harness.wait_for(lambda: all(node.leaders("t")[it] == -1 for it in second), "partitions in the failed directory have no leader")
         leaders = node.leaders("t")
         self.check("the rest is led", [f"t-{it}: {leaders[it]}" for it in first if leaders[it] == -1])
         self.check(
-            "the rest takes records and is read",
+            "other partitions accept writes and reads",
             [f"t-{it}: {code}" for it in first if (code := node.produce("t", it))] + node.lost({("t", it) for it in first}),
         )
         self.new_partitions_lie_in_the_first(node, "after")
-        wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not say so"]
-        self.check("it is told", wrong + ([] if node.said("the log directory is offline") else ["the log does not"]))
+        wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
+        self.check("the fault is reported", wrong + ([] if node.said("the log directory is offline") else ["the server log does not report it"]))
 
     def new_partitions_lie_in_the_first(self, node, topic):
         node.create(topic)
         wrong = [f"{topic}-{it}: {code}" for it in range(PARTITIONS) if (code := node.produce(topic, it, 2))]
         lie = node.within(node.directories[0], topic)
-        self.check("new partitions lie in the first", wrong + ([] if len(lie) == PARTITIONS else [f"only {lie} do"]))
+        self.check("new partitions go to the first directory", wrong + ([] if len(lie) == PARTITIONS else [f"only {lie} do"]))
 
     def restarts(self, node, disk):
         """After a stop, a repair and a start everything is as it was."""
@@ -320,7 +321,7 @@ class Run:
         node.start()
         self.check("nothing is lost after repair and restart", node.lost())
         wrong = [f"t-{it}: {code}" for it in range(PARTITIONS) if (code := node.produce("t", it, 2))]
-        self.check("all takes records again", wrong)
+        self.check("all partitions accept records again", wrong)
         self.no_panic(node)
 
     def no_panic(self, node):
@@ -360,7 +361,7 @@ def fsync_error(run):
     injected.stop()
     syncs = trace.read_text().count("fdatasync(")
     run.check("the sync is not tried again", [] if syncs == 1 else [f"{syncs} syncs"])
-    run.check("what lies there stays refused", [] if node.produce("t", second[0], 1) == STORAGE_ERROR else ["it is not"])
+    run.check("the failed directory stays offline", [] if node.produce("t", second[0], 1) == STORAGE_ERROR else ["no storage error"])
     run.restarts(node, disk)
 
 
@@ -408,9 +409,9 @@ def dead_disk(run):
     code = node.produce("t", second[0], 1)
     run.check("the record is refused", [] if code == STORAGE_ERROR else [f"error {code}"])
     run.goes_on_with_the_first(node, first, second)
-    harness.wait_for(lambda: -1 in node.leaders("__consumer_offsets").values(), "nobody leads the offsets there")
+    harness.wait_for(lambda: -1 in node.leaders("__consumer_offsets").values(), "offset partitions in the failed directory have no leader")
     run.restarts(node, disk)
-    run.check("the groups' offsets are there", [f"{it}: {at}" for it in groups if (at := committed(node, it)) != 5])
+    run.check("group offsets are intact", [f"{it}: {at}" for it in groups if (at := committed(node, it)) != 5])
     for group in groups:
         commit(node, group, 7)
     run.check("they commit again", [f"{it}: {at}" for it in groups if (at := committed(node, it)) != 7])
@@ -423,14 +424,14 @@ def read_error(run):
     hurt, other = second[0], second[-1]
     injected = fail(node, "preadv2,pread64", log_of(node.directories[1], hurt))
     code, _ = node.fetch("t", hurt)
-    run.check("its reader is told", [] if code == STORAGE_ERROR else [f"error {code}"])
+    run.check("its consumer gets an error", [] if code == STORAGE_ERROR else [f"error {code}"])
     rest = {("t", it) for it in (*first, *second) if it != hurt}
-    run.check("the rest is read", node.lost(rest) + (["there is no rest"] if other == hurt else []))
-    run.check("records are taken, its own too", [f"t-{it}: {code}" for it in (hurt, other) if (code := node.produce("t", it))])
-    wrong = [] if node.metric("millstream_log_read_errors_total") >= 1 else ["the metric does not say so"]
-    wrong += [] if node.said("the disk cannot read") else ["the log does not say so"]
+    run.check("the rest is read", node.lost(rest) + (["no other partition exists"] if other == hurt else []))
+    run.check("all partitions accept records, including the affected one", [f"t-{it}: {code}" for it in (hurt, other) if (code := node.produce("t", it))])
+    wrong = [] if node.metric("millstream_log_read_errors_total") >= 1 else ["the metric does not report it"]
+    wrong += [] if node.said("the disk cannot read") else ["the server log does not report it"]
     wrong += [] if node.metric("millstream_log_directories_offline") == 0 else ["the directory is offline"]
-    run.check("it is told, and the directory stays", wrong)
+    run.check("the fault is reported, and the directory stays", wrong)
     injected.stop()
     run.check("it is read again", node.lost({("t", hurt)}))
     run.restarts(node, disk)
@@ -442,15 +443,15 @@ def read_only(run):
     disk, node, first, second = run.two()
     disk.become_read_only()
     run.check(
-        "what lies there is refused", [f"t-{it}: {code}" for it in second if (code := node.produce("t", it, 1)) != STORAGE_ERROR]
+        "requests for the failed directory are rejected", [f"t-{it}: {code}" for it in second if (code := node.produce("t", it, 1)) != STORAGE_ERROR]
     )
     leaders = node.leaders("t")
     run.check("all of it is led", [f"t-{it}: {leader}" for it, leader in leaders.items() if leader == -1])
     run.check("all of it is read", node.lost())
-    run.check("the rest takes records", [f"t-{it}: {code}" for it in first if (code := node.produce("t", it))])
+    run.check("other partitions accept records", [f"t-{it}: {code}" for it in first if (code := node.produce("t", it))])
     run.new_partitions_lie_in_the_first(node, "after")
-    wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not say so"]
-    run.check("it is told", wrong + ([] if node.said("takes no records any more") else ["the log does not say so"]))
+    wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
+    run.check("the fault is reported", wrong + ([] if node.said("takes no records any more") else ["the server log does not report it"]))
     run.restarts(node, disk)
 
 
@@ -469,8 +470,8 @@ def last_directory(run):
         wrong = []
     wrong += node.ends_with_failure()
     injected.stop()
-    run.check("the record is not acknowledged, and the node ends", wrong)
-    run.check("it says why", [] if node.said(f"{node.directories[0]}, which holds the metadata log, has failed") else [node.server.log_tail()])
+    run.check("the record is not acknowledged, and the node exits", wrong)
+    run.check("the reason is logged", [] if node.said(f"{node.directories[0]}, which holds the metadata log, has failed") else [node.server.log_tail()])
     disk.repair()
     node.start()
     run.check("nothing is lost after repair and restart", node.lost())
@@ -485,8 +486,8 @@ def metadata_directory(run):
     injected = fail(node, "pwritev,pwritev2,pwrite64", log)
     wrong = node.ends_with_failure()
     injected.stop()
-    run.check("the node ends", wrong)
-    run.check("it says why", [] if node.said("which holds the metadata log, has failed") else [node.server.log_tail()])
+    run.check("the node exits", wrong)
+    run.check("the reason is logged", [] if node.said("which holds the metadata log, has failed") else [node.server.log_tail()])
     node.start()
     run.check("nothing is lost after a restart", node.lost())
     run.no_panic(node)
@@ -494,31 +495,31 @@ def metadata_directory(run):
 
 @case
 def missing_at_start(run):
-    """The second directory cannot be used when the node starts: the rest is served, and nothing is made anew."""
+    """The second directory cannot be used when the node starts: the rest is served, and nothing is recreated."""
     disk, node, first, second = run.two()
     node.server.stop()
     disk.unmount()
     disk.mounted.rmdir()
     disk.mounted.write_text("no directory")
     node.start()
-    run.check("the rest is read and takes records", node.lost({("t", it) for it in first}) + [f"t-{it}" for it in first if node.produce("t", it, 2)])
+    run.check("other partitions accept reads and writes", node.lost({("t", it) for it in first}) + [f"t-{it}" for it in first if node.produce("t", it, 2)])
     leaders = node.leaders("t")
-    run.check("nobody leads what lies there", [f"t-{it}: {leaders[it]}" for it in second if leaders[it] != -1])
+    run.check("partitions in the failed directory have no leader", [f"t-{it}: {leaders[it]}" for it in second if leaders[it] != -1])
     run.check(
         "it is refused, reads too",
         [f"t-{it}" for it in second if node.produce("t", it, 1) != STORAGE_ERROR or node.fetch("t", it)[0] != STORAGE_ERROR],
     )
-    run.check("it is not made anew", [] if node.within(node.directories[0], "t") == first else ["it is"])
+    run.check("its partitions are not recreated", [] if node.within(node.directories[0], "t") == first else ["they were recreated"])
     run.new_partitions_lie_in_the_first(node, "after")
-    wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not say so"]
-    run.check("it is told", wrong + ([] if node.said("cannot be used and is offline") else ["the log does not say so"]))
+    wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
+    run.check("the fault is reported", wrong + ([] if node.said("cannot be used and is offline") else ["the server log does not report it"]))
     disk.mounted.unlink()
     disk.mounted.mkdir()
     node.server.stop()
     disk.mount()
     node.start()
-    run.check("all is there once the disk is back", node.lost())
-    run.check("all takes records again", [f"t-{it}: {code}" for it in range(PARTITIONS) if (code := node.produce("t", it, 2))])
+    run.check("all records are readable once the disk is back", node.lost())
+    run.check("all partitions accept records again", [f"t-{it}: {code}" for it in range(PARTITIONS) if (code := node.produce("t", it, 2))])
     run.no_panic(node)
 
 
@@ -529,7 +530,7 @@ def not_mounted(run):
     node.server.stop()
     disk.unmount()
     run.check("the node does not start", node.refuses_to_start("has no meta.properties"))
-    run.check("it leaves nothing there", [str(path) for path in disk.mounted.glob("*/*")])
+    run.check("the node leaves no files on it", [str(path) for path in disk.mounted.glob("*/*")])
     shutil.rmtree(node.directories[1], ignore_errors=True)
     disk.mount()
     node.start()
@@ -554,7 +555,7 @@ def foreign_directories(run):
     for name, change, text in [
         ("of another cluster", {"cluster.id": "AAAAAAAAQAqAAAAAAAAAAA"}, "belongs to cluster"),
         ("of another node", {"node.id": "7"}, "belongs to node 7"),
-        ("that is there twice", {"directory.id": other["directory.id"]}, "is reserved or another directory's"),
+        ("that is duplicated", {"directory.id": other["directory.id"]}, "is reserved or another directory's"),
     ]:
         write_properties(node.directories[1], {**own, **change})
         run.check(f"a directory {name} is refused", node.refuses_to_start(text))
@@ -574,7 +575,7 @@ def other_directory_id(run):
     harness.wait_for(lambda: all(leader != -1 for leader in node.leaders("t").values()), "all of it is led")
     harness.wait_for(lambda: not any(node.fetch("t", it)[0] for it in second), "all of it is read")
     run.check("nothing is lost", node.lost())
-    run.check("all takes records", [f"t-{it}: {code}" for it in range(PARTITIONS) if (code := node.produce("t", it, 2))])
+    run.check("all partitions accept records", [f"t-{it}: {code}" for it in range(PARTITIONS) if (code := node.produce("t", it, 2))])
     run.no_panic(node)
 
 
@@ -606,10 +607,10 @@ def reserve(run):
     connection.close()
     run.check("records are refused clearly", [] if codes == {STORAGE_ERROR} else [f"{codes}"])
     run.check("the reserve is let go", [] if held.stat().st_blocks == 0 else ["it is held"])
-    run.check("it is told", [] if node.metric("millstream_log_directories_full") == 1 else ["the metric does not say so"])
+    run.check("the fault is reported", [] if node.metric("millstream_log_directories_full") == 1 else ["the metric does not report it"])
     # What the reserve leaves is not for records.
-    run.check("small records are refused as well", [] if node.produce("t", 0, 1) == STORAGE_ERROR else ["they are taken"])
-    run.check("reads go on", node.lost())
+    run.check("small records are refused as well", [] if node.produce("t", 0, 1) == STORAGE_ERROR else ["they are accepted"])
+    run.check("reads still work", node.lost())
     try:
         node.create("v")
         run.check("new topics are refused", ["they are not"])
@@ -618,16 +619,16 @@ def reserve(run):
     node.server.stop()
     node.start()
     run.check("a restart on the full disk works", node.lost())
-    run.check("records are refused as before", [] if node.produce("t", 0, 1) == STORAGE_ERROR else ["they are taken"])
+    run.check("records are refused as before", [] if node.produce("t", 0, 1) == STORAGE_ERROR else ["they are accepted"])
     node.server.kill()
     node.start()
     run.check("a start after kill -9 works", node.lost())
     connection = node.connection()
     connection.delete_topic("u")
     connection.close()
-    harness.wait_for(lambda: node.produce("t", 0, 1) == 0, "records are taken again by themselves")
-    run.check("the reserve is held again", [] if held.stat().st_blocks * 512 >= 3 << 20 else ["it is not"])
-    run.check("it is told", [] if node.metric("millstream_log_directories_full") == 0 else ["the metric does not say so"])
+    harness.wait_for(lambda: node.produce("t", 0, 1) == 0, "writes resume automatically")
+    run.check("the reserve is held again", [] if held.stat().st_blocks * 512 >= 3 << 20 else ["no storage error"])
+    run.check("the recovery is reported", [] if node.metric("millstream_log_directories_full") == 0 else ["the metric does not report it"])
     run.check("nothing is lost", node.lost())
     run.no_panic(node)
 
@@ -639,7 +640,7 @@ class FakeTime:
         self.file = folder / "faketime"
         library = next(iter(glob.glob("/usr/lib/*/faketime/libfaketime.so.1")), None)
         if library is None:
-            raise RuntimeError("libfaketime is not there: apt-get install libfaketime")
+            raise RuntimeError("libfaketime is missing: apt-get install libfaketime")
         self.set(0)
         self.wrapper = [
             "env",
@@ -693,7 +694,7 @@ def clock_jumps(run):
         run.check(f"nothing is deleted when the clock is {name}", [] if start == 0 else [f"the log begins at {start}"])
         wrong = [] if generation() == 1 else ["the group has rebalanced"]
         wrong += [] if not node.said("fences a broker") else ["the broker's session has ended"]
-        run.check(f"groups and sessions go on when the clock is {name}", wrong + node.lost())
+        run.check(f"groups and sessions continue when the clock is {name}", wrong + node.lost())
     wrong = [] if node.metric("millstream_clock_doubted_seconds") == 0 else ["it is doubted"]
     run.check("a clock that is right again is believed", wrong)
     consumer.close()
@@ -705,7 +706,7 @@ def clock_jumps(run):
         retention_runs()
         start = node.log_start("aged")
         run.check("a start with a clock two months ahead deletes nothing", [] if start == 0 else [f"the log begins at {start}"])
-    run.check("it is told", [] if node.said("far ahead of when this node ran last") else ["the log does not say so"])
+    run.check("the fault is reported", [] if node.said("far ahead of when this node ran last") else ["the server log does not report it"])
     node.server.stop()
 
 
@@ -755,30 +756,30 @@ def future_timestamps(run):
     code = produce_at(node, "t", time.time() + 2 * HOUR)
     run.check("two hours ahead is refused", [] if code == INVALID_TIMESTAMP else [f"error {code}"])
     code = produce_at(node, "t", time.time() + HOUR / 2)
-    run.check("half an hour ahead is taken", [] if code == 0 else [f"error {code}"])
+    run.check("a timestamp half an hour ahead is accepted", [] if code == 0 else [f"error {code}"])
     node.create("u", 1, {**configs, "message.timestamp.after.max.ms": str(2**63 - 1)})
     code = produce_at(node, "u", time.time() + 1000 * 24 * HOUR)
     run.check("a topic may allow any time", [] if code == 0 else [f"error {code}"])
     for _ in range(3):
         produce_at(node, "u", time.time() - 24 * HOUR)
     node.configure("u", {"retention.ms": str(HOUR * 1000)})
-    harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 1, "the segment that stays is told of")
+    harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 1, "the retained segment is reported")
     run.check("it stays for as long as its time is allowed", [] if node.log_start("u") == 0 else ["it is gone"])
-    run.check("the log tells of it", [] if node.said("their records' times lie in the future") else ["it does not"])
+    run.check("the server log reports it", [] if node.said("their records' times lie in the future") else ["it does not"])
     node.configure("u", {"message.timestamp.after.max.ms": None})
-    harness.wait_for(lambda: node.log_start("u") > 0, "it goes with the segments behind it")
-    harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 0, "nothing is told of any more")
+    harness.wait_for(lambda: node.log_start("u") > 0, "it is deleted with the later segments")
+    harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 0, "nothing is reported any more")
     node.server.stop()
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", default=",".join(CASES), help="case,case")
+    parser.add_argument("--only", default=",".join(CASES), help="names of cases, separated by commas")
     options = parser.parse_args()
     names = options.only.split(",")
     unknown = [name for name in names if name not in CASES]
     if unknown:
-        print(f"there is no case {', '.join(unknown)}; there are {', '.join(CASES)}")
+        print(f"unknown case {', '.join(unknown)}; choose from {', '.join(CASES)}")
         return 2
     if os.geteuid() != 0:
         print("disk-faults needs root: it mounts file systems")

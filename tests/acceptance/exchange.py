@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Data directories change hands: from Apache Kafka 4.4.0 to us and back.
+"""Imports data directories from Apache Kafka 4.4.0 and exports them back.
 
     exchange.py [--only CASE,...] [--keep]
 
-Kafka writes everything that has a form of its own (keys, headers, four codecs, a cleaned topic, transactions, offsets of
-groups, configurations), is stopped, and its directory imported. Our node must serve the same to Java's and librdkafka's
-clients: every partition, offset, timestamp, key, value and header, every committed offset and configuration. The reverse
-the same: what our node wrote, and what it had from Kafka, is served by Kafka from the exported directory. Producers go on
-where they were. What cannot be taken over is refused, and nothing is changed then.
+Kafka writes keys, headers, four codecs, a compacted topic, transactions, group offsets and configurations. It is
+stopped and its directory is imported. Java and librdkafka clients must then read the same partitions, offsets,
+timestamps, keys, values, headers, committed offsets and configurations from Millstream. After an export, Kafka must
+serve both the imported and the new data. Producers continue with their sequence numbers. A directory that cannot be
+imported is rejected and nothing is changed.
 """
 
 import argparse
@@ -85,7 +85,7 @@ def send(producer, topic, rows):
         extra = {"timestamp": time_ms} if time_ms else {}
         producer.produce(topic, value, key, partition=partition, headers=headers, **extra,
                          on_delivery=lambda error, _: errors.append(str(error)) if error else None)
-    check(0, producer.flush(60), "records left unsent")
+    check(0, producer.flush(60), "some records were not sent")
     check([], errors, "errors of delivery")
 
 
@@ -370,7 +370,7 @@ def kafka_to_ours(state):
     check(before, after[:len(before)], "producers so far")
     went_on, new = after[len(before)], after[-1]
     last = [entry for entry in before if entry[0] == went_on[0]]
-    check(True, bool(last) and went_on[1] > last[-1][1], f"the producer went on: {before[-1]}, {went_on}")
+    check(True, bool(last) and went_on[1] > last[-1][1], f"the producer continued: {before[-1]}, {went_on}")
     known = {producer for folder in kafka.log_directory.iterdir() if folder.is_dir()
              for producer, _ in producers(kafka.log_directory, folder.name)}
     check(True, new[0] not in known, f"a new producer's id {new[0]} among {sorted(known)}")
@@ -486,7 +486,7 @@ def refusals(state):
     code, out, errors = run("import", source, "--data-dir", target, "--output", "json", "--dry-run")
     check(0, code, f"exit code of a dry run: {errors}")
     plan = json.loads(out.splitlines()[-1])
-    check(("plan", True), (plan["kind"], plan["topics"] > 0 and plan["bytes"] > 0), "what a dry run tells")
+    check(("plan", True), (plan["kind"], plan["topics"] > 0 and plan["bytes"] > 0), "output of a dry run")
     check(False, target.exists(), "a target of a dry run")
     # A directory with something in it is left alone.
     taken = state.directory / "taken"
@@ -591,11 +591,11 @@ def cut_short(state):
     check(False, node.log_directory.exists(), "a log directory")
     try:
         node.start()
-        raise AssertionError("a node started beside an import that had not ended")
+        raise AssertionError("a node started despite an unfinished import")
     except harness.ServerError as error:
         check(True, "did not come to its end" in str(error), f"the reason in {error}")
     import_into(source, node.data_directory)
-    check(False, unfinished.exists(), "what was left")
+    check(False, unfinished.exists(), "remaining files")
     state.started(node)
     state.facts.compare(node, "imported at the second attempt")
     node.stop()
@@ -609,12 +609,12 @@ NEEDS = {there_and_back: [kafka_to_ours], refusals: [kafka_to_ours], cut_short: 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
     parser.add_argument("--only", default="", help="names of cases, separated by commas")
-    parser.add_argument("--keep", action="store_true", help="leave the directories for a look")
+    parser.add_argument("--keep", action="store_true", help="keep the data directories")
     options = parser.parse_args()
     names = [case.__name__ for case in CASES]
     wanted = options.only.split(",") if options.only else names
     if unknown := [name for name in wanted if name not in names]:
-        parser.error(f"there is no case {', '.join(unknown)}; there are {', '.join(names)}")
+        parser.error(f"unknown case {', '.join(unknown)}; choose from {', '.join(names)}")
     chosen = [case for case in CASES if case.__name__ in wanted]
     needed = {need for case in chosen for need in NEEDS.get(case, [])}
     cases = [case for case in CASES if case in chosen or case in needed]

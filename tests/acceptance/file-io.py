@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""How a log is written and read, as strace sees it: appends follow one another, reads come from the page cache.
+"""Uses strace to check that appends are sequential and that reads use the page cache.
 
     file-io.py
 
-One connection, one partition. Each write of the log begins where the one before has ended. What was just written is read
-without a wait for the device; when the kernel has dropped it, the node first asks for what is in memory, is told that
-nothing is, and only then lets the device read; from then on it is in memory again. The data has to lie on a file system
-that can say what is in memory (RWF_NOWAIT: ext4, xfs, btrfs; not tmpfs).
+The test uses one connection and one partition. Each write starts where the previous one ended. Recent data is read
+without waiting for the device. After the kernel evicts it, the node tries a non-blocking read and then reads from the
+device. Later reads hit the cache again. The file system must support RWF_NOWAIT (ext4, xfs, btrfs; not tmpfs).
 """
 
 import os
@@ -106,13 +105,13 @@ def read_whole(server, connection, log, output):
 
 def reads_come_from_the_page_cache(server, connection, log, output):
     calls = read_whole(server, connection, log, output)
-    expect(not waits(calls), f"what was just written waits for no device: {waits(calls)}")
+    expect(not waits(calls), f"recent data is read without waiting for the device: {waits(calls)}")
     harness.wait_for(lambda: dropped(log), "the kernel has dropped the log")
     calls = read_whole(server, connection, log, output)
     expect("RWF_NOWAIT" in calls[0][1], f"memory is asked first: {calls[0]}")
-    expect(waits(calls), "what is not in memory comes from the device")
+    expect(waits(calls), "evicted data is read from the device")
     calls = read_whole(server, connection, log, output)
-    expect(not waits(calls), f"what was read once is in memory: {waits(calls)}")
+    expect(not waits(calls), f"data is cached after the first read: {waits(calls)}")
 
 
 def main():
@@ -125,7 +124,7 @@ def main():
         connection = wire.Connection(server.port)
         connection.create_topic(TOPIC, 1)
         log = server.log_directory / f"{TOPIC}-0" / f"{0:020}.log"
-        harness.wait_for(log.exists, "the log is there")
+        harness.wait_for(log.exists, "the log exists")
         for case in (appends_follow_one_another, reads_come_from_the_page_cache):
             try:
                 case(server, connection, log, pathlib.Path(directory) / "strace.txt")

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""An answer to acks=all leaves only after its batch is on disk, as strace sees it.
+"""Uses strace to check that an acks=all response is sent only after its batch is on disk.
 
-Several connections produce to one partition, all batches of one size: first each one batch after the other, then with
-many under way, whose answers may leave together. For every answer: an fdatasync of the log began after the write that
-completed the answer's batch had returned, and had ended before the answer's write on the socket began.
+Several connections produce batches of equal size to one partition, first one at a time, then with many in flight.
+Responses may share a write. For each response, an fdatasync of the log must start after the batch is fully written and
+finish before the response is written to the socket.
 
     fsync-order.py [--server millstream|kafka] [--set KEY=VALUE]
 
-Against Kafka it fails, as it should, unless the server is told log.flush.interval.messages=1.
+Kafka is expected to fail this test unless log.flush.interval.messages=1 is set.
 """
 
 import argparse
@@ -28,7 +28,7 @@ import wire  # noqa: E402
 TOPIC = "fsync-order"
 CONNECTIONS = 4
 RECORDS_PER_CONNECTION = 50
-# How many requests of a connection are under way at most, in the two parts.
+# How many requests of a connection are in flight at most, in the two parts.
 DEPTHS = (1, 16)
 SHOWN_MAX = 10
 VALUE_BYTES = 200
@@ -109,7 +109,7 @@ def run(server, directory):
     wrong = []
     for depth in DEPTHS:
         connections = [wire.Connection(server.port) for _ in range(CONNECTIONS)]
-        harness.wait_for(lambda: produces(connections[0]), "the partition takes a batch")
+        harness.wait_for(lambda: produces(connections[0]), "the partition accepts a batch")
         received = connections[0].received_bytes
         first_offset = connections[0].produce(TOPIC, 0, wire.batch(b"." * VALUE_BYTES)) + 1
         answer_bytes = connections[0].received_bytes - received
@@ -119,7 +119,7 @@ def run(server, directory):
         for connection in connections:
             connection.close()
         more, syncs, sends = violations(calls, offsets, batch_bytes, first_offset, answer_bytes)
-        print(f"{depth} under way: {sum(map(len, offsets.values()))} answers in {sends} writes, {syncs} syncs")
+        print(f"{depth} in flight: {sum(map(len, offsets.values()))} answers in {sends} writes, {syncs} syncs")
         wrong += errors + more
     return wrong
 

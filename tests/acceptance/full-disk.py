@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""A full disk under the whole node: clear errors, nothing acknowledged is lost, and once there is room all goes on.
+"""Fills the node's disk. Errors must be clear, no acknowledged record may be lost, and the node must recover.
 
-The data lies on a small file system of its own, with files in it that are taken away when room is wanted. Records are
-produced with acks=all until the disk takes no more, on partitions whose segments roll often. Then, and after room was
-made without a start, after kill -9 on a full disk, and after a stop on a full disk: each acknowledged record is at its
-offset. A node that is started on the full disk starts, or says why not. Topics are created on the full disk too, where
-the metadata log is what cannot grow. Needs root.
+The data is on a small file system with filler files that are deleted to free space. Records are produced with acks=all
+to partitions with small segments until the disk is full. Each acknowledged record must be at its offset on the full
+disk, after space is freed without a restart, and after a kill -9 or a stop on the full disk. A start on a full disk
+either succeeds or reports the reason. Topics are also created while the metadata log cannot grow. Needs root.
 
     full-disk.py [--set KEY=VALUE]
 """
@@ -157,7 +156,7 @@ def unserved(bootstrap, topics):
 
     def delivered(error, message):
         if error is not None:
-            wrong.append(f"topic {message.topic()} takes no record: {error.name()}")
+            wrong.append(f"topic {message.topic()} rejects records: {error.name()}")
 
     for name in topics:
         producer.produce(name, b"anything", on_delivery=delivered)

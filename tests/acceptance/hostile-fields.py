@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
-"""Every length and count field of every advertised request lies, at both doors of the Kafka protocol.
+"""Sends wrong values in every length and count field of every request, to the broker and controller listeners.
 
-What is advertised is what ApiVersions says at each door. For each such API and version, each length and count that the
-schema has, in header, body, arrays of arrays and tagged fields, is set to -1, 2³¹ - 1 and one more than what is left; for
-Produce also each in the header and the records of whole batches, under every codec, into a topic that is cleaned by time
-and one that is compacted. The frame's own length is right, but for a few frames where it is what lies.
+For each API version that a listener advertises, each length and count in the header, body, nested arrays and tagged
+fields is set to -1, to 2³¹ - 1 and to one more than the remaining bytes. For Produce this includes batch headers and
+records of every codec, on a topic with retention and on a compacted one. The frame length is correct, except in a few
+frames that test it.
 
-A request behind each frame on the same connection shows that the node comes to an end with it: an answer, then the answer
-to that request, or a close. The peak of the node's memory grows by at most 32 MiB, and records written before are all
-there afterwards, and after a restart.
+A valid request follows each frame on the same connection. The node must answer both or close the connection. Its peak
+memory may grow by at most 32 MiB. Existing records must be intact afterwards and after a restart.
 
-    hostile-fields.py [--door broker|controller] [--set KEY=VALUE]
+    hostile-fields.py [--listener broker|controller] [--set KEY=VALUE]
 """
 
 import argparse
@@ -61,7 +60,7 @@ def request(api_key, version, correlation_id, body=b""):
 
 
 def advertised(port):
-    """API key → its first and last version, as the door says."""
+    """API key → its first and last version, as the listener advertises."""
     with socket.create_connection(("127.0.0.1", port), timeout=END_SECONDS_MAX) as connection:
         connection.sendall(request(API_VERSIONS, 0, 1))
         answer = receive(connection, struct.unpack(">i", receive(connection, 4))[0])
@@ -143,9 +142,9 @@ def send_all(port, frames):
 
 
 class Run:
-    def __init__(self, server, doors):
+    def __init__(self, server, listeners):
         self.server = server
-        self.doors = doors
+        self.listeners = listeners
         self.checks = []
 
     def check(self, name, wrong):
@@ -166,8 +165,8 @@ class Run:
         self.honest_batches_are_taken([frame for frame in frames if frame.what.endswith("honest")])
         lies = [frame for frame in frames if not frame.what.endswith("honest")]
         before = hostile.memory_kib(self.server.process_id(), "VmRSS")
-        for door in self.doors:
-            self.door(door, lies)
+        for listener in self.listeners:
+            self.listener(listener, lies)
         grown = hostile.memory_kib(self.server.process_id(), "VmHWM") - before
         print(f"the peak of memory grew by {grown} KiB")
         self.check("memory_is_bounded", [] if grown <= hostile.GROWTH_KIB_MAX else [f"{grown} KiB"])
@@ -193,20 +192,20 @@ class Run:
                 wrong.append(f"{topic} ends at {end} after {batches} batches of 2 records")
         self.check("honest_batches_are_taken", wrong)
 
-    def door(self, door, frames):
-        port = self.server.port if door == "broker" else self.server.controller_port
+    def listener(self, listener, frames):
+        port = self.server.port if listener == "broker" else self.server.controller_port
         versions = advertised(port)
         pairs = {(key, version) for key, (first, last) in versions.items() for version in range(first, last + 1)}
         mine = [frame for frame in frames if (frame.api_key, frame.version) in pairs]
         mine += without_schema(pairs, frames)
         without = pairs - {(frame.api_key, frame.version) for frame in mine}
         lacking = [f"API {key} version {version}" for key, version in sorted(without)]
-        self.check(f"every_version_of_the_{door}_has_frames", lacking)
+        self.check(f"every_version_of_the_{listener}_has_frames", lacking)
         counts, wrong = send_all(port, mine)
         words = ", ".join(f"{count} {ended}" for ended, count in sorted(counts.items()))
-        print(f"{door}: {len(versions)} APIs in {len(pairs)} versions, {len(mine)} frames: {words}", flush=True)
-        self.check(f"the_{door}_comes_to_an_end_with_every_frame", wrong)
-        self.check(f"the_{door}_refuses_lengths_of_frames", frame_lengths(port))
+        print(f"{listener}: {len(versions)} APIs in {len(pairs)} versions, {len(mine)} frames: {words}", flush=True)
+        self.check(f"the_{listener}_comes_to_an_end_with_every_frame", wrong)
+        self.check(f"the_{listener}_refuses_lengths_of_frames", frame_lengths(port))
 
     def lost(self, topic, known):
         found = hostile.read(self.server.bootstrap, topic, len(known))
@@ -216,12 +215,12 @@ class Run:
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--door", choices=["broker", "controller"])
+    parser.add_argument("--listener", choices=["broker", "controller"])
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE")
     options = parser.parse_args()
     directory = tempfile.mkdtemp(prefix="hostile-fields-")
     server = harness.make("millstream", directory, dict(pair.split("=", 1) for pair in options.set))
-    run = Run(server, [options.door] if options.door else ["broker", "controller"])
+    run = Run(server, [options.listener] if options.listener else ["broker", "controller"])
     try:
         server.start()
         run.all_of_it()

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Hostile frames at both doors of the Kafka protocol: the node goes on, takes little memory for it, and says no wrong word.
+"""Sends malformed frames to the broker and controller listeners, and checks that the node keeps working.
 
-First every request of every version as Kafka's own classes write it, which must have an answer that can be encoded; then
-mutations of them: lengths and counts out of bounds, bytes changed, left out and put in. After that the node still creates
-a topic, takes a record and gives it back, and the peak of its memory has grown by at most 32 MiB.
+The test first sends every version of every request as Kafka's classes encode it. Each response must be encodable. It
+then sends mutations: lengths and counts out of bounds, and changed, removed or inserted bytes. Afterwards the node must
+still create a topic, store a record and return it. Its peak memory may grow by at most 32 MiB.
 
     hostile-frames.py [--frames N] [--seed N] [--set KEY=VALUE]
 """
@@ -110,7 +110,7 @@ def main():
                 name, version, body = chance.choice(golden)
                 send(port, frame(apis, name, version, mutated(body, chance)))
         grown = hostile.memory_kib(server.process_id(), "VmHWM") - before
-        print(f"{len(golden)} requests and {options.frames} mutations a door, memory grew by {grown} KiB")
+        print(f"{len(golden)} requests and {options.frames} mutations per listener, memory grew by {grown} KiB")
         checks.append(("memory_is_bounded", grown <= hostile.GROWTH_KIB_MAX))
         checks.append(("the_node_goes_on", hostile.serves(server.bootstrap)))
         log = server.log_tail(100_000)

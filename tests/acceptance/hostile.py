@@ -1,4 +1,4 @@
-"""What the tests with hostile frames ask of a node: its memory, and whether it still serves."""
+"""Helpers for the tests with malformed frames: memory use of a node, and whether it still serves requests."""
 
 import pathlib
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""kill -9 under load, again and again: every acknowledged record is there, once, at its acknowledged offset.
+"""Repeats kill -9 under load. Every acknowledged record must appear once, at its acknowledged offset.
 
-One idempotent producer with acks=all sends through all rounds. A round waits until a random number of records has been
-acknowledged, kills the server, starts it on the same directory, and looks whether a high watermark lies below what was
-acknowledged; after the last round the topic is read whole.
+One idempotent producer with acks=all runs through all rounds. Each round waits for a random number of acknowledgements,
+kills the server, restarts it and checks that no high watermark is below an acknowledged offset. The topic is read in
+full after the last round.
 
     kill9.py [--rounds 100] [--seed N] [--server millstream|kafka] [--keep]
 """
@@ -53,7 +53,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=100)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     parser.add_argument("--server", default="millstream", choices=["millstream", "kafka"])
-    parser.add_argument("--keep", action="store_true", help="keep the data directory when something is wrong")
+    parser.add_argument("--keep", action="store_true", help="keep the data directory after a failure")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
     directory = tempfile.mkdtemp(prefix="millstream-kill9-")

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""The operator's tools for log directories, held to Apache Kafka's own tool on the same files.
+"""Compares the `millstream log` commands with Apache Kafka's tool on the same files.
 
     log-tools.py [--only CASE,...]
 
-Two nodes are filled by the same clients, ours and Apache Kafka 4.4.0, and stopped. Every line that `millstream log dump`
-prints of their logs, indexes, snapshots and internal topics is compared with what Kafka's dump-log prints. Then copies
-are damaged, and `log verify` must tell what was done; indexes are garbled, and after `log rebuild-index` they must be
-what they were, Kafka's checks must accept them, and a node must answer from them.
+The same clients fill Millstream and Apache Kafka 4.4.0, and both are stopped. Every line of `millstream log dump` for
+their logs, indexes, snapshots and internal topics is compared with Kafka's dump-log. `log verify` must report the
+damage in modified copies. `log rebuild-index` must restore corrupted indexes exactly, Kafka's checks must accept them,
+and a node must be able to use them.
 """
 
 import argparse
@@ -59,7 +59,7 @@ def send(server, topic, records, **more):
             topic, value, key, partition=0, headers=headers,
             on_delivery=lambda error, _: errors.append(error) if error else None,
         )
-    check(0, producer.flush(120), "records left unsent")
+    check(0, producer.flush(120), "some records were not sent")
     check([], errors, "errors")
 
 
@@ -67,7 +67,7 @@ def send_one_by_one(server, topic, values):
     producer = Producer(client_settings(server, linger_ms=0, batch_num_messages=1))
     for value in values:
         producer.produce(topic, value, partition=0)
-    check(0, producer.flush(120), "records left unsent")
+    check(0, producer.flush(120), "some records were not sent")
 
 
 def fill(server, transactions):
@@ -291,7 +291,7 @@ def damage(state):
 
     log = f"mixed-0/{FIRST}.log"
     check([f"checksum {FIRST}.log"], damaged(log, flip(HEADER_BYTES + 2)), "a flipped bit")
-    check([f"unreadable {FIRST}.log", f"offset-gap {FIRST}.log"], damaged(log, flip(8)), "a length that lies")
+    check([f"unreadable {FIRST}.log", f"offset-gap {FIRST}.log"], damaged(log, flip(8)), "a wrong length")
     check([f"epoch-not-listed {FIRST}.log", f"epoch-goes-back {FIRST}.log"], damaged(log, flip(15)), "an epoch")
     check([f"unreadable {FIRST}.log"], damaged(log, lambda data: data.extend(data[:70])), "a tail")
     check([f"offset-index-entry {FIRST}.index"], damaged(f"sparse-0/{FIRST}.index", flip(7)), "an index")
@@ -314,7 +314,7 @@ def damage(state):
     check(expected, actual, "batches of a damaged log")
     check(1, sum(line.endswith("isvalid: false") for line in actual), "invalid batches")
     code, _, errors = verified(state.directory / "nothing-there")
-    check(2, code, "exit code where there is nothing")
+    check(2, code, "exit code when nothing is found")
     check(True, "nothing-there" in errors, f"the path in {errors!r}")
 
 
@@ -405,12 +405,12 @@ ALWAYS = [our_files]
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
     parser.add_argument("--only", default="", help="names of cases, separated by commas")
-    parser.add_argument("--keep", action="store_true", help="leave the directories for a look")
+    parser.add_argument("--keep", action="store_true", help="keep the data directories")
     options = parser.parse_args()
     names = [case.__name__ for case in CASES]
     wanted = options.only.split(",") if options.only else names
     if unknown := [name for name in wanted if name not in names]:
-        parser.error(f"there is no case {', '.join(unknown)}; there are {', '.join(names)}")
+        parser.error(f"unknown case {', '.join(unknown)}; choose from {', '.join(names)}")
     directory = tempfile.mkdtemp(prefix="millstream-log-tools-")
     state = State(directory)
     cases = [case for case in CASES if case in ALWAYS or case.__name__ in wanted]

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Partitions move between the log directories of a node while they are written to and read, and the node is killed.
+"""Moves partitions between log directories during reads, writes and kill -9.
 
-One idempotent producer with acks=all sends all the while; at the end the topic is read whole and compared with what was
-acknowledged. Kafka's own tools ask for a move and say how it went. Answers and errors are those of Apache Kafka, which
-passes the cases that no node is killed in.
+One idempotent producer with acks=all runs throughout. At the end the topic is compared with the acknowledged records.
+Kafka's tools request the moves and report their status. Responses and errors match Apache Kafka, which passes the cases
+that kill no node.
 
     move-directories.py [--rounds 6] [--seed N] [--server millstream|kafka] [--only CASE,...] [--keep]
 """
@@ -128,7 +128,7 @@ def answers(state):
 def a_partition_that_is_made_later(state):
     path = state.dice.choice(state.directories)
     wanted = {("later", partition): UNKNOWN_TOPIC_OR_PARTITION for partition in range(4)}
-    check(wanted, state.alter("later", list(range(4)), path), "before it is there")
+    check(wanted, state.alter("later", list(range(4)), path), "before it exists")
     acknowledged.create_topic(state.server.bootstrap, "later", 4)
     harness.wait_for(lambda: len(state.logs("later")[0]) == 4, "the partitions")
     check({partition: path for partition in range(4)}, state.logs("later")[0], "directories")
@@ -303,7 +303,7 @@ def run(state, cases):
         print(f"wrong: {line}")
     print(f"{len(state.workload.acknowledged)} acknowledged, {sum(map(len, found.values()))} read")
     state.server.stop()
-    return wrong + ["what was acknowledged"] * bool(different)
+    return wrong + ["acknowledged records"] * bool(different)
 
 
 def main():
@@ -311,8 +311,8 @@ def main():
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     parser.add_argument("--server", default="millstream", choices=["millstream", "kafka"])
-    parser.add_argument("--only", help="names of cases, with commas between")
-    parser.add_argument("--keep", action="store_true", help="keep the data directory when something is wrong")
+    parser.add_argument("--only", help="names of cases, separated by commas")
+    parser.add_argument("--keep", action="store_true", help="keep the data directory after a failure")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
     chosen = options.only.split(",") if options.only else None

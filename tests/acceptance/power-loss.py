@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
-"""Loss of power under load, again and again: every acknowledged record is there, once, at its acknowledged offset.
+"""Simulates power loss under load. Every acknowledged record must appear once, at its acknowledged offset.
 
-The data lies on an ext4 file system in an image file, mounted so that it commits only what it is told to sync. A round
-stops the server in the middle of the load (SIGSTOP), copies the image, and goes on from the copy: what the first kernel
-still had in its page cache is not in it. Every round starts from the copy of the round before. Needs root.
+The data is on an ext4 image, mounted so that only explicit syncs commit. Each round freezes the server with SIGSTOP,
+copies the image and continues from the copy, which lacks everything that was only in the page cache. Needs root.
 
     power-loss.py [--rounds 20] [--seed N] [--server millstream|kafka] [--set KEY=VALUE]
 
-Against Kafka it fails, as it should, unless the server is told log.flush.interval.messages=1.
+Kafka is expected to fail this test unless log.flush.interval.messages=1 is set.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""What the acceptances of running plugins share: a node whose topics and processors are made by HTTP, and waiting for it."""
+"""Helpers for the plugin acceptance tests: build plugins, wait for a node and its processors, report results."""
 
 import pathlib
 import subprocess
@@ -9,7 +9,7 @@ ROOT = TESTS.parent
 sys.path[:0] = [str(TESTS / "harness"), str(ROOT / "demo")]
 
 import server as harness  # noqa: E402
-from door import Door, Problem, Unreachable  # noqa: E402
+from door import Door, Problem, Unreachable  # noqa: E402, F401 (the tests import Problem from here)
 
 PLUGINS = ROOT / "target" / "plugins"
 WAIT_SECONDS_MAX = 300
@@ -34,29 +34,29 @@ def wait_until(holds, what, seconds=WAIT_SECONDS_MAX):
     harness.wait_for(asked, what, seconds)
 
 
-def status(door, processor):
-    return door.get(f"/api/v1/processors/{processor}/status")
+def status(api, processor):
+    return api.get(f"/api/v1/processors/{processor}/status")
 
 
 def wait_for_http(server):
-    door = Door(server.http)
-    wait_until(lambda: door.get("/health/ready") is not None, "the node is ready")
-    return door
+    api = Door(server.http)
+    wait_until(lambda: api.get("/health/ready") is not None, "the node is ready")
+    return api
 
 
-def wait_processed(door, processor, topic):
+def wait_processed(api, processor, topic):
     """Until every task runs and stands at the end of its partition of the input."""
 
     def is_done():
-        found = status(door, processor)
+        found = status(api, processor)
         if found["state"] == "failed":
             raise AssertionError(f"{processor} has stopped: {found}")
         active = [task for task in found["tasks"] if task["state"] in ("running", "rejecting")]
         positions = {task["partition"]: task["position"] for task in active}
-        return positions == dict(enumerate(door.ends(topic)))
+        return positions == dict(enumerate(api.ends(topic)))
 
     wait_until(is_done, f"{processor} has processed {topic}")
-    return status(door, processor)
+    return status(api, processor)
 
 
 class Report:

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""How long a start takes for each GiB that has to be read again: nothing of it is below the recovery point.
+"""Measures start-up time per GiB of log that must be recovered.
 
     restart-time.py [--mib N] [--rounds N]
 
-Two shapes: batches of one record of 100 bytes, and batches of a megabyte. The node is killed, its recovery point taken
-away, and the time to the first answer of the next start is compared with that of the same directory after a clean stop.
-The files are in the page cache. CPU seconds are the process's own; they say more than the wall on a busy machine. Fails
-if a GiB takes a second or more.
+There are two workloads: batches of one 100-byte record, and batches of one megabyte. The node is killed and its
+recovery point is removed. The time to the first response is compared with a start after a clean stop. Files are in the
+page cache. On a busy machine, the CPU seconds of the process are more reliable than wall time. Fails if one GiB takes a
+second or more.
 """
 
 import argparse
@@ -60,7 +60,7 @@ def fill(server, topic, records_a_batch, size_bytes):
             except BufferError:
                 producer.poll(0.1)
     if producer.flush(300):
-        raise AssertionError("records are left unsent")
+        raise AssertionError("some records were not sent")
 
 
 def log_bytes(server, topic):

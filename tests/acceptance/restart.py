@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a node knows after it was stopped, killed, or had files of its directory damaged that can be rebuilt.
+"""Checks a node's state after a stop, a kill, or damage to files that it can rebuild.
 
     restart.py [--server millstream|kafka] [--only CASE,...]
 
@@ -50,7 +50,7 @@ def produce(server, first, count):
             TOPIC, str(number).encode(), partition=0, timestamp=FIRST_TIMESTAMP + number,
             on_delivery=lambda error, _: errors.append(error) if error else None,
         )
-    check(0, producer.flush(120), "records left unsent")
+    check(0, producer.flush(120), "some records were not sent")
     check([], errors, "errors")
 
 
@@ -206,7 +206,7 @@ def poll_until(consumer, holds, what):
         consumer.poll(0.5)
         if holds():
             return
-    raise AssertionError(f"{what} did not come")
+    raise AssertionError(f"timed out waiting for {what}")
 
 
 CASES = [first_start, clean_restart, kill, lost_indexes, torn_tail, group_goes_on]

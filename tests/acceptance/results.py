@@ -1,7 +1,7 @@
-"""Reads the results of a windowed processor in three ways: with Kafka's own Java consumer, by HTTP, and from the page.
+"""Reads the results of a windowed processor with Kafka's Java consumer, over HTTP, and from the web UI.
 
-A result is (partition, key, window start, window end, kind, value). Within a partition results stand in the order of the
-log. The page shows the last result of each window, and no partition (None).
+A result is (partition, key, window start, window end, kind, value). The results of a partition are in log order. The
+web UI shows only the last result of each window, and its partition is None.
 """
 
 import json
@@ -24,17 +24,17 @@ class ReadError(Exception):
     """What was read is no result, or not all of it could be read."""
 
 
-def by_http(door, topic):
+def by_http(api, topic):
     """Every record of the topic up to where it ended when this began."""
-    ends = dict(enumerate(door.ends(topic)))
-    missing = {partition for partition, (start, end) in enumerate(door.partitions(topic)) if start < end}
+    ends = dict(enumerate(api.ends(topic)))
+    missing = {partition for partition, (start, end) in enumerate(api.partitions(topic)) if start < end}
     results, cursor = [], None
     while missing:
         where = f"cursor={urllib.parse.quote(cursor)}" if cursor else "from=earliest"
-        answer = door.get(f"/api/v1/topics/{topic}/records?limit={RECORDS_PER_READ}&{where}")
+        answer = api.get(f"/api/v1/topics/{topic}/records?limit={RECORDS_PER_READ}&{where}")
         cursor = answer["next"]
         if not answer["records"]:
-            raise ReadError(f"{topic}: nothing more by HTTP, but partitions {sorted(missing)} go on to {ends}")
+            raise ReadError(f"{topic}: HTTP returned no more records, but partitions {sorted(missing)} end at {ends}")
         for record in answer["records"]:
             headers = {header["name"]: header["value"] for header in record["headers"]}
             results.append(_result(record["partition"], record["key"], headers, record["value"]))
@@ -52,7 +52,7 @@ def by_java(bootstrap, topic, count):
         command += ["--formatter-property", each]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=JAVA_SECONDS_MAX)
     if ended.returncode != 0:
-        raise ReadError(f"the console consumer ended with {ended.returncode}: {ended.stderr.strip()[-500:]}")
+        raise ReadError(f"the console consumer exited with {ended.returncode}: {ended.stderr.strip()[-500:]}")
     results = []
     for line in ended.stdout.splitlines():
         partition, headers, key, value = line.split("\t")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Milliseconds win over minutes, and minutes over hours: what `log.retention.*` means for a topic without its own.
+"""Checks the precedence of the `log.retention.*` defaults: milliseconds, then minutes, then hours.
 
     retention-keys.py [--server millstream|kafka]
 """

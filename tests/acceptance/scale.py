@@ -1,19 +1,19 @@
 #!/usr/bin/env python3
-"""Much data and many partitions: how long a node takes over them, beside Apache Kafka where a ratio is asked for.
+"""Times a node with large logs and many partitions. Some limits are relative to Apache Kafka.
 
     scale.py [--only recovery,open,create,restart,slow-sync] [--partitions 10000] [--gib 4] [--slow-partitions 1000]
              [--slow-sync MS]
 
-- recovery: one partition, killed, no checkpoint: until it can be read. Warm. Under 4 s for 4 GiB.
-- open: all partitions after a clean stop: until each is led and answers. Under 3 s and 300 MiB for 10,000.
-- create: all partitions created, led, with their logs made, each side on a new file system if this is root. At most 0.1
-  times of Kafka's time.
-- restart: after kill -9 with 1,000 partitions and 4 GiB, until each is led and answers. At most 0.1 times of Kafka's.
-- slow-sync: acks=all over 1,000 partitions where each sync takes 10 ms more: rate, p99, threads. No bound here;
-  `cargo xtask bench --only slow-sync` sets it beside Kafka's.
+- recovery: time until one killed partition without a checkpoint is readable, with a warm cache. Under 4 s for 4 GiB.
+- open: time until all partitions serve requests after a clean stop. Under 3 s and 300 MiB for 10,000.
+- create: time until all new partitions have a leader and a log. When run as root, each server gets a new file system.
+  At most a tenth of Kafka's time.
+- restart: time until 1,000 partitions with 4 GiB serve requests after kill -9. At most a tenth of Kafka's time.
+- slow-sync: rate, p99 and threads for acks=all over 1,000 partitions with 10 ms added to each sync. It has no limit;
+  `cargo xtask bench --only slow-sync` compares it with Kafka.
 
-With --slow-sync each sync of all servers takes so much longer, in every case.
-Times are of the wall, so the machine has to be idle otherwise. CPU seconds are the server's own.
+--slow-sync delays every sync of every server, in all cases. Times are wall times, so the machine must be idle. CPU
+seconds are those of the server process.
 """
 
 import argparse
@@ -85,7 +85,7 @@ def fill(server, topics, size_bytes):
             except BufferError:
                 producer.poll(0.05)
     if producer.flush(many.WAIT_SECONDS):
-        raise AssertionError("records are left unsent")
+        raise AssertionError("some records were not sent")
 
 
 def log_bytes(server, topics):
@@ -228,7 +228,7 @@ def slow_sync(options):
         many.wait_led(server, topics)
         loaded = many.load(server, topics, SLOW_SYNC_SECONDS)
     print(
-        f"slow-sync: {options.slow_partitions} partitions, as many records under way: "
+        f"slow-sync: {options.slow_partitions} partitions, as many records in flight: "
         f"{loaded.records_per_second:.0f} records/s, p50 {loaded.percentile_ms(50):.0f} ms, "
         f"p99 {loaded.percentile_ms(99):.0f} ms, {loaded.threads} threads, {len(loaded.errors)} errors",
         flush=True,
@@ -250,7 +250,7 @@ def main():
     names = options.only.split(",")
     unknown = [name for name in names if name not in CASES]
     if unknown:
-        parser.error(f"there is no case {', '.join(unknown)}")
+        parser.error(f"unknown case {', '.join(unknown)}")
     results = [CASES[name](options) for name in names]
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     sys.exit(0 if all(results) else 1)

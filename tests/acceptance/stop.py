@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""A stop in good order under load: every batch in the log was answered, so no producer has to send one again.
+"""Stops a node cleanly under load. Every stored batch must be acknowledged, so that no producer resends one.
 
-A snapshot of the producers keeps the last batch of each. One that was not told of five would send them all, and four would not
-be known any more. Connections with five batches under way each send until the server closes them; after the next start
-the log holds as many records as were acknowledged.
+A producer snapshot keeps only the last batch of each producer. If five stored batches were resent, four would not be
+recognized as duplicates. Each connection keeps five batches in flight until the server closes it. After a restart the
+log must hold exactly as many records as were acknowledged.
 
     stop.py [--rounds 20] [--server millstream|kafka]
 """

@@ -1,8 +1,8 @@
-"""What windows over rows must give, computed once more and as plainly as can be: the referee of demo.py.
+"""A simple reference implementation of windows, which gives demo.py its expected results.
 
-Rows of one partition come in the order of its log. Stream time is the greatest event time so far, of all keys together. A
-row counts in each of its windows that is open when it comes; a window is closed from the moment when stream time has
-reached its end and the grace, and the row itself moves stream time first.
+The rows of a partition arrive in log order. Stream time is the greatest event time so far across all keys. A row first
+advances stream time and then counts in each of its windows that is still open. A window closes when stream time reaches
+its end plus the grace period.
 """
 
 import collections

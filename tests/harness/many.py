@@ -1,4 +1,4 @@
-"""Topics of many partitions: created, waited for, and loaded by a producer that has a record under way for each.
+"""Creates topics with many partitions and produces to them, with one record in flight per partition.
 
 Needs the venv of the Python clients.
 """
@@ -93,7 +93,7 @@ class Loaded:
 
 
 def load(server, topics, seconds):
-    """Closed loop, acks=all: for each partition one record at a time is under way, sent to the partitions by turns.
+    """Closed loop, acks=all: for each partition one record at a time is in flight, sent to the partitions by turns.
 
     Ends when all that was sent in that time is acknowledged.
     """

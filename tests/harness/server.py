@@ -1,9 +1,9 @@
-"""Starts a server under test on free ports, waits until it answers, and ends it by its process id.
+"""Starts a server under test on free ports, waits until it responds, and stops it by process id.
 
-`Millstream` runs the binary of this checkout, `Kafka` the peer, `Remote` takes one that runs already. A suite sees only
-`bootstrap` and, where it looks at files, `log_directory`. Standard library only.
+`Millstream` runs this checkout's binary, `Kafka` runs Apache Kafka, and `Remote` uses a running server. Suites use only
+`bootstrap` and, to inspect files, `log_directory`. Standard library only.
 
-By hand: server.py start DIR [KEY=VALUE...] runs in the foreground, prints the bootstrap address, and ends with it.
+Manual use: `server.py start DIR [KEY=VALUE...]` prints the bootstrap address and runs until the server exits.
 """
 
 import ctypes
@@ -34,7 +34,7 @@ TEST_SETTINGS = {
 
 
 class ServerError(Exception):
-    """The server did not do what its life cycle asks of it."""
+    """The server failed to start, respond or stop."""
 
 
 def free_ports(count):
@@ -113,11 +113,11 @@ def answers(host, port):
 
 
 def wait_for(holds, what, seconds=60):
-    """Asks until the answer is yes."""
+    """Polls until the condition holds."""
     deadline = time.monotonic() + seconds
     while not holds():
         if time.monotonic() > deadline:
-            raise ServerError(f"{what}: not so after {seconds} s")
+            raise ServerError(f"{what}: timed out after {seconds} s")
         time.sleep(ASK_AGAIN_SECONDS)
 
 
@@ -156,7 +156,7 @@ class Millstream:
 
     def start(self):
         if not binary().exists():
-            raise ServerError(f"there is no {binary()}: cargo build --release --package millstream")
+            raise ServerError(f"{binary()} not found: run cargo build --release --package millstream")
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
                 self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=_die_with_parent,
@@ -170,7 +170,7 @@ class Millstream:
         deadline = time.monotonic() + READY_SECONDS_MAX
         while not answers("127.0.0.1", self.port):
             if self.process.poll() is not None:
-                raise ServerError(f"the server ended with {self.process.returncode}:\n{self.log_tail()}")
+                raise ServerError(f"the server exited with {self.process.returncode}:\n{self.log_tail()}")
             if time.monotonic() > deadline:
                 raise ServerError(f"the server did not answer within {READY_SECONDS_MAX} s:\n{self.log_tail()}")
             time.sleep(ASK_AGAIN_SECONDS)
@@ -189,7 +189,7 @@ class Millstream:
             process.wait()
             raise ServerError(f"the server did not stop within {STOP_SECONDS_MAX} s:\n{self.log_tail()}") from None
         if code not in (0, -signal.SIGTERM):
-            raise ServerError(f"the server ended with {code}:\n{self.log_tail()}")
+            raise ServerError(f"the server exited with {code}:\n{self.log_tail()}")
 
     def kill(self):
         """kill -9, and wait until it is gone."""
@@ -277,7 +277,7 @@ class Remote:
 
     def start(self):
         if not answers(self.bootstrap.rsplit(":", 1)[0], self.port):
-            raise ServerError(f"nobody answers at {self.bootstrap}")
+            raise ServerError(f"no broker responds at {self.bootstrap}")
         return self
 
     def stop(self):

@@ -1,6 +1,6 @@
-"""Lets each fdatasync and fsync of a server take longer, as on a slower disk: by slow_sync.c beside this file.
+"""Simulates a slow disk by delaying each fdatasync and fsync of a server with slow_sync.c.
 
-By hand, to see it: slow_sync.py MILLISECONDS COMMAND [ARGS...]
+Manual use: slow_sync.py MILLISECONDS COMMAND [ARGS...]
 """
 
 import os

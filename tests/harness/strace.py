@@ -1,4 +1,4 @@
-"""Watches a process's system calls: which began when, ended when, on which file or connection; or kills it at one."""
+"""Traces the system calls of a process with their times and files, or kills the process at a chosen call."""
 
 import dataclasses
 import re

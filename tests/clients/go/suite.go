@@ -49,7 +49,7 @@ func eventually(ctx context.Context, what string, holds func() (bool, error)) er
 		}
 		select {
 		case <-limit.Done():
-			return fmt.Errorf("%s: not so after %s", what, eventuallyLimit)
+			return fmt.Errorf("%s: timed out after %s", what, eventuallyLimit)
 		case <-ticker.C:
 		}
 	}

@@ -46,7 +46,7 @@ final class Check {
     static void eventually(String what, Callable<Boolean> holds) throws Exception {
         long deadline = System.nanoTime() + EVENTUALLY_SECONDS_MAX * 1_000_000_000L;
         while (!holds.call()) {
-            that(System.nanoTime() < deadline, what + ": not so after " + EVENTUALLY_SECONDS_MAX + " s");
+            that(System.nanoTime() < deadline, what + ": timed out after " + EVENTUALLY_SECONDS_MAX + " s");
             Thread.sleep(ASK_AGAIN_MILLIS);
         }
     }

@@ -109,7 +109,7 @@ final class TopicCases {
         Check.eventually("the name is free", () -> !names().contains(topic));
         fixture.admin().createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get();
         Check.that(!first.equals(described(topic).topicId()), "another id");
-        Check.eventually("its log begins anew", () -> fixture.readAll(topic).isEmpty());
+        Check.eventually("its log is empty", () -> fixture.readAll(topic).isEmpty());
         Check.equal(0L, fixture.send(topic, 0, "new").get(0).offset(), "the new log begins at 0");
         Check.equal(List.of("new"), Fixture.values(fixture.readAll(topic)), "values");
     }

@@ -1,4 +1,4 @@
-// Runs cases one after the other, says how each went, and counts: the Node twin of the other suites' runners.
+// Runs the Node test cases in order and reports results in the same format as the other suites.
 
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
@@ -18,7 +18,7 @@ export const name = (stem) => `${stem}-${run}-${++counter}`;
 export async function eventually(what, holds) {
   const deadline = Date.now() + EVENTUALLY_MILLIS_MAX;
   while (!(await holds())) {
-    if (Date.now() > deadline) throw new Error(`${what}: not so after ${EVENTUALLY_MILLIS_MAX} ms`);
+    if (Date.now() > deadline) throw new Error(`${what}: timed out after ${EVENTUALLY_MILLIS_MAX} ms`);
     await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MILLIS));
   }
 }

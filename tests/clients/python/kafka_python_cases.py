@@ -1,4 +1,4 @@
-"""kafka-python, the client that is Python all through, against a bootstrap server."""
+"""Test cases for kafka-python, the pure Python client."""
 
 import logging
 import threading
@@ -50,7 +50,7 @@ def take(client, count):
     while len(records) < count:
         batch = client.poll(timeout_ms=READ_MILLIS_MAX, max_records=count - len(records))
         if not batch:
-            raise AssertionError(f"read {len(records)} of {count} records, then nothing more came")
+            raise AssertionError(f"read {len(records)} of {count} records, then timed out")
         for part in batch.values():
             records += part
     return records

@@ -1,4 +1,4 @@
-"""confluent-kafka, that is librdkafka, against a bootstrap server."""
+"""Test cases for confluent-kafka, which wraps librdkafka."""
 
 import functools
 import logging
@@ -120,7 +120,7 @@ def take(client, count):
         if message is None:
             waited += 1
             if waited > READ_SECONDS_MAX:
-                raise AssertionError(f"read {len(records)} of {count} records, then nothing more came")
+                raise AssertionError(f"read {len(records)} of {count} records, then timed out")
         elif message.error():
             if not message.error().retriable():
                 raise KafkaException(message.error())
@@ -232,7 +232,7 @@ def add_to(suite):
         except AssertionError as error:
             equal(True, "MSG_SIZE_TOO_LARGE" in str(error), f"refused as too large: {error}")
         else:
-            raise AssertionError("an oversized record was taken")
+            raise AssertionError("an oversized record was accepted")
 
     @case("core")
     def librdkafka_lists_topics_and_describes_the_cluster(bootstrap):

@@ -1,4 +1,4 @@
-"""Runs cases one after the other, says how each went, and counts: the Python twin of the other suites' runners."""
+"""Runs the Python test cases in order and reports results in the same format as the other suites."""
 
 import argparse
 import itertools
@@ -22,11 +22,11 @@ def name(stem):
 
 
 def eventually(what, holds):
-    """Asks until the answer is yes."""
+    """Polls until the condition holds."""
     deadline = time.monotonic() + EVENTUALLY_SECONDS_MAX
     while not holds():
         if time.monotonic() > deadline:
-            raise AssertionError(f"{what}: not so after {EVENTUALLY_SECONDS_MAX} s")
+            raise AssertionError(f"{what}: timed out after {EVENTUALLY_SECONDS_MAX} s")
         time.sleep(ASK_AGAIN_SECONDS)
 
 
@@ -50,7 +50,7 @@ class Suite:
 
     def add(self, part, case_name, function):
         if case_name in self.cases or part not in PARTS:
-            raise ValueError(f"{part} {case_name}: an unknown part, or a name that is taken")
+            raise ValueError(f"{part} {case_name}: unknown part or duplicate name")
         self.cases[case_name] = (part, function)
 
     def main(self):
@@ -58,7 +58,7 @@ class Suite:
         parser.add_argument("--bootstrap", default="127.0.0.1:9092")
         parser.add_argument("--only", default="all", help="core, groups, configs, separated by commas, or all")
         parser.add_argument("--allow", help="a file of the cases that must pass; others are gaps")
-        parser.add_argument("--case", default="", help="a part of a name")
+        parser.add_argument("--case", default="", help="run only cases whose name contains this text")
         parser.add_argument("--log-dir", help="not looked at by this suite")
         options = parser.parse_args()
         parts = PARTS if options.only == "all" else options.only.split(",")
