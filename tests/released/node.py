@@ -1,0 +1,113 @@
+"""A node with the HTTP and Kafka clients that recording and checking share."""
+
+import contextlib
+import http.client
+import json
+import os
+import tarfile
+import tempfile
+from unittest import mock
+
+import server as harness
+from confluent_kafka.admin import AdminClient, ConfigResource
+
+TIMEOUT_SECONDS = 60
+SETTINGS = {
+    # A recording gets older every day. Nothing in it may expire.
+    "log.retention.ms": "-1",
+    "offsets.retention.minutes": str(2**31 - 1),
+    # These keep the archives small.
+    "millstream.log.reserve.bytes": "0",
+    "log.index.size.max.bytes": "4096",
+    "log.cleaner.backoff.ms": "100",
+    "log.initial.task.delay.ms": "0",
+}
+
+
+class Node(harness.Millstream):
+    def start(self, environment=()):
+        with mock.patch.dict(os.environ, environment):
+            super().start()
+        for path in ("/health/ready", "/api/v1/modules"):
+            harness.wait_for(lambda path=path: self.request("GET", path)[0] == 200, f"{path} returns 200")
+        self.client_config = {"bootstrap.servers": self.bootstrap, "log_level": 0}
+        self.admin = AdminClient(self.client_config)
+        for topic in self.topics():
+            self.wait_for_leaders(topic)
+        return self
+
+    def request(self, method, path, body=None, headers=None):
+        """Returns the status and the body. A relative path is below /api/v1."""
+        if isinstance(body, dict):
+            body = json.dumps(body)
+        content_type = "application/wasm" if isinstance(body, bytes) else "application/json"
+        connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=harness.READY_SECONDS_MAX)
+        with contextlib.closing(connection):
+            path = path if path.startswith("/") else f"/api/v1/{path}"
+            connection.request(method, path, body, {"content-type": content_type, **(headers or {})})
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+
+    def call(self, method, path, body=None):
+        status, text = self.request(method, path, body)
+        if status >= 300 or status == http.HTTPStatus.MULTI_STATUS:
+            raise harness.ServerError(f"{method} {path} returned {status}: {text}")
+        return json.loads(text) if text else None
+
+    def get(self, path):
+        return self.call("GET", path)
+
+    def topics(self):
+        return sorted(self.admin.list_topics(timeout=TIMEOUT_SECONDS).topics)
+
+    def create_topic(self, name, partitions=1, configs=None):
+        self.call("POST", "topics", {"name": name, "partitions": partitions, "configs": configs or {}})
+        self.wait_for_leaders(name)
+
+    def wait_for_leaders(self, topic):
+        def has_leaders():
+            status, text = self.request("GET", f"topics/{topic}")
+            return status == 200 and all(None not in (p["start"], p["end"]) for p in json.loads(text)["partitions"])
+
+        harness.wait_for(has_leaders, f"every partition of {topic} has a leader")
+
+    def partitions(self, topic):
+        return sorted(self.get(f"topics/{topic}")["partitions"], key=lambda partition: partition["partition"])
+
+    def write(self, topic, records, value_format="json"):
+        return self.call("POST", f"topics/{topic}/records?value_format={value_format}", {"records": records})["offsets"]
+
+    def read(self, topic, value_format="json"):
+        """Reads a topic with one partition over HTTP."""
+        records, position = [], "from=earliest"
+        while (page := self.get(f"topics/{topic}/records?value_format={value_format}&{position}"))["records"]:
+            records += page["records"]
+            position = f"cursor={page['next']}"
+        return records
+
+    def broker_id(self):
+        return str(self.get("cluster")["brokers"][0]["id"])
+
+    def configs(self, kind, name):
+        """The entries of DescribeConfigs by key."""
+        (future,) = self.admin.describe_configs([ConfigResource(kind, name)]).values()
+        return future.result(TIMEOUT_SECONDS)
+
+
+@contextlib.contextmanager
+def running(archive=None, settings=None, without=None):
+    """Runs a node in a temporary directory, which is empty or unpacked from `archive` except for one file."""
+    with tempfile.TemporaryDirectory(prefix="millstream-released-") as directory:
+        node = Node(directory, {**SETTINGS, **(settings or {})})
+        if archive:
+            with tarfile.open(archive) as files:
+                files.extraction_filter = getattr(tarfile, "data_filter", None)
+                files.extractall(node.data_directory, [member for member in files if member.name != without])
+        try:
+            yield node.start()
+        except Exception as error:
+            error.add_note(f"End of the server log:\n{node.log_tail(15)}")
+            raise
+        finally:
+            node.admin = None
+            node.kill()
