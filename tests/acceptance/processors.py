@@ -217,7 +217,7 @@ def kill_9_in_the_middle_loses_and_doubles_nothing(node):
     node.create("b-in", 1)
     node.deploy("b", module=node.upload("window-aggregates"))
     rows = 0
-    for number in range(5):
+    for _ in range(5):
         node.send("b-in", [(f"k{row % 7}", "1") for row in range(3_000)])
         rows += 3_000
         node.await_count("b-out", rows - 2_500)
