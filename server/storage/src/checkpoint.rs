@@ -1,4 +1,4 @@
-//! Kafka's checkpoint files of a log directory: an offset for each partition.
+//! Reads and writes Kafka's checkpoint files, which hold one offset per partition of a log directory.
 //!
 //! ```text
 //! 0              version
@@ -6,7 +6,8 @@
 //! first 0 1200   topic, partition, offset
 //! first 1 900
 //! ```
-//! Files are replaced whole, so that a crash leaves the old or the new one.
+//! Files are replaced whole, so that a crash leaves the old or the new one. The log start and cleaner checkpoints also have a
+//! `.copy` file: one line with a CRC-32C in hexadecimal, followed by the checkpoint text that it covers.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,7 +15,7 @@ use std::path::Path;
 
 use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 
-use crate::disk::{Disk, read_small_file, replace_file};
+use crate::disk::{Disk, read_file_if_there, read_small_file, replace_file};
 
 /// Everything below was synced.
 pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
@@ -24,6 +25,10 @@ pub const LOG_START_CHECKPOINT: &str = "log-start-offset-checkpoint";
 pub const CLEANER_CHECKPOINT: &str = "cleaner-offset-checkpoint";
 /// High watermarks.
 pub const HIGH_WATERMARK_CHECKPOINT: &str = "replication-offset-checkpoint";
+
+/// The checkpoints that have a checksummed copy.
+const COPIED: [&str; 2] = [LOG_START_CHECKPOINT, CLEANER_CHECKPOINT];
+const COPY_SUFFIX: &str = ".copy";
 
 const CHECKPOINT_BYTES_MAX: usize = 256 << 20;
 
@@ -69,7 +74,39 @@ pub fn read_checkpoint<D: Disk>(disk: &D, directory: &Path, name: &str) -> Resul
 /// # Errors
 /// As the disk says; the old checkpoint stands then.
 pub fn write_checkpoint<D: Disk>(disk: &D, directory: &Path, name: &str, offsets: &Offsets) -> io::Result<()> {
-    replace_file(disk, &directory.join(name), to_text(offsets).as_bytes())
+    let text = to_text(offsets);
+    if COPIED.contains(&name) {
+        let (path, copy) = (directory.join([name, COPY_SUFFIX].concat()), with_checksum(&text));
+        // These offsets rarely change, and a read costs less than two syncs.
+        if read_file_if_there(disk, &path, CHECKPOINT_BYTES_MAX)?.as_deref() != Some(copy.as_bytes()) {
+            replace_file(disk, &path, copy.as_bytes())?;
+        }
+    }
+    replace_file(disk, &directory.join(name), text.as_bytes())
+}
+
+/// Reads the copy of the checkpoint `name`. Returns `None` if the copy is missing or corrupt.
+pub(crate) fn read_copy<D: Disk>(disk: &D, directory: &Path, name: &str) -> io::Result<Option<Offsets>> {
+    let bytes = read_file_if_there(
+        disk,
+        &directory.join([name, COPY_SUFFIX].concat()),
+        CHECKPOINT_BYTES_MAX,
+    )?;
+    Ok(bytes.and_then(|bytes| {
+        let copy = std::str::from_utf8(&bytes).ok()?;
+        let (_, text) = copy.split_once('\n').filter(|(_, text)| with_checksum(text) == copy)?;
+        parse(text).ok()
+    }))
+}
+
+pub(crate) fn is_copy(file_name: &str) -> bool {
+    file_name
+        .strip_suffix(COPY_SUFFIX)
+        .is_some_and(|name| COPIED.contains(&name))
+}
+
+fn with_checksum(text: &str) -> String {
+    format!("{:08x}\n{text}", crc32c::crc32c(text.as_bytes()))
 }
 
 fn to_text(offsets: &Offsets) -> String {

@@ -11,6 +11,7 @@
 //! first-0.0123…-future/               on its way here from another directory of the node
 //! ```
 
+mod checked_offsets;
 mod clean_shutdown;
 mod folder;
 mod known_time;
@@ -121,9 +122,9 @@ impl<D: Disk> LogDirectory<D> {
         // What each of them says can be found out again: from the logs how far those are sound, from the epochs where they
         // begin, and by cleaning what is clean.
         let recovery_points = read_if_sound(&disk, path, RECOVERY_POINT_CHECKPOINT)?;
-        let log_starts = read_if_sound(&disk, path, LOG_START_CHECKPOINT)?;
+        let log_starts = checked_offsets::log_starts(&disk, path)?;
         let high_watermarks = read_if_sound(&disk, path, HIGH_WATERMARK_CHECKPOINT)?;
-        let cleaned_to = read_if_sound(&disk, path, CLEANER_CHECKPOINT)?;
+        let cleaned_to = checked_offsets::cleaned_to(&disk, path)?;
         let path = path.to_owned();
         Ok(LogDirectory {
             disk,

@@ -1,16 +1,16 @@
-//! Reads a segment from front to back and tells its sound batches from damage.
+//! Scans a segment from start to end and separates valid batches from corrupt ranges.
 //!
 //! ```text
-//! sound | sound |  hole  | sound |  …  | tail
-//!               ^from    ^to           ^ nothing sound from here on
+//! valid | valid |  hole  | valid |  …  | tail
+//!               ^from    ^to           ^ no valid batch from here on
 //! ```
-//! - What a batch's checksum covers is borne out by it. What it does not cover (base offset, length, leader epoch, magic)
-//!   is borne out by the neighbours: batches follow one another without a gap, or, where compaction has left gaps, never
-//!   overlap; a segment ends where the next begins; epochs are those of the epoch cache, or later ones that two batches in a
-//!   row have.
-//! - Behind a hole the walk goes on where the damaged batch says that it ends. Only if nothing sound is there is a batch
-//!   looked for byte by byte, and then it has to be the first of a row that reaches the segment's end, or to have the
-//!   offset that follows: records may hold bytes that look like batches.
+//! - A batch's checksum does not cover its base offset, length, leader epoch and magic byte. These are checked against its
+//!   neighbours: batches are contiguous or, after compaction, do not overlap; a segment ends where the next one starts; an
+//!   epoch is in the epoch cache, or is a later one that two consecutive batches share.
+//! - After a corrupt batch the scan resumes where that batch's length points. If no valid batch is there, it searches byte by
+//!   byte. Record values can contain bytes that look like batches, so a match needs further evidence: see `Walk::search`.
+
+mod corrupt_batch;
 
 use std::io;
 use std::ops::Range;
@@ -23,9 +23,8 @@ use crate::disk::File;
 use crate::leader_epochs::{EpochSpan, LeaderEpochs};
 use crate::scan::{CANDIDATES_MAX, Check, Window};
 use crate::segment::Segment;
+use corrupt_batch::CorruptBatch;
 
-const LENGTH_PREFIX_BYTES: u64 = 12;
-const LAST_OFFSET_DELTA_AT: usize = 23;
 /// What stands in the epoch's place where no leader has stamped the batch.
 const UNSTAMPED: i32 = -1;
 
@@ -380,26 +379,13 @@ impl<F: File> Walk<'_, F> {
 
     /// Where the next batch may stand behind the damaged one at `at`.
     fn next_candidate(&mut self, at: u64, expected: Offset) -> io::Result<Option<u64>> {
-        let bytes = self.window.at(at, HEADER_BYTES)?;
-        let length = bytes.get(8..12).and_then(|length| length.first_chunk::<4>());
-        let length = length.map(|length| i32::from_be_bytes(*length));
-        let base = bytes.first_chunk::<8>().map(|base| i64::from_be_bytes(*base));
-        let delta = bytes
-            .get(LAST_OFFSET_DELTA_AT..)
-            .and_then(|bytes| bytes.first_chunk::<4>());
-        let claimed = base
-            .zip(delta)
-            .and_then(|(base, delta)| base.checked_add(i64::from(i32::from_be_bytes(*delta)) + 1));
-        let skipped = length
-            .and_then(|length| u64::try_from(length).ok())
-            .map(|length| at + LENGTH_PREFIX_BYTES + length)
-            .filter(|behind| *behind > at + HEADER_BYTES as u64 - 1);
-        if let Some(behind) = skipped.filter(|behind| *behind <= self.size)
+        let corrupt = CorruptBatch::new(at, self.window.at(at, HEADER_BYTES)?);
+        if let Some(behind) = corrupt.end.filter(|behind| *behind <= self.size)
             && (self.is_batch(behind, expected)?.is_some() || behind == self.size && self.is_length_borne_out(at)?)
         {
             return Ok(Some(behind).filter(|behind| *behind < self.size));
         }
-        self.guessed_at = self.search(at + 1, expected, claimed)?;
+        self.guessed_at = self.search(at + 1, expected, corrupt)?;
         Ok(self.guessed_at)
     }
 
@@ -421,8 +407,12 @@ impl<F: File> Walk<'_, F> {
         }
     }
 
-    /// The first batch from `from` on, byte by byte.
-    fn search(&mut self, from: u64, expected: Offset, claimed: Option<i64>) -> io::Result<Option<u64>> {
+    /// Searches byte by byte for the batch that follows `corrupt`.
+    ///
+    /// The best match starts a run of batches that reaches the end of the segment. The second best has the next offset. Where
+    /// a match may be part of a record value, the corrupt batch's checksum must confirm that the batch ends there.
+    fn search(&mut self, from: u64, expected: Offset, mut corrupt: CorruptBatch) -> io::Result<Option<u64>> {
+        let seems_last = corrupt.end == Some(self.size);
         let mut at = from;
         let mut second_best = None;
         for _ in 0..CANDIDATES_MAX {
@@ -434,10 +424,12 @@ impl<F: File> Walk<'_, F> {
                 continue;
             }
             let end = self.end_of_row(start, expected)?;
-            if end == self.size {
+            if end == self.size && (!seems_last || corrupt.ends_at(self.file, start)?) {
                 return Ok(Some(start));
             }
-            if claimed == Some(header.base_offset) {
+            if corrupt.next_offset == Some(header.base_offset)
+                && (corrupt.is_header_overwritten && !seems_last || corrupt.ends_at(self.file, start)?)
+            {
                 second_best = second_best.or(Some(start));
             }
             at = end.max(at);

@@ -562,3 +562,17 @@ fn a_flipped_bit_takes_nothing_but_the_batch_that_it_hit() {
         .any(|name| std::env::var(name).is_ok());
     assert!(outcomes.len() == 3 || is_partial, "{outcomes:?}");
 }
+
+#[test]
+fn a_corrupt_log_start_checkpoint_brings_no_deleted_record_back() {
+    for seed in [5000431, 5000864, 5000993, 5001207, 5003842, 5004244, 5005385, 5005501] {
+        assert_eq!(run(seed), "beside the log");
+    }
+}
+
+#[test]
+fn a_batch_inside_a_record_of_the_corrupt_last_batch_is_never_served() {
+    for seed in [5001991, 5002809] {
+        assert_eq!(run(seed), "cut");
+    }
+}

@@ -228,3 +228,48 @@ fn a_directory_in_use_is_not_opened_again() {
     drop(first);
     assert!(open().is_ok());
 }
+
+/// A directory whose only log starts at 17 and is cleaned up to 23. Its oldest leader epoch starts at `epochs_start`.
+fn trimmed_and_cleaned(epochs_start: i64) -> SimDisk {
+    let disk = formatted();
+    let mut directory = open(&disk);
+    let path = directory.create_partition(&partition(), ID).unwrap();
+    let mut epochs = crate::LeaderEpochs::default();
+    epochs.assign(model::LeaderEpoch::new(0), Offset::new(epochs_start));
+    crate::epoch_files::write_durably(&disk, &path, &epochs).unwrap();
+    directory.set_log_start(&partition(), Offset::new(17));
+    directory.set_cleaned_to(&partition(), Offset::new(23));
+    directory.write_log_starts().unwrap();
+    directory.write_cleaned_to().unwrap();
+    disk
+}
+
+#[test]
+fn no_flipped_bit_lowers_the_log_start_or_raises_the_cleaner_offset() {
+    let disk = trimmed_and_cleaned(17);
+    for name in [LOG_START_CHECKPOINT, CLEANER_CHECKPOINT] {
+        for path in [format!("/d/{name}"), format!("/d/{name}.copy")].map(PathBuf::from) {
+            let size = read_small_file(&disk, &path, 100).unwrap().len();
+            for (byte, bit) in (0..size).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
+                assert!(disk.flip_bit(&path, byte, bit));
+                let directory = open(&disk);
+                let (start, cleaned) = (
+                    directory.start_of(&partition()).log_start_offset,
+                    directory.cleaned_to(&partition()),
+                );
+                assert!(
+                    start >= Offset::new(17) && cleaned <= Some(Offset::new(23)),
+                    "{path:?} {byte} {bit}"
+                );
+                assert!(disk.flip_bit(&path, byte, bit));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_stale_copy_hides_no_records_of_a_recreated_topic() {
+    let disk = trimmed_and_cleaned(0);
+    replace_file(&disk, &Path::new("/d").join(LOG_START_CHECKPOINT), b"0\n0\n").unwrap();
+    assert_eq!(open(&disk).start_of(&partition()).log_start_offset, Offset::ZERO);
+}

@@ -7,7 +7,8 @@ use model::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use super::{LOST_AND_FOUND, TransferError};
 use crate::checkpoint::{
-    CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, LOG_START_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, read_checkpoint,
+    CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, LOG_START_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, is_copy,
+    read_checkpoint,
 };
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, RESERVE_FILE, read_file_if_there};
 use crate::file_names::{
@@ -140,7 +141,7 @@ fn left_out_file(path: &Path, name: &str) -> Option<LeftOut> {
         META_PROPERTIES,
         RESERVE_FILE,
     ];
-    if CHECKPOINTS.contains(&name) || known.contains(&name) {
+    if CHECKPOINTS.contains(&name) || is_copy(name) || known.contains(&name) {
         return None;
     }
     Some(match name.ends_with(TEMPORARY_SUFFIX) {
