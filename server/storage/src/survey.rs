@@ -25,6 +25,8 @@ use crate::scan::{CANDIDATES_MAX, Check, Window};
 use crate::segment::Segment;
 use corrupt_batch::CorruptBatch;
 
+/// How far past its stated end the real end of a corrupt batch is searched.
+const END_SEARCH_BYTES_MAX: u64 = 64 << 10;
 /// What stands in the epoch's place where no leader has stamped the batch.
 const UNSTAMPED: i32 = -1;
 
@@ -383,10 +385,40 @@ impl<F: File> Walk<'_, F> {
         if let Some(behind) = corrupt.end.filter(|behind| *behind <= self.size)
             && (self.is_batch(behind, expected)?.is_some() || behind == self.size && self.is_length_borne_out(at)?)
         {
-            return Ok(Some(behind).filter(|behind| *behind < self.size));
+            // A corrupt length can point at a later batch, or at one inside a record value.
+            let end = self
+                .end_by_checksum(at + 1, behind, expected, corrupt)?
+                .unwrap_or(behind);
+            return Ok(Some(end).filter(|end| *end < self.size));
         }
         self.guessed_at = self.search(at + 1, expected, corrupt)?;
         Ok(self.guessed_at)
+    }
+
+    /// Returns the position near `stated_end` up to which the checksum of `corrupt` matches, if there is one.
+    fn end_by_checksum(
+        &mut self,
+        from: u64,
+        stated_end: u64,
+        expected: Offset,
+        mut corrupt: CorruptBatch,
+    ) -> io::Result<Option<u64>> {
+        if corrupt.clone().ends_at(self.file, stated_end)? {
+            return Ok(Some(stated_end));
+        }
+        let (mut at, rules) = (from, self.rules);
+        for _ in 0..CANDIDATES_MAX {
+            let found = self.window.find_header(at, |header| rules.admit(header, expected))?;
+            let end = found.map_or(self.size, |(_, start)| start);
+            if corrupt.ends_at(self.file, end)? {
+                return Ok(Some(end));
+            }
+            if end >= self.size.min(stated_end + END_SEARCH_BYTES_MAX) {
+                break;
+            }
+            at = end + 1;
+        }
+        Ok(None)
     }
 
     /// Whether the batch at `at`, which ends with the segment, has its length right: by its checksum.

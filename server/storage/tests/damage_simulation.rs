@@ -576,3 +576,8 @@ fn a_batch_inside_a_record_of_the_corrupt_last_batch_is_never_served() {
         assert_eq!(run(seed), "cut");
     }
 }
+
+#[test]
+fn a_corrupt_length_that_points_at_a_later_batch_hides_no_batch_in_between() {
+    assert_eq!(run(5009198), "quarantined");
+}

@@ -15,6 +15,7 @@ const CHECKSUMMED_FROM: u64 = 21;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const READ_BYTES_MAX: usize = 16 << 10;
 
+#[derive(Clone)]
 pub(super) struct CorruptBatch {
     /// The file position after the batch, according to its length.
     pub(super) end: Option<u64>,
