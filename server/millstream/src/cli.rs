@@ -9,16 +9,29 @@ use client::{CallContext, Client, Options};
 use crate::commands;
 use crate::config::ServeArgs;
 
-const EXIT_CODES: &str = "\
+const AFTER_HELP: &str = "\
+Examples:
+  millstream demo
+  millstream topic create orders --partitions 3
+  echo hello | millstream topic produce orders
+  millstream topic consume orders --exit
+
 Exit codes:
-  0  done
-  1  refused or failed; standard error says why
-  2  the command line is wrong
-  3  the cluster could not be reached or did not answer in time";
+  0  success
+  1  the command failed; see standard error
+  2  invalid command line
+  3  the cluster is unreachable or did not respond in time";
+
+const SERVE_EXAMPLES: &str = "\
+Examples:
+  millstream serve --data-dir ./data
+  millstream serve --config server.properties --set num.partitions=3";
+
+const TIMEOUT_SECONDS_MAX: u64 = 3600;
 
 /// A streaming platform: broker, gateway and command line in one.
 #[derive(Parser, Debug)]
-#[command(name = "millstream", version, after_help = EXIT_CODES, propagate_version = true)]
+#[command(name = "millstream", version, after_help = AFTER_HELP, propagate_version = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
@@ -29,7 +42,14 @@ pub(crate) struct Cli {
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
     /// Run a node.
+    #[command(after_help = SERVE_EXAMPLES)]
     Serve(ServeArgs),
+    /// Run a node with live demo data and two processors.
+    ///
+    /// Writes generated flights and stock prices to the topics `flights` and `stocks`, and aggregates them in windows.
+    /// Takes the same options as `serve`. After a restart, the demo continues where it stopped.
+    Demo(ServeArgs),
+    Health(commands::health::HealthArgs),
     /// Make, look at and change topics; write and read records.
     #[command(subcommand)]
     Topic(commands::topic::Verb),
@@ -48,7 +68,13 @@ pub(crate) enum Verb {
     /// Build WebAssembly plugins, deploy them, and look at what they do.
     Wasm(commands::wasm::WasmArgs),
     /// Print a script that completes this command line in a shell.
-    Completions { shell: clap_complete::Shell },
+    Completions {
+        /// Shell to generate the script for.
+        shell: clap_complete::Shell,
+    },
+    /// Print the manual page in roff format.
+    #[command(after_help = "Example:\n  millstream man | man -l -")]
+    Man,
 }
 
 /// Which cluster.
@@ -66,8 +92,16 @@ pub(crate) struct ClusterArgs {
     )]
     pub(crate) bootstrap: Vec<String>,
     /// How long an operation may take before it is given up.
-    #[arg(long, global = true, value_name = "SECONDS", default_value = "30", value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, global = true, value_name = "SECONDS", default_value = "30", value_parser = timeout_seconds)]
     pub(crate) timeout: u64,
+}
+
+fn timeout_seconds(text: &str) -> Result<u64, String> {
+    let with_unit = commands::duration::duration_ms(text).map(|millis| millis.unsigned_abs().div_ceil(1_000));
+    let seconds = text.parse::<u64>().ok().or(with_unit);
+    seconds
+        .filter(|seconds| (1..=TIMEOUT_SECONDS_MAX).contains(seconds))
+        .ok_or_else(|| format!("expected 1 to {TIMEOUT_SECONDS_MAX} seconds, such as 30, 30s or 2m"))
 }
 
 impl ClusterArgs {
@@ -97,7 +131,7 @@ pub(crate) struct Session {
 #[derive(Args, Debug, Clone, Copy)]
 pub(crate) struct OutputArgs {
     /// For people, or for programs.
-    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t = OutputFormat::Table)]
     pub(crate) output: OutputFormat,
 }
 
@@ -109,6 +143,7 @@ impl OutputArgs {
 
 #[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OutputFormat {
+    #[value(alias = "text")]
     Table,
     Json,
 }
@@ -156,5 +191,29 @@ mod tests {
     fn the_cluster_may_be_named_behind_the_verb() {
         let cli = Cli::try_parse_from(["millstream", "topic", "list", "-b", "a:1,b:2", "-o", "json"]).unwrap();
         assert_eq!(cli.cluster.bootstrap, ["a:1", "b:2"]);
+    }
+
+    #[test]
+    fn timeouts_accept_units() {
+        assert_eq!(timeout_seconds("30"), Ok(30));
+        assert_eq!(timeout_seconds("2m"), Ok(120));
+        assert!(timeout_seconds("0").is_err() && timeout_seconds("2h").is_err());
+    }
+
+    #[test]
+    fn short_o_is_only_shown_as_the_output_format() {
+        let mut commands = vec![Cli::command()];
+        while let Some(command) = commands.pop() {
+            for arg in command.get_arguments().filter(|arg| arg.get_short() == Some('o')) {
+                assert_eq!(
+                    arg.get_value_names().unwrap()[0].as_str(),
+                    "FORMAT",
+                    "{}",
+                    command.get_name()
+                );
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
+        assert!(Cli::try_parse_from(["millstream", "wasm", "build", "-o", "a.wasm"]).is_ok());
     }
 }

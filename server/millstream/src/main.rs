@@ -30,6 +30,7 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     let result = match cli.verb {
         Verb::Serve(args) => serve::run(args).map(|()| ExitCode::SUCCESS),
+        Verb::Demo(args) => commands::demo::run(args).map(|()| ExitCode::SUCCESS),
         Verb::Log(verb) => commands::log::run(verb),
         verb => command(&cli.cluster, verb).map(|()| ExitCode::SUCCESS),
     };
@@ -54,7 +55,9 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Config(verb) => commands::config::run(cluster, verb).await,
             Verb::Wasm(args) => commands::wasm::run(Duration::from_secs(cluster.timeout), args).await,
             Verb::Completions { shell } => commands::completions::run(shell),
-            Verb::Serve(_) | Verb::Log(_) => unreachable!("these ask no cluster"),
+            Verb::Health(args) => commands::health::run(Duration::from_secs(cluster.timeout), args).await,
+            Verb::Man => commands::man::run(),
+            Verb::Serve(_) | Verb::Demo(_) | Verb::Log(_) => unreachable!("main runs these commands itself"),
         }
     });
     // Reading from standard input cannot be interrupted; do not wait for it.

@@ -92,6 +92,15 @@ pub(crate) fn is_closed_pipe(error: &anyhow::Error) -> bool {
     })
 }
 
+/// For output printed before a command has finished its changes: `| head` must not cut the changes short.
+pub(crate) fn ignore_closed_pipe(printed: Result<(), impl Into<anyhow::Error>>) -> anyhow::Result<()> {
+    let printed: anyhow::Result<()> = printed.map_err(Into::into);
+    match printed {
+        Err(error) if is_closed_pipe(&error) => Ok(()),
+        other => other,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

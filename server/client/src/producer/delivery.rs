@@ -187,7 +187,7 @@ async fn deliver(producer: &Inner, lane: &Lane, place: &mut Option<Place>, batch
             return;
         }
         let settled = !failure.outcome_open;
-        if settled && failure.code == ErrorCode::MessageTooLarge && part.len() > 1 {
+        if settled && size_limit_key(failure.code).is_some() && part.len() > 1 {
             let second = part.split_off(part.len() / 2);
             parts.push(second);
             parts.push(part);
@@ -366,6 +366,7 @@ async fn attempt(
     let topic = timeout(left, client.topic(context, &lane.partition.topic)).await;
     let topic = topic.map_err(|_| late("the topic", left))??;
     let wait = left.min(client.options().call_wait_max);
+    let batch_bytes = records.len();
     let partition = PartitionProduceData {
         index: lane.partition.partition.get(),
         records: Some(records),
@@ -394,13 +395,26 @@ async fn attempt(
     if row.error_code == ErrorCode::None.code() {
         return appended(lane, &row);
     }
+    // Apache Kafka does not explain these errors, so report what the client knows.
+    let too_large = ErrorCode::from_code(row.error_code)
+        .and_then(size_limit_key)
+        .map(|key| format!("the batch of {batch_bytes} bytes exceeds the topic's {key}"));
     let error = Error::refused(
         row.error_code,
-        row.error_message.as_deref(),
+        row.error_message.as_deref().or(too_large.as_deref()),
         format!("writing to {}", lane.partition),
     );
     client.doubt(&target, &error);
     Err(refused(error, &row))
+}
+
+/// The topic configuration key behind an error that a smaller batch can avoid.
+fn size_limit_key(code: ErrorCode) -> Option<&'static str> {
+    match code {
+        ErrorCode::MessageTooLarge => Some("max.message.bytes"),
+        ErrorCode::RecordListTooLarge => Some("segment.bytes"),
+        _ => None,
+    }
 }
 
 /// Nothing was sent: the time was over before.

@@ -248,6 +248,11 @@ async fn one_record_that_is_too_large_fails_alone() {
     let large = "x".repeat(200);
     let outcomes = send(&producer(&node), &["a", &large, "b"]).await;
     assert_eq!(outcomes[1].as_ref().unwrap_err().code, ErrorCode::MessageTooLarge);
+    let message = outcomes[1].as_ref().unwrap_err().to_string();
+    assert!(
+        message.contains("bytes exceeds the topic's max.message.bytes"),
+        "{message}"
+    );
     assert_eq!(node.values(0), ["a", "b"]);
 }
 

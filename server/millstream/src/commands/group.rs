@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::config::{group_id, topic_name};
 use super::offset_argument::OffsetArgument;
 use crate::cli::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, print_json, print_line, tell};
+use crate::output::{Table, ignore_closed_pipe, print_json, print_line, tell};
 
 /// The state of a group without members.
 const STATE_EMPTY: &str = "Empty";
@@ -246,7 +246,7 @@ async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
             .await?;
         targets.insert(partition, offset);
     }
-    show_move(&before, &targets, args.output)?;
+    ignore_closed_pipe(show_move(&before, &targets, args.output))?;
     if args.dry_run {
         tell("nothing was changed");
         return Ok(());

@@ -21,18 +21,19 @@ const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// Of a problem's errors, how many are shown.
 const ERRORS_SHOWN_MAX: usize = 5;
 const PORT_DEFAULT: u16 = 80;
+pub(crate) const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 
 /// Which door.
 #[derive(Args, Debug, Clone)]
-pub(crate) struct DoorArgs {
+pub(crate) struct HttpArgs {
     /// The HTTP door of a node.
     #[arg(
         long,
         global = true,
         value_name = "URL",
         env = "MILLSTREAM_URL",
-        default_value = "http://127.0.0.1:8080",
-        value_parser = door_url
+        default_value = URL_DEFAULT,
+        value_parser = base_url
     )]
     pub(crate) http: Uri,
 }
@@ -51,6 +52,9 @@ pub(crate) enum HttpError {
     /// What the other side says went wrong, in a line.
     #[error("{0}")]
     Refused(String),
+    /// Like `Refused`, for status 404.
+    #[error("{0}")]
+    NotFound(String),
 }
 
 /// What is sent along.
@@ -61,18 +65,27 @@ pub(crate) enum Payload {
 }
 
 /// The door that requests go to.
-pub(crate) struct Door {
+#[derive(Clone)]
+pub(crate) struct HttpClient {
     url: Uri,
     timeout: Duration,
 }
 
-impl Door {
+impl HttpClient {
     pub(crate) fn new(url: Uri, timeout: Duration) -> Self {
-        Door { url, timeout }
+        HttpClient { url, timeout }
     }
 
     pub(crate) async fn get(&self, path: &str) -> anyhow::Result<Value> {
         Ok(self.send(Method::GET, path, Payload::Nothing).await?.1)
+    }
+
+    pub(crate) async fn exists(&self, path: &str) -> anyhow::Result<bool> {
+        match self.get(path).await {
+            Ok(_) => Ok(true),
+            Err(error) if matches!(error.downcast_ref::<HttpError>(), Some(HttpError::NotFound(_))) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// The status, and the body: null if there is none.
@@ -131,9 +144,10 @@ impl Door {
             .context("opening the connection")?;
         // What goes wrong with the connection is told by the answer that does not come.
         tokio::spawn(connection);
+        let target = format!("{}{path}", self.url.path().trim_end_matches('/'));
         let mut request = Request::builder()
             .method(method)
-            .uri(path)
+            .uri(target)
             .header(HOST, authority.as_str())
             .header(USER_AGENT, concat!("millstream/", env!("CARGO_PKG_VERSION")))
             .header(ACCEPT, accept);
@@ -159,6 +173,9 @@ impl Door {
             return Ok(response);
         }
         let body = collect(response).await.unwrap_or_default();
+        if status == StatusCode::NOT_FOUND {
+            return Err(HttpError::NotFound(refusal(status, &body)).into());
+        }
         Err(HttpError::Refused(refusal(status, &body)).into())
     }
 }
@@ -172,15 +189,15 @@ async fn collect(response: Response<Incoming>) -> anyhow::Result<Bytes> {
 }
 
 /// An address of the door: plain HTTP, a host, and nothing behind it.
-fn door_url(text: &str) -> Result<Uri, String> {
+pub(crate) fn base_url(text: &str) -> Result<Uri, String> {
     let url: Uri = text.parse().map_err(|error| format!("it is no URL: {error}"))?;
     match url.scheme_str() {
         Some("http") => {}
         Some(other) => return Err(format!("{other}:// is not supported, only http://")),
         None => return Err("http://HOST:PORT is expected".to_owned()),
     }
-    if url.path() != "/" || url.query().is_some() {
-        return Err(format!("{} behind the host is not expected", url.path()));
+    if url.query().is_some() {
+        return Err("the URL must not have a query".to_owned());
     }
     Ok(url)
 }
@@ -198,7 +215,7 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
     let errors = problem["errors"].as_array().map_or(&[][..], Vec::as_slice);
     for error in errors.iter().take(ERRORS_SHOWN_MAX) {
         let detail = error["detail"].as_str().or(error.as_str());
-        let place = ["field", "pointer", "index"]
+        let location = ["field", "pointer", "index"]
             .iter()
             .find_map(|name| match &error[*name] {
                 Value::Null => None,
@@ -208,8 +225,8 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
         let Some(detail) = detail.filter(|detail| text("detail") != Some(detail)) else {
             continue;
         };
-        match place {
-            Some(place) => line.push_str(&format!("; {place}: {detail}")),
+        match location {
+            Some(location) => line.push_str(&format!("; {location}: {detail}")),
             None => line.push_str(&format!("; {detail}")),
         }
     }
@@ -243,17 +260,11 @@ mod tests {
     }
 
     #[test]
-    fn only_plain_addresses_of_a_door_are_taken() {
-        assert_eq!(door_url("http://[::1]:80/").unwrap().host(), Some("[::1]"));
-        for bad in [
-            "",
-            "localhost:8080",
-            "https://a",
-            "http://a/b",
-            "http://a/?b",
-            "http://",
-        ] {
-            assert!(door_url(bad).is_err(), "{bad}");
+    fn only_plain_http_urls_are_accepted() {
+        assert_eq!(base_url("http://a/b").unwrap().path(), "/b");
+        assert_eq!(base_url("http://[::1]:80/").unwrap().host(), Some("[::1]"));
+        for bad in ["", "localhost:8080", "https://a", "http://a/?b", "http://"] {
+            assert!(base_url(bad).is_err(), "{bad}");
         }
     }
 }

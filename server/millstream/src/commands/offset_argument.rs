@@ -1,12 +1,11 @@
 //! Positions as they are written on the command line: `start`, `end`, `42`, `-5`, `@1700000000000`, `@-1h`.
 
 use std::str::FromStr;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use client::Start;
 use model::{Offset, Timestamp};
 
-use super::duration::duration_ms;
+use super::time::{TIME_FORMS, now_ms, time_ms};
 
 /// Where to begin, or to put an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -19,51 +18,29 @@ pub(crate) enum OffsetArgument {
     BeforeEnd(u64),
     /// The first record of that time or later.
     Time(Timestamp),
-    /// The first record of so many milliseconds ago or later.
-    Ago(i64),
 }
 
 impl FromStr for OffsetArgument {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let error = || {
-            format!(
-                "{text:?} is none of start, end, N, -N (so many before the end), @MILLISECONDS, @-DURATION (as @-90m)"
-            )
-        };
-        let number = |digits: &str| {
-            digits
-                .parse::<u64>()
-                .ok()
-                .filter(|_| digits.starts_with(|c: char| c.is_ascii_digit()))
-        };
-        if let Some(time) = text.strip_prefix('@') {
-            if let Some(ago) = time.strip_prefix('-') {
-                return duration_ms(ago).map(OffsetArgument::Ago).ok_or_else(error);
-            }
-            let millis = number(time).and_then(|millis| i64::try_from(millis).ok());
-            return millis
-                .map(|millis| OffsetArgument::Time(Timestamp::from_millis(millis)))
-                .ok_or_else(error);
-        }
-        match text {
-            "start" | "earliest" | "beginning" => Ok(OffsetArgument::Start),
-            "end" | "latest" => Ok(OffsetArgument::End),
-            _ => match text.strip_prefix('-') {
-                Some(back) => number(back).map(OffsetArgument::BeforeEnd).ok_or_else(error),
-                None => {
-                    let offset = number(text)
-                        .and_then(|value| i64::try_from(value).ok())
-                        .and_then(Offset::from_wire);
-                    offset.map(OffsetArgument::At).ok_or_else(error)
-                }
-            },
-        }
+        OffsetArgument::parse(text, now_ms())
+            .ok_or_else(|| format!("expected start, end, an offset, -N, @MILLISECONDS, or a time such as {TIME_FORMS}"))
     }
 }
 
 impl OffsetArgument {
+    fn parse(text: &str, now: i64) -> Option<Self> {
+        let is_number = |digits: &str| digits.bytes().all(|byte| byte.is_ascii_digit());
+        match (text, text.strip_prefix('-')) {
+            ("start" | "earliest" | "beginning", _) => Some(OffsetArgument::Start),
+            ("end" | "latest", _) => Some(OffsetArgument::End),
+            (_, Some(count)) if is_number(count) => count.parse::<u64>().ok().map(OffsetArgument::BeforeEnd),
+            _ if is_number(text) => Offset::from_wire(text.parse::<i64>().ok()?).map(OffsetArgument::At),
+            _ => time_ms(text, now).map(Timestamp::from_millis).map(OffsetArgument::Time),
+        }
+    }
+
     pub(crate) fn start(self) -> Start {
         match self {
             OffsetArgument::Start => Start::Earliest,
@@ -71,14 +48,6 @@ impl OffsetArgument {
             OffsetArgument::At(offset) => Start::Offset(offset),
             OffsetArgument::BeforeEnd(count) => Start::Last(count),
             OffsetArgument::Time(timestamp) => Start::Time(timestamp),
-            OffsetArgument::Ago(millis) => {
-                let now = SystemTime::now()
-                    .duration_since(UNIX_EPOCH)
-                    .unwrap_or_default()
-                    .as_millis();
-                let now = i64::try_from(now).unwrap_or(i64::MAX);
-                Start::Time(Timestamp::from_millis(now.saturating_sub(millis).max(0)))
-            }
         }
     }
 }
@@ -96,10 +65,15 @@ mod tests {
             ("9223372036854775807", OffsetArgument::At(Offset::MAX)),
             ("-5", OffsetArgument::BeforeEnd(5)),
             ("@12", OffsetArgument::Time(Timestamp::from_millis(12))),
-            ("@-90m", OffsetArgument::Ago(5_400_000)),
+            ("@-90m", OffsetArgument::Time(Timestamp::from_millis(600_000))),
+            ("-90m", OffsetArgument::Time(Timestamp::from_millis(600_000))),
+            (
+                "1970-01-01T00:10:00Z",
+                OffsetArgument::Time(Timestamp::from_millis(600_000)),
+            ),
         ];
         for (text, argument) in cases {
-            assert_eq!(text.parse(), Ok(argument), "{text}");
+            assert_eq!(OffsetArgument::parse(text, 6_000_000), Some(argument), "{text}");
         }
     }
 

@@ -2,6 +2,8 @@
 
 mod compaction;
 mod consume;
+mod json_input;
+mod lines;
 mod produce;
 pub(crate) mod record_format;
 
@@ -19,8 +21,8 @@ use self::compaction::Compaction;
 use super::config::{alter, entry_json, entry_table, is_set, key_value, topic_name};
 use super::offset_argument::OffsetArgument;
 use crate::cli::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::commands::http::DoorArgs;
-use crate::output::{Table, print_json, print_line, tell};
+use crate::commands::http::HttpArgs;
+use crate::output::{Table, ignore_closed_pipe, print_json, print_line, tell};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
@@ -98,7 +100,7 @@ pub(crate) struct DescribeArgs {
     #[arg(long)]
     compaction: bool,
     #[command(flatten)]
-    door: DoorArgs,
+    api: HttpArgs,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -232,13 +234,13 @@ async fn create(session: &Session, args: CreateArgs) -> anyhow::Result<()> {
             created => created?,
         };
         if args.output.is_json() {
-            print_json(&json!({
+            ignore_closed_pipe(print_json(&json!({
                 "name": name.as_str(),
                 "id": created.id.to_string(),
                 "partitions": created.partitions,
                 "replicas": created.replication_factor,
                 "created": !args.dry_run,
-            }))?;
+            })))?;
         } else {
             let count = created
                 .partitions
@@ -268,7 +270,7 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
         .await?;
     configs.retain(|entry| all || is_set(entry));
     let compaction = match args.compaction {
-        true => Some(Compaction::ask(args.door, Duration::from_secs(cluster.timeout), name).await?),
+        true => Some(Compaction::ask(args.api, Duration::from_secs(cluster.timeout), name).await?),
         false => None,
     };
     if output.is_json() {
@@ -316,11 +318,11 @@ type Offsets = BTreeMap<PartitionIndex, i64>;
 async fn warn_of_leaderless(session: &Session, topic: &Topic) {
     let mut leaderless = topic.partitions.iter().filter(|partition| partition.leader.is_none());
     let Some(first) = leaderless.next() else { return };
-    let place = TopicPartition {
+    let partition = TopicPartition {
         topic: topic.name.clone(),
         partition: first.index,
     };
-    if let Err(error) = session.client.leader(&session.context, &place).await {
+    if let Err(error) = session.client.leader(&session.context, &partition).await {
         let more = match leaderless.count() {
             0 => String::new(),
             more => format!("; {more} more of its partitions have no leader"),

@@ -18,13 +18,14 @@ use plugin::host::Digest;
 use serde_json::json;
 
 use crate::cli::{ConfirmArgs, OutputArgs};
-use crate::commands::http::{Door, DoorArgs, Payload};
+use crate::commands::digest;
+use crate::commands::http::{HttpArgs, HttpClient, Payload};
 use crate::output::{print_json, print_line, tell};
 
 #[derive(Args, Debug)]
 pub(crate) struct WasmArgs {
     #[command(flatten)]
-    door: DoorArgs,
+    api: HttpArgs,
     #[command(subcommand)]
     verb: Verb,
 }
@@ -122,6 +123,16 @@ impl std::str::FromStr for Named {
 }
 
 impl Named {
+    /// Treats a name as a digest prefix if no processor has that name and a module matches it.
+    async fn resolve(self, api: &HttpClient) -> anyhow::Result<Self> {
+        let Named::Processor(name) = &self else { return Ok(self) };
+        if !digest::is_prefix(name.0.as_str()) || api.exists(&name.path()).await? {
+            return Ok(self);
+        }
+        let found = digest::find(api, name.0.as_str()).await?;
+        Ok(found.map_or(self, Named::Module))
+    }
+
     fn path(&self) -> String {
         match self {
             Named::Module(digest) => format!("/api/v1/modules/{digest}"),
@@ -138,11 +149,11 @@ impl Named {
 }
 
 pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()> {
-    let door = Door::new(args.door.http, timeout);
+    let api = HttpClient::new(args.api.http, timeout);
     match args.verb {
         Verb::Build(args) => build::run(&args),
         Verb::Upload { module, output } => {
-            let uploaded = deploy::upload(&door, &module).await?;
+            let uploaded = deploy::upload(&api, &module).await?;
             if output.is_json() {
                 return Ok(print_json(&uploaded)?);
             }
@@ -150,11 +161,11 @@ pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()>
             tell(&show::module_line(&uploaded));
             Ok(())
         }
-        Verb::Deploy(args) => deploy::run(&door, args).await,
-        Verb::List { modules, output } => list(&door, modules, output).await,
-        Verb::Describe { what, output } => describe(&door, &what, output).await,
+        Verb::Deploy(args) => deploy::run(&api, args).await,
+        Verb::List { modules, output } => list(&api, modules, output).await,
+        Verb::Describe { what, output } => describe(&api, &what.resolve(&api).await?, output).await,
         Verb::Status { name, output } => {
-            let status = door.get(&format!("{}/status", name.path())).await?;
+            let status = api.get(&format!("{}/status", name.path())).await?;
             if output.is_json() {
                 return Ok(print_json(&status)?);
             }
@@ -164,26 +175,30 @@ pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()>
                 status["version"],
                 show::text(&status, "state")
             ))?;
-            Ok(show::tasks(&status).print()?)
+            show::tasks(&status).print()?;
+            for line in show::rejections(&status) {
+                print_line(&line)?;
+            }
+            Ok(())
         }
-        Verb::Pause { name } => switch(&door, &name, "pause", "paused").await,
-        Verb::Resume { name } => switch(&door, &name, "resume", "resumed").await,
-        Verb::Logs(args) => logs::run(&door, args).await,
+        Verb::Pause { name } => switch(&api, &name, "pause", "paused").await,
+        Verb::Resume { name } => switch(&api, &name, "resume", "resumed").await,
+        Verb::Logs(args) => logs::run(&api, args).await,
         Verb::Delete {
             what,
             keep_state,
             confirm,
-        } => delete(&door, &what, keep_state, confirm).await,
+        } => delete(&api, &what.resolve(&api).await?, keep_state, confirm).await,
     }
 }
 
-async fn list(door: &Door, modules: bool, output: OutputArgs) -> anyhow::Result<()> {
+async fn list(api: &HttpClient, modules: bool, output: OutputArgs) -> anyhow::Result<()> {
     let (path, name) = if modules {
         ("/api/v1/modules", "modules")
     } else {
         ("/api/v1/processors", "processors")
     };
-    let found = door.get(path).await?;
+    let found = api.get(path).await?;
     let rows = found[name].as_array().map_or(&[][..], Vec::as_slice);
     if output.is_json() {
         return Ok(print_json(&rows.into())?);
@@ -196,8 +211,8 @@ async fn list(door: &Door, modules: bool, output: OutputArgs) -> anyhow::Result<
     Ok(table.print()?)
 }
 
-async fn describe(door: &Door, what: &Named, output: OutputArgs) -> anyhow::Result<()> {
-    let found = door.get(&what.path()).await?;
+async fn describe(api: &HttpClient, what: &Named, output: OutputArgs) -> anyhow::Result<()> {
+    let found = api.get(&what.path()).await?;
     if output.is_json() {
         return Ok(print_json(&found)?);
     }
@@ -207,17 +222,17 @@ async fn describe(door: &Door, what: &Named, output: OutputArgs) -> anyhow::Resu
     }
 }
 
-async fn switch(door: &Door, name: &Processor, verb: &str, done: &str) -> anyhow::Result<()> {
+async fn switch(api: &HttpClient, name: &Processor, verb: &str, done: &str) -> anyhow::Result<()> {
     let path = format!("{}/{verb}", name.path());
-    door.send(Method::POST, &path, Payload::Json(json!({}))).await?;
+    api.send(Method::POST, &path, Payload::Json(json!({}))).await?;
     tell(&format!("{} {done}", name.0));
     Ok(())
 }
 
-async fn delete(door: &Door, what: &Named, keep_state: bool, confirm: ConfirmArgs) -> anyhow::Result<()> {
+async fn delete(api: &HttpClient, what: &Named, keep_state: bool, confirm: ConfirmArgs) -> anyhow::Result<()> {
     confirm.confirm(&format!("deleting {}", what.shown()))?;
     let path = what.path() + if keep_state { "?keep_state=true" } else { "" };
-    door.send(Method::DELETE, &path, Payload::Nothing).await?;
+    api.send(Method::DELETE, &path, Payload::Nothing).await?;
     tell(&format!("{} deleted", what.shown()));
     Ok(())
 }

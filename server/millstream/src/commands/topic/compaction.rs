@@ -7,15 +7,15 @@ use model::TopicName;
 use serde_json::Value;
 
 use crate::commands::duration::shown;
-use crate::commands::http::{Door, DoorArgs};
+use crate::commands::http::{HttpArgs, HttpClient};
 use crate::output::{Table, print_line, tell};
 
 /// What the door says of each partition that is compacted.
 pub(super) struct Compaction(BTreeMap<i64, Value>);
 
 impl Compaction {
-    pub(super) async fn ask(door: DoorArgs, timeout: Duration, topic: &TopicName) -> anyhow::Result<Self> {
-        let topic = Door::new(door.http, timeout)
+    pub(super) async fn ask(api: HttpArgs, timeout: Duration, topic: &TopicName) -> anyhow::Result<Self> {
+        let topic = HttpClient::new(api.http, timeout)
             .get(&format!("/api/v1/topics/{topic}"))
             .await?;
         let partitions = topic["partitions"].as_array().map_or(&[][..], Vec::as_slice);

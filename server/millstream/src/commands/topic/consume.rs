@@ -1,10 +1,9 @@
 //! `topic consume`: records as lines, from given positions or as a member of a group.
 
 use std::collections::BTreeSet;
-use std::io::Write;
 
 use anyhow::Context;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use client::group_member::Reset;
 use client::{GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, TailOptions};
 use model::record_batch::Record;
@@ -12,20 +11,26 @@ use model::{GroupId, TopicName, TopicPartition};
 
 use super::chosen_partitions;
 use super::record_format::{RecordFormat, envelope};
-use crate::cli::Session;
+use crate::cli::{OutputFormat, Session};
 use crate::commands::config::{group_id, topic_name};
 use crate::commands::offset_argument::OffsetArgument;
-use crate::output::tell;
+use crate::commands::stop::Stop;
+use crate::output::{is_closed_pipe, tell};
 
 /// Print the records of topics, also those that are still to come.
 #[derive(Args, Debug)]
 pub(crate) struct ConsumeArgs {
     #[arg(required = true, value_parser = topic_name)]
     topics: Vec<TopicName>,
-    /// Where to begin: start, end, N, -N (so many before the end), @MILLISECONDS or @-DURATION. In a group: where it has
-    /// no offset yet, start or end.
-    #[arg(short, long, default_value = "start", allow_hyphen_values = true)]
-    offset: OffsetArgument,
+    /// Where to start: start (the default), end, an offset, -N (N records before the end), or a time.
+    ///
+    /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS. With --group, only
+    /// start and end are allowed, and they apply to partitions without a committed offset.
+    #[arg(long, visible_alias = "from", value_name = "POSITION", allow_hyphen_values = true)]
+    offset: Option<OffsetArgument>,
+    /// Output format: text (the default), or json for one object per line with all fields of the record.
+    #[arg(short, long, value_name = "FORMAT", allow_hyphen_values = true, value_parser = output_argument)]
+    output: Vec<OutputArgument>,
     /// Only these partitions.
     #[arg(short, long, value_name = "PARTITION", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
@@ -37,9 +42,9 @@ pub(crate) struct ConsumeArgs {
     exit: bool,
     /// How a record is printed: %t topic, %p partition, %o offset, %T timestamp, %k key, %v or %s value, %h headers,
     /// %K and %S lengths; %k{hex}, %v{base64}; \n, \t, \xHH.
-    #[arg(short, long, default_value = r"%v\n", conflicts_with = "json")]
-    format: RecordFormat,
-    /// Print one JSON object a line with everything of the record.
+    #[arg(short, long, value_name = "TEMPLATE", conflicts_with = "json")]
+    format: Option<RecordFormat>,
+    /// Same as --output json.
     #[arg(short, long)]
     json: bool,
     /// Read as a member of this group, and commit what was printed.
@@ -50,8 +55,25 @@ pub(crate) struct ConsumeArgs {
     read_committed: bool,
 }
 
-pub(crate) async fn run(session: &Session, args: ConsumeArgs) -> anyhow::Result<()> {
-    let mut printer = Printer::new(&args);
+/// `-o` also accepts a position, as in kcat and rpk. No position is the name of a format.
+#[derive(Clone, Copy, Debug)]
+enum OutputArgument {
+    Format(OutputFormat),
+    Position(OffsetArgument),
+}
+
+fn output_argument(text: &str) -> Result<OutputArgument, String> {
+    if let Ok(format) = <OutputFormat as ValueEnum>::from_str(text, false) {
+        return Ok(OutputArgument::Format(format));
+    }
+    text.parse::<OffsetArgument>()
+        .map(OutputArgument::Position)
+        .map_err(|error| format!("expected text or json; for a position, {error}"))
+}
+
+pub(crate) async fn run(session: &Session, mut args: ConsumeArgs) -> anyhow::Result<()> {
+    args.apply_output()?;
+    let mut printer = Printer::new(&args)?;
     match &args.group {
         Some(group) => consume_in_group(session, &args, group.clone(), &mut printer).await,
         None => consume_from(session, &args, &mut printer).await,
@@ -59,6 +81,27 @@ pub(crate) async fn run(session: &Session, args: ConsumeArgs) -> anyhow::Result<
 }
 
 impl ConsumeArgs {
+    /// Moves the values of `-o` to the fields that they set.
+    fn apply_output(&mut self) -> anyhow::Result<()> {
+        for argument in std::mem::take(&mut self.output) {
+            match argument {
+                OutputArgument::Format(format) => self.json |= format == OutputFormat::Json,
+                OutputArgument::Position(position) => {
+                    anyhow::ensure!(self.offset.is_none(), "the start position is given more than once");
+                    self.offset = Some(position);
+                }
+            }
+        }
+        if self.json && self.format.is_some() {
+            anyhow::bail!("--format cannot be used with --output json");
+        }
+        Ok(())
+    }
+
+    fn position(&self) -> OffsetArgument {
+        self.offset.unwrap_or(OffsetArgument::Start)
+    }
+
     fn tail_options(&self) -> TailOptions {
         TailOptions {
             isolation: if self.read_committed {
@@ -77,16 +120,21 @@ async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Print
     for name in &args.topics {
         let topic = client.describe_topic(context, name).await?;
         let partitions = chosen_partitions(&topic, &args.partitions)?;
-        starts.extend(partitions.into_iter().map(|partition| (partition, args.offset.start())));
+        starts.extend(
+            partitions
+                .into_iter()
+                .map(|partition| (partition, args.position().start())),
+        );
     }
     let mut unfinished: BTreeSet<TopicPartition> = starts.iter().map(|(partition, _)| partition.clone()).collect();
     let mut tail = client.tail(context, starts, args.tail_options()).await?;
     loop {
         let chunk = tokio::select! {
+            biased;
+            () = printer.stop.requested() => return Ok(()),
             chunk = tail.next() => chunk.context("the reader has stopped")??,
-            signal = tokio::signal::ctrl_c() => return Ok(signal?),
         };
-        printer.print(&chunk.partition, &chunk.records)?;
+        printer.print(&chunk.partition, &chunk.records).await?;
         if chunk.next >= chunk.end {
             unfinished.remove(&chunk.partition);
         }
@@ -102,7 +150,7 @@ async fn consume_in_group(
     group: GroupId,
     printer: &mut Printer,
 ) -> anyhow::Result<()> {
-    let reset = match args.offset {
+    let reset = match args.position() {
         OffsetArgument::Start => Reset::Earliest,
         OffsetArgument::End => Reset::Latest,
         _ => anyhow::bail!("in a group --offset is start or end; `group seek` moves the group's offsets"),
@@ -120,15 +168,20 @@ async fn consume_in_group(
     let mut member = GroupMember::new(session.client.clone(), session.context.clone(), options);
     let result = read_as_member(args, &mut member, printer).await;
     let left = member.leave().await.context("leaving the group");
-    result.and(left)
+    match result {
+        // A closed pipe counts as success, so it must not hide a failed commit.
+        Err(error) if is_closed_pipe(&error) => left,
+        result => result.and(left),
+    }
 }
 
 async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &mut Printer) -> anyhow::Result<()> {
     let mut unfinished = BTreeSet::new();
     loop {
         let event = tokio::select! {
+            biased;
+            () = printer.stop.requested() => return Ok(()),
             event = member.next() => event?,
-            signal = tokio::signal::ctrl_c() => return Ok(signal?),
         };
         match event {
             GroupEvent::Assigned(partitions) => {
@@ -149,7 +202,7 @@ async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &
                 next,
                 end,
             } => {
-                let printed = printer.print(&partition, &records);
+                let printed = printer.print(&partition, &records).await;
                 if let Some(first_left) = records.get(*printed.as_ref().unwrap_or(&0)) {
                     member.take_back(&partition, first_left.offset);
                 }
@@ -169,7 +222,7 @@ async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &
 struct Printer {
     form: Form,
     left: Option<u64>,
-    buffer: Vec<u8>,
+    stop: Stop,
 }
 
 enum Form {
@@ -178,17 +231,18 @@ enum Form {
 }
 
 impl Printer {
-    fn new(args: &ConsumeArgs) -> Self {
-        let form = if args.json {
-            Form::Json
-        } else {
-            Form::Format(args.format.clone())
+    fn new(args: &ConsumeArgs) -> anyhow::Result<Self> {
+        let form = match &args.format {
+            Some(format) if format.is_json() => Form::Json,
+            Some(format) => Form::Format(format.clone()),
+            None if args.json => Form::Json,
+            None => Form::Format(r"%v\n".parse::<RecordFormat>().map_err(anyhow::Error::msg)?),
         };
-        Printer {
+        Ok(Printer {
             form,
             left: args.count,
-            buffer: Vec::new(),
-        }
+            stop: Stop::on_signal_or_closed_output()?,
+        })
     }
 
     fn is_done(&self) -> bool {
@@ -196,25 +250,23 @@ impl Printer {
     }
 
     /// Prints records until there are enough, and says how many those were.
-    fn print(&mut self, partition: &TopicPartition, records: &[Record]) -> anyhow::Result<usize> {
+    async fn print(&mut self, partition: &TopicPartition, records: &[Record]) -> anyhow::Result<usize> {
         let wanted = self
             .left
             .map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
         let records = &records[..records.len().min(wanted)];
         let index = partition.partition.get();
+        let mut buffer: Vec<u8> = Vec::new();
         for record in records {
             match &self.form {
-                Form::Format(format) => format.write(&mut self.buffer, &partition.topic, index, record),
+                Form::Format(format) => format.write(&mut buffer, &partition.topic, index, record),
                 Form::Json => {
-                    serde_json::to_writer(&mut self.buffer, &envelope(&partition.topic, index, record))?;
-                    self.buffer.push(b'\n');
+                    serde_json::to_writer(&mut buffer, &envelope(&partition.topic, index, record))?;
+                    buffer.push(b'\n');
                 }
             }
         }
-        let mut out = std::io::stdout().lock();
-        out.write_all(&self.buffer)?;
-        out.flush()?;
-        self.buffer.clear();
+        self.stop.print(buffer).await?;
         if let Some(left) = &mut self.left {
             *left -= u64::try_from(records.len()).unwrap_or(*left);
         }

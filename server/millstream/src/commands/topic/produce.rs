@@ -1,36 +1,50 @@
 //! `topic produce`: lines of standard input become records.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufReader, Write};
 
-use anyhow::Context;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use client::{Outcome, ProduceRecord, Producer, ProducerOptions};
 use model::record_batch::{Compression, RecordHeader};
 use model::{PartitionIndex, Timestamp, TopicName};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
+use super::json_input;
+use super::lines::{LineArgs, Lines};
+use super::record_format::unescape;
 use crate::cli::{OutputArgs, Session};
 use crate::commands::config::{key_value, topic_name};
-use crate::output::{print_json, tell};
+use crate::commands::stop::Stop;
+use crate::commands::time::time_argument;
+use crate::output::{ignore_closed_pipe, tell};
 
 /// How many lines are read ahead of what is being written.
 const LINES_AHEAD_MAX: usize = 10_000;
-/// The longest line.
-const LINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Write the lines of standard input as records, one each.
 #[derive(Args, Debug)]
 pub(crate) struct ProduceArgs {
     #[arg(value_parser = topic_name)]
     topic: TopicName,
+    /// Input format: a value per line, or a JSON object per line as printed by `topic consume -o json`.
+    ///
+    /// An object has `value` or `value_base64`, and optionally `key` or `key_base64`, `headers`, `timestamp` and
+    /// `partition`. A null value is a tombstone. --key, --partition and --timestamp override these fields, and --header
+    /// adds headers.
+    #[arg(short, long, value_enum, default_value_t = InputFormat::Text)]
+    format: InputFormat,
+    /// Ignore the `partition` field of JSON input and partition by key.
+    #[arg(long, conflicts_with = "partition")]
+    repartition: bool,
+    #[command(flatten)]
+    lines: LineArgs,
     /// The key of every record.
     #[arg(short, long, conflicts_with = "key_separator")]
     key: Option<String>,
     /// What stands between key and value in a line; a line without it has no key.
-    #[arg(short = 'K', long, value_name = "TEXT")]
-    key_separator: Option<String>,
+    #[arg(short = 'K', long, value_name = "TEXT", value_parser = separator)]
+    key_separator: Option<Bytes>,
     /// A header of every record.
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = key_value)]
     headers: Vec<(String, String)>,
@@ -38,7 +52,7 @@ pub(crate) struct ProduceArgs {
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// The timestamp of every record in milliseconds since 1970; without it, now.
-    #[arg(long, value_name = "MILLISECONDS", value_parser = clap::value_parser!(i64).range(0..))]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time_argument)]
     timestamp: Option<i64>,
     #[arg(short = 'z', long, value_enum, default_value_t = Codec::None)]
     compression: Codec,
@@ -50,6 +64,20 @@ pub(crate) struct ProduceArgs {
     create: bool,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+fn separator(text: &str) -> Result<Bytes, String> {
+    let bytes = unescape(text);
+    if bytes.contains(&b'\n') {
+        return Err("the separator cannot contain a newline, because a newline ends the record".to_owned());
+    }
+    Ok(Bytes::from(bytes))
+}
+
+#[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
+enum InputFormat {
+    Text,
+    Json,
 }
 
 #[derive(ValueEnum, Debug, Clone, Copy)]
@@ -74,6 +102,9 @@ impl From<Codec> for Compression {
 }
 
 pub(crate) async fn run(session: &Session, args: ProduceArgs) -> anyhow::Result<()> {
+    if args.format == InputFormat::Json && args.key_separator.is_some() {
+        anyhow::bail!("--key-separator cannot be used with --format json");
+    }
     let options = ProducerOptions {
         compression: args.compression.into(),
         delivery_wait_max: session.client.options().call_wait_max,
@@ -81,29 +112,80 @@ pub(crate) async fn run(session: &Session, args: ProduceArgs) -> anyhow::Result<
         ..ProducerOptions::default()
     };
     let producer = Producer::new(session.client.clone(), session.context.clone(), options);
-    let mut lines = read_lines();
-    let (mut written, mut failed) = (0u64, 0u64);
-    loop {
-        let mut ready = Vec::new();
-        if lines.recv_many(&mut ready, LINES_AHEAD_MAX).await == 0 {
-            break;
-        }
-        let records = ready.into_iter().map(|line| Ok(args.record(&line?)));
-        let records = records.collect::<anyhow::Result<Vec<ProduceRecord>>>()?;
-        for outcome in producer.send(&args.topic, records).await? {
-            match outcome {
-                Ok(_) => written += 1,
-                Err(_) => failed += 1,
-            }
-            report(&outcome, args.output)?;
-        }
+    let mut counts = Counts::default();
+    let result = write_input(&producer, &args, &mut counts).await;
+    if result.is_ok() || counts.written > 0 {
+        tell(&format!("{} records written to {}", counts.written, args.topic));
     }
-    tell(&format!("{written} records written to {}", args.topic));
-    anyhow::ensure!(failed == 0, "{failed} records could not be written");
+    if args.key_separator.is_some() && counts.without_key > 0 {
+        tell(&format!(
+            "warning: {} of {} lines have no key separator, so their records have no key",
+            counts.without_key, counts.lines
+        ));
+    }
+    result?;
+    anyhow::ensure!(counts.failed == 0, "{} records could not be written", counts.failed);
     Ok(())
 }
 
-fn report(outcome: &Outcome, output: OutputArgs) -> anyhow::Result<()> {
+#[derive(Default)]
+struct Counts {
+    lines: u64,
+    without_key: u64,
+    written: u64,
+    failed: u64,
+}
+
+/// Stops at the first invalid line, after writing all lines before it.
+async fn write_input(producer: &Producer, args: &ProduceArgs, counts: &mut Counts) -> anyhow::Result<()> {
+    let stop = Stop::on_signal()?;
+    let mut lines = read_lines(args.lines);
+    loop {
+        let mut ready: Vec<anyhow::Result<Vec<u8>>> = Vec::new();
+        let received = tokio::select! {
+            biased;
+            () = stop.requested() => None,
+            received = lines.recv_many(&mut ready, LINES_AHEAD_MAX) => Some(received),
+        };
+        match received {
+            None => anyhow::bail!("interrupted after line {}", counts.lines),
+            Some(0) => return Ok(()),
+            Some(_) => {}
+        }
+        let (mut records, mut line_numbers) = (Vec::new(), Vec::new());
+        let mut parsed: anyhow::Result<()> = Ok(());
+        for line in ready {
+            counts.lines += 1;
+            match line.and_then(|line| args.record(&line)) {
+                Ok(Some(record)) => {
+                    counts.without_key += u64::from(record.key.is_none());
+                    records.push(record);
+                    line_numbers.push(counts.lines);
+                }
+                Ok(None) => {}
+                Err(error) => {
+                    parsed = Err(error.context(format!("input line {}", counts.lines)));
+                    break;
+                }
+            }
+        }
+        if !records.is_empty() {
+            let mut printed: Vec<u8> = Vec::new();
+            for (outcome, line) in producer.send(&args.topic, records).await?.iter().zip(line_numbers) {
+                match outcome {
+                    Ok(_) => counts.written += 1,
+                    Err(_) => counts.failed += 1,
+                }
+                report(outcome, line, args.output, &mut printed)?;
+            }
+            ignore_closed_pipe(stop.print(printed).await)?;
+        }
+        parsed?;
+    }
+}
+
+fn report(outcome: &Outcome, line: u64, output: OutputArgs, printed: &mut Vec<u8>) -> anyhow::Result<()> {
+    let mut print_json = |value: &Value| writeln!(printed, "{value}");
     match outcome {
         Ok(written) if output.is_json() => print_json(&json!({
             "partition": written.partition.get(),
@@ -120,33 +202,46 @@ fn report(outcome: &Outcome, output: OutputArgs) -> anyhow::Result<()> {
             } else {
                 "was not"
             };
-            tell(&format!("a record {fate} written: {error}"));
+            tell(&format!("line {line} {fate} written: {error}"));
         }
     }
     Ok(())
 }
 
 impl ProduceArgs {
-    fn record(&self, line: &[u8]) -> ProduceRecord {
-        let separator = self.key_separator.as_deref().filter(|separator| !separator.is_empty());
-        let split = separator.and_then(|separator| split_once(line, separator.as_bytes()));
-        let (key, value) = match split {
-            Some((key, value)) => (Some(Bytes::copy_from_slice(key)), value),
-            None => (
-                self.key.as_ref().map(|key| Bytes::copy_from_slice(key.as_bytes())),
-                line,
-            ),
+    /// Returns `None` for a blank line in JSON input.
+    fn record(&self, line: &[u8]) -> anyhow::Result<Option<ProduceRecord>> {
+        let mut record = match self.format {
+            InputFormat::Text => self.text_record(line),
+            InputFormat::Json if line.trim_ascii().is_empty() => return Ok(None),
+            InputFormat::Json => json_input::parse(line)?,
         };
-        let headers = self.headers.iter().map(|(name, value)| RecordHeader {
-            key: Bytes::copy_from_slice(name.as_bytes()),
-            value: Some(Bytes::copy_from_slice(value.as_bytes())),
-        });
+        if let Some(key) = &self.key {
+            record.key = Some(Bytes::copy_from_slice(key.as_bytes()));
+        }
+        if self.repartition || self.partition.is_some() {
+            record.partition = self.partition.and_then(PartitionIndex::from_wire);
+        }
+        if self.tombstone {
+            record.value = record.value.filter(|value| !value.is_empty());
+        }
+        record.timestamp = self.timestamp.map(Timestamp::from_millis).or(record.timestamp);
+        record
+            .headers
+            .extend(self.headers.iter().map(|(name, value)| RecordHeader {
+                key: Bytes::copy_from_slice(name.as_bytes()),
+                value: Some(Bytes::copy_from_slice(value.as_bytes())),
+            }));
+        Ok(Some(record))
+    }
+
+    fn text_record(&self, line: &[u8]) -> ProduceRecord {
+        let separator = self.key_separator.as_deref().filter(|separator| !separator.is_empty());
+        let (key, value) = separator.and_then(|separator| split_once(line, separator)).unzip();
         ProduceRecord {
-            partition: self.partition.and_then(PartitionIndex::from_wire),
-            timestamp: self.timestamp.map(Timestamp::from_millis),
-            key,
-            value: (!(self.tombstone && value.is_empty())).then(|| Bytes::copy_from_slice(value)),
-            headers: headers.collect(),
+            key: key.map(Bytes::copy_from_slice),
+            value: Some(Bytes::copy_from_slice(value.unwrap_or(line))),
+            ..ProduceRecord::default()
         }
     }
 }
@@ -156,40 +251,26 @@ fn split_once<'a>(line: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8
     Some((&line[..at], &line[at + separator.len()..]))
 }
 
-/// Reads standard input on a thread of its own, since that cannot be waited for otherwise.
-fn read_lines() -> mpsc::Receiver<anyhow::Result<Vec<u8>>> {
+/// Reads standard input on its own thread, because the read blocks.
+fn read_lines(args: LineArgs) -> mpsc::Receiver<anyhow::Result<Vec<u8>>> {
     let (sender, lines) = mpsc::channel(LINES_AHEAD_MAX);
     std::thread::spawn(move || {
-        let mut input = BufReader::with_capacity(256 * 1024, std::io::stdin());
-        loop {
-            let line = read_line(&mut input).transpose();
-            let Some(line) = line else { return };
-            let is_last = line.is_err();
-            if sender.blocking_send(line).is_err() || is_last {
-                return;
-            }
+        if let Err(error) = forward_lines(args, &sender) {
+            // The receiver is gone only if the command is already ending.
+            let _ = sender.blocking_send(Err(error));
         }
     });
     lines
 }
 
-/// A line without its end; `None` when there are no more.
-fn read_line(input: &mut impl BufRead) -> anyhow::Result<Option<Vec<u8>>> {
-    let mut line = Vec::new();
-    let read = input
-        .take(LINE_BYTES_MAX + 1)
-        .read_until(b'\n', &mut line)
-        .context("reading standard input")?;
-    if read == 0 {
-        return Ok(None);
+fn forward_lines(args: LineArgs, sender: &mpsc::Sender<anyhow::Result<Vec<u8>>>) -> anyhow::Result<()> {
+    let mut input = Lines::open(BufReader::with_capacity(256 * 1024, std::io::stdin()), args)?;
+    while let Some(line) = input.next_line()? {
+        if sender.blocking_send(Ok(line)).is_err() {
+            break;
+        }
     }
-    if line.last() == Some(&b'\n') {
-        line.pop();
-    } else {
-        let limit = usize::try_from(LINE_BYTES_MAX).unwrap_or(usize::MAX);
-        anyhow::ensure!(line.len() <= limit, "a line is longer than {LINE_BYTES_MAX} bytes");
-    }
-    Ok(Some(line))
+    Ok(())
 }
 
 #[cfg(test)]
@@ -212,24 +293,32 @@ mod tests {
     #[test]
     fn a_line_is_split_at_the_first_separator() {
         let args = args("first -K :");
-        let record = args.record(b"a:b:c");
+        let record = args.record(b"a:b:c").unwrap().unwrap();
         assert_eq!(
             (record.key.as_deref(), record.value.as_deref()),
             (Some(&b"a"[..]), Some(&b"b:c"[..]))
         );
-        assert_eq!(args.record(b"plain").key, None);
+        assert_eq!(args.record(b"plain").unwrap().unwrap().key, None);
     }
 
     #[test]
     fn an_empty_value_is_a_tombstone_only_if_that_is_said() {
-        assert_eq!(args("first -k a -Z").record(b"").value, None);
-        assert_eq!(args("first -k a").record(b"").value, Some(Bytes::new()));
+        assert_eq!(args("first -k a -Z").record(b"").unwrap().unwrap().value, None);
+        assert_eq!(
+            args("first -k a").record(b"").unwrap().unwrap().value,
+            Some(Bytes::new())
+        );
     }
 
     #[test]
-    fn lines_end_with_the_input_at_the_latest() {
-        let mut input = &b"a\n\nlast"[..];
-        let lines: Vec<_> = std::iter::from_fn(|| read_line(&mut input).unwrap()).collect();
-        assert_eq!(lines, [b"a".to_vec(), Vec::new(), b"last".to_vec()]);
+    fn options_override_json_fields() {
+        let line = br#"{"key":"a","value":"v","partition":2,"timestamp":5}"#;
+        let record = args("first -f json -k b --repartition --timestamp 7")
+            .record(line)
+            .unwrap()
+            .unwrap();
+        assert_eq!(record.key, Some(Bytes::from("b")));
+        assert_eq!(record.partition, None);
+        assert_eq!(record.timestamp, Some(Timestamp::from_millis(7)));
     }
 }

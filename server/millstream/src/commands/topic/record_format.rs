@@ -8,6 +8,8 @@ use model::TopicName;
 use model::record_batch::Record;
 use serde_json::{Map, Value, json};
 
+use crate::commands::time::utc;
+
 /// A parsed format.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct RecordFormat {
@@ -21,6 +23,7 @@ enum Piece {
     Partition,
     Offset,
     Timestamp,
+    Rfc3339,
     Key(Encoding),
     Value(Encoding),
     KeyLength,
@@ -75,7 +78,13 @@ fn directive(rest: &mut &str) -> Result<Piece, String> {
         't' => Piece::Topic,
         'p' => Piece::Partition,
         'o' => Piece::Offset,
-        'T' | 'd' => Piece::Timestamp,
+        'T' | 'd' => match rest.strip_prefix("{rfc3339}") {
+            Some(after) => {
+                *rest = after;
+                Piece::Rfc3339
+            }
+            None => Piece::Timestamp,
+        },
         'k' => Piece::Key(encoding(rest)?),
         'v' | 's' => Piece::Value(encoding(rest)?),
         'K' => Piece::KeyLength,
@@ -104,6 +113,25 @@ fn encoding(rest: &mut &str) -> Result<Encoding, String> {
     }
 }
 
+/// Replaces the escapes that a format accepts. Any other backslash is literal, so that `\` can be a key separator.
+pub(super) fn unescape(text: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('\\') {
+        bytes.extend_from_slice(before.as_bytes());
+        rest = after;
+        match escape(&mut rest) {
+            Ok(byte) => bytes.push(byte),
+            Err(_) => {
+                bytes.push(b'\\');
+                rest = after;
+            }
+        }
+    }
+    bytes.extend_from_slice(rest.as_bytes());
+    bytes
+}
+
 fn escape(rest: &mut &str) -> Result<u8, String> {
     let letter = rest.chars().next().ok_or("a format ends in a backslash")?;
     *rest = &rest[letter.len_utf8()..];
@@ -126,6 +154,11 @@ fn escape(rest: &mut &str) -> Result<u8, String> {
 }
 
 impl RecordFormat {
+    /// Whether the format is just the word `json`, as in `topic produce --format json`.
+    pub(super) fn is_json(&self) -> bool {
+        matches!(self.pieces.as_slice(), [Piece::Literal(word)] if word == b"json")
+    }
+
     pub(super) fn write(&self, out: &mut Vec<u8>, topic: &TopicName, partition: i32, record: &Record) {
         for piece in &self.pieces {
             match piece {
@@ -134,6 +167,7 @@ impl RecordFormat {
                 Piece::Partition => out.extend(partition.to_string().as_bytes()),
                 Piece::Offset => out.extend(record.offset.to_string().as_bytes()),
                 Piece::Timestamp => out.extend(record.timestamp.to_string().as_bytes()),
+                Piece::Rfc3339 => out.extend(utc(record.timestamp.millis()).as_bytes()),
                 Piece::Key(encoding) => encoding.write(out, record.key.as_deref()),
                 Piece::Value(encoding) => encoding.write(out, record.value.as_deref()),
                 Piece::KeyLength => write_length(out, record.key.as_deref()),
@@ -190,6 +224,8 @@ pub(super) fn envelope(topic: &TopicName, partition: i32, record: &Record) -> Va
     let headers = record.headers.iter().map(|header| {
         let mut fields = Map::new();
         fields.insert("name".to_owned(), json!(String::from_utf8_lossy(&header.key)));
+        // `name` is always present. This adds `name_base64` if the name is not UTF-8.
+        put_bytes(&mut fields, "name", Some(&header.key[..]));
         put_bytes(&mut fields, "value", header.value.as_deref());
         Value::Object(fields)
     });
@@ -267,5 +303,16 @@ mod tests {
             envelope["headers"],
             json!([{"name": "a", "value": "1"}, {"name": "b", "value": null}])
         );
+    }
+
+    #[test]
+    fn separators_accept_the_escapes_of_formats() {
+        assert_eq!(unescape(r"a\t\xff\0\\t"), b"a\t\xff\0\\t");
+        assert_eq!(unescape(r"\|\"), br"\|\");
+    }
+
+    #[test]
+    fn timestamps_can_be_printed_as_dates() {
+        assert_eq!(shown("%T{rfc3339} %T{"), b"1970-01-01T00:00:01.000Z 1000{");
     }
 }

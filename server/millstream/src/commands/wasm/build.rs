@@ -23,7 +23,12 @@ pub(crate) struct BuildArgs {
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
     /// Where to write the component; without it, beside what cargo makes.
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(
+        long = "output-file",
+        visible_alias = "output",
+        short_alias = 'o',
+        value_name = "FILE"
+    )]
     output: Option<PathBuf>,
 }
 

@@ -8,16 +8,20 @@ use anyhow::Context;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use hyper::{Method, StatusCode};
-use model::TopicName;
+use model::{Timestamp, TopicName};
 use plugin::deployment::From;
 use plugin::host::{Digest, MODULE_BYTES_MAX};
 use serde_json::{Value, json};
 
 use super::Processor;
 use super::show::{module_line, processors, text};
+use crate::cli::OutputFormat;
 use crate::commands::config::{key_value, topic_name};
+use crate::commands::digest;
 use crate::commands::duration::duration_argument;
-use crate::commands::http::{Door, Payload};
+use crate::commands::http::{HttpClient, Payload};
+use crate::commands::offset_argument::OffsetArgument;
+use crate::commands::time::{TIME_FORMS, time_argument};
 use crate::output::{print_json, tell};
 
 /// Let a module run over a topic, or change how it does.
@@ -32,9 +36,15 @@ pub(crate) struct DeployArgs {
     /// The topic that is read.
     #[arg(short, long, value_name = "TOPIC", value_parser = topic_name)]
     input: TopicName,
-    /// The topic that results are written to.
-    #[arg(short, long, value_name = "TOPIC", value_parser = topic_name)]
-    output: TopicName,
+    /// Topic to write results to (required).
+    #[arg(long, value_name = "TOPIC", value_parser = topic_name, required_unless_present = "output")]
+    output_topic: Option<TopicName>,
+    /// Output format: table (the default) or json.
+    ///
+    /// For compatibility, this option names the output topic if --output-topic is absent.
+    #[arg(short, long, value_name = "FORMAT", value_parser = topic_name)]
+    output: Vec<TopicName>,
+    /// Window type.
     #[arg(short, long)]
     window: WindowKind,
     /// How long a window is, as in 60m or 90d.
@@ -46,11 +56,17 @@ pub(crate) struct DeployArgs {
     /// How long after its end a window still takes rows.
     #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, default_value = "0ms")]
     grace: i64,
+    /// How far a row's event time may be ahead of the node's clock, or `none` for no limit.
+    ///
+    /// Rows beyond the limit enter no window and do not advance stream time. The default for a new processor is the grace
+    /// period plus one minute.
+    #[arg(long, value_name = "DURATION|none", value_parser = max_future)]
+    max_future: Option<MaxFuture>,
     /// A result after every row, or one when the window has closed.
     #[arg(short, long, value_enum, default_value_t = Emit::Update)]
     emit: Emit,
     /// Where a new processor begins: earliest, latest, offset:N or time:MILLISECONDS.
-    #[arg(short, long, default_value = "earliest", value_parser = begin)]
+    #[arg(short, long, default_value = "earliest", value_name = "POSITION", allow_hyphen_values = true, value_parser = begin)]
     from: From,
     /// A setting of the module.
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
@@ -60,8 +76,48 @@ pub(crate) struct DeployArgs {
     json: bool,
 }
 
+impl DeployArgs {
+    /// The output topic, and whether to print JSON. `--output` can supply either or both.
+    fn outputs(&self) -> anyhow::Result<(&TopicName, bool)> {
+        let format_of = |word: &TopicName| <OutputFormat as ValueEnum>::from_str(word.as_str(), false).ok();
+        let (topic, format) = match (self.output_topic.as_ref(), self.output.as_slice()) {
+            (Some(topic), []) | (None, [topic]) => (topic, Some(OutputFormat::Table)),
+            (None, [word, topic]) if format_of(topic).is_none() => (topic, format_of(word)),
+            (Some(topic), [word]) | (None, [topic, word]) => (topic, format_of(word)),
+            _ => anyhow::bail!("--output is given too many times"),
+        };
+        let format = format.context("--output must be table or json; use --output-topic to name the topic")?;
+        Ok((topic, self.json || format == OutputFormat::Json))
+    }
+}
+
+/// Milliseconds, or `None` for no limit.
+#[derive(Debug, Clone, Copy)]
+struct MaxFuture(Option<i64>);
+
+fn max_future(text: &str) -> Result<MaxFuture, String> {
+    if text == "none" {
+        return Ok(MaxFuture(None));
+    }
+    let millis = duration_argument(text).map_err(|error| format!("{error}, or none"))?;
+    Ok(MaxFuture(Some(millis)))
+}
+
 fn begin(text: &str) -> Result<From, String> {
-    From::from_str(text).map_err(|error| error.to_string())
+    if let Ok(from) = From::from_str(text) {
+        return Ok(from);
+    }
+    if let Some(time) = text.strip_prefix("time:") {
+        return time_argument(time).map(Timestamp::from_millis).map(From::Time);
+    }
+    match text.parse::<OffsetArgument>() {
+        Ok(OffsetArgument::Start) => Ok(From::Earliest),
+        Ok(OffsetArgument::End) => Ok(From::Latest),
+        Ok(OffsetArgument::Time(time)) => Ok(From::Time(time)),
+        _ => Err(format!(
+            "expected earliest, latest, offset:N, time:MILLISECONDS, or a time such as {TIME_FORMS}"
+        )),
+    }
 }
 
 #[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,24 +138,31 @@ fn word(value: impl ValueEnum) -> String {
     value.map_or_else(String::new, |value| value.get_name().to_owned())
 }
 
-pub(super) async fn run(door: &Door, args: DeployArgs) -> anyhow::Result<()> {
+pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()> {
+    let (_, is_json) = args.outputs()?;
     let module = match args.module.parse::<Digest>() {
         Ok(digest) => digest.to_string(),
+        Err(_) if digest::is_prefix(&args.module) && !Path::new(&args.module).is_file() => {
+            let found = digest::find(api, &args.module).await?;
+            found
+                .with_context(|| format!("no file or uploaded module matches {}", args.module))?
+                .to_string()
+        }
         Err(_) => {
-            let uploaded = upload(door, Path::new(&args.module)).await?;
+            let uploaded = upload(api, Path::new(&args.module)).await?;
             tell(&format!("{}: {}", args.module, module_line(&uploaded)));
             text(&uploaded, "sha256").to_owned()
         }
     };
-    let wanted = Payload::Json(request(&args, &module));
-    let (status, processor) = door.send(Method::PUT, &args.name.path(), wanted).await?;
+    let wanted = Payload::Json(request(&args, &module)?);
+    let (status, processor) = api.send(Method::PUT, &args.name.path(), wanted).await?;
     let done = if status == StatusCode::CREATED {
         "deployed"
     } else {
         "changed"
     };
     tell(&format!("{} {done}", args.name.0));
-    if args.json {
+    if is_json {
         print_json(&processor)?;
     } else {
         processors(std::slice::from_ref(&processor)).print()?;
@@ -107,7 +170,8 @@ pub(super) async fn run(door: &Door, args: DeployArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn request(args: &DeployArgs, module: &str) -> Value {
+fn request(args: &DeployArgs, module: &str) -> anyhow::Result<Value> {
+    let (output, _) = args.outputs()?;
     let mut window = json!({"type": word(args.window), "size_ms": args.size, "grace_ms": args.grace});
     if let Some(advance) = args.advance {
         window["advance_ms"] = advance.into();
@@ -117,19 +181,23 @@ fn request(args: &DeployArgs, module: &str) -> Value {
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .collect();
-    json!({
+    let mut body = json!({
         "module": module,
         "input": args.input.as_str(),
         "from": args.from.to_string(),
-        "output": args.output.as_str(),
+        "output": output.as_str(),
         "window": window,
         "emit": word(args.emit),
         "config": config,
-    })
+    });
+    if let Some(MaxFuture(limit)) = args.max_future {
+        body["max_future_ms"] = json!(limit);
+    }
+    Ok(body)
 }
 
 /// What the door says of the module.
-pub(super) async fn upload(door: &Door, file: &Path) -> anyhow::Result<Value> {
+pub(super) async fn upload(api: &HttpClient, file: &Path) -> anyhow::Result<Value> {
     let read = || format!("reading {}", file.display());
     let size = std::fs::metadata(file).with_context(read)?.len();
     anyhow::ensure!(
@@ -138,7 +206,7 @@ pub(super) async fn upload(door: &Door, file: &Path) -> anyhow::Result<Value> {
         file.display()
     );
     let bytes = std::fs::read(file).with_context(read)?;
-    let (_, uploaded) = door
+    let (_, uploaded) = api
         .send(Method::POST, "/api/v1/modules", Payload::Module(Bytes::from(bytes)))
         .await?;
     Ok(uploaded)
@@ -170,14 +238,46 @@ mod tests {
             "window": {"type": "hopping", "size_ms": 3_600_000, "advance_ms": 900_000, "grace_ms": 0},
             "config": {"a": "b=c", "d": ""},
         });
-        assert_eq!(request(&args, "abc"), expected);
+        assert_eq!(request(&args, "abc").unwrap(), expected);
     }
 
     #[test]
     fn hopping_windows_want_an_advance_and_tumbling_ones_do_not() {
         assert!(parse("d --module x --input a --output b --window hopping --size 1m").is_err());
         let args = parse("d --module x --input a --output b --window tumbling --size 1m").unwrap();
-        assert_eq!(request(&args, "x")["window"].get("advance_ms"), None);
+        assert_eq!(request(&args, "x").unwrap()["window"].get("advance_ms"), None);
         assert!(parse("d --module x --input a --output b --window tumbling --size 1m --from never").is_err());
+    }
+
+    #[test]
+    fn output_names_the_format_or_the_topic() {
+        for (options, expected) in [
+            ("-o b", Some(("b", false))),
+            ("-o json", Some(("json", false))),
+            ("--output-topic b -o json", Some(("b", true))),
+            ("--output b -o json", Some(("b", true))),
+            ("-o json --output b", Some(("b", true))),
+            ("--output-topic b -o c", None),
+        ] {
+            let args = parse(&format!("d -m x -i a -w tumbling -s 1m {options}")).unwrap();
+            assert_eq!(
+                args.outputs().ok().map(|(topic, json)| (topic.as_str(), json)),
+                expected,
+                "{options}"
+            );
+        }
+    }
+
+    #[test]
+    fn times_and_limits_reach_the_request() {
+        for (options, field, expected) in [
+            ("--max-future 2m", "max_future_ms", json!(120_000)),
+            ("--max-future none", "max_future_ms", Value::Null),
+            ("--from 1970-01-02", "from", json!("time:86400000")),
+            ("--from time:1970-01-01T00:00:01Z", "from", json!("time:1000")),
+        ] {
+            let args = parse(&format!("d -m x -i a -o b -w tumbling -s 1m {options}")).unwrap();
+            assert_eq!(request(&args, "x").unwrap().get(field), Some(&expected), "{options}");
+        }
     }
 }

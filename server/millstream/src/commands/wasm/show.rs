@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::commands::duration::shown;
+use crate::commands::time::utc;
 use crate::output::{Table, print_line};
 
 /// How much of a digest is enough to tell modules apart by eye.
@@ -17,7 +18,8 @@ pub(super) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
 fn cell(value: &Value, name: &str) -> String {
     match &value[name] {
         Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
+        // Modules supply some of these texts. They must not break the table or control the terminal.
+        Value::String(text) => text.replace(char::is_control, " "),
         other => other.to_string(),
     }
 }
@@ -43,7 +45,16 @@ fn window(spec: &Value) -> String {
 
 pub(super) fn processors(rows: &[Value]) -> Table {
     let mut table = Table::new(&[
-        "NAME", "STATE", "VERSION", "INPUT", "OUTPUT", "WINDOW", "EMIT", "MODULE",
+        "NAME",
+        "STATE",
+        "VERSION",
+        "INPUT",
+        "OUTPUT",
+        "WINDOW",
+        "EMIT",
+        "MODULE",
+        "FUTURE ROWS",
+        "LAST REJECTION",
     ]);
     for row in rows {
         table.row([
@@ -55,6 +66,8 @@ pub(super) fn processors(rows: &[Value]) -> Table {
             window(&row["window"]),
             cell(row, "emit"),
             short_digest(row, "module"),
+            cell(row, "future_rows"),
+            cell(row, "last_rejection"),
         ]);
     }
     table
@@ -117,11 +130,17 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
     let rows = [
         ("module", cell(processor, "module")),
         ("input", cell(processor, "input")),
-        ("from", cell(processor, "from")),
+        ("from", start_position(text(processor, "from"))),
         ("output", cell(processor, "output")),
         ("dead letters", cell(processor, "dead_letter_topic")),
         ("changelog", cell(processor, "changelog_topic")),
         ("window", window(&processor["window"])),
+        (
+            "max future",
+            processor["max_future_ms"]
+                .as_i64()
+                .map_or_else(|| "none".to_owned(), shown),
+        ),
         ("emit", cell(processor, "emit")),
     ];
     for (what, value) in rows {
@@ -149,6 +168,7 @@ pub(super) fn tasks(status: &Value) -> Table {
         "NO KEY",
         "REJECTED",
         "TRAPS",
+        "FUTURE ROWS",
         "REASON",
     ];
     let names = [
@@ -164,13 +184,37 @@ pub(super) fn tasks(status: &Value) -> Table {
         "null_keys",
         "rejected",
         "traps",
+        "future_rows",
         "reason",
     ];
     let mut table = Table::new(&headings);
     for task in status["tasks"].as_array().map_or(&[][..], Vec::as_slice) {
-        table.row(names.iter().map(|name| cell(task, name)));
+        table.row(names.iter().map(|name| match task[*name].as_i64() {
+            Some(millis) if *name == "stream_time" => utc(millis),
+            _ => cell(task, name),
+        }));
     }
     table
+}
+
+/// One line for each task that has rejected a row.
+pub(super) fn rejections(status: &Value) -> Vec<String> {
+    let tasks = status["tasks"].as_array().into_iter().flatten();
+    tasks
+        .filter(|task| task["last_rejection"].is_string())
+        .map(|task| {
+            format!(
+                "last rejection in partition {}: {}",
+                task["partition"],
+                cell(task, "last_rejection")
+            )
+        })
+        .collect()
+}
+
+fn start_position(from: &str) -> String {
+    let millis = from.strip_prefix("time:").and_then(|millis| millis.parse::<i64>().ok());
+    millis.map_or_else(|| from.to_owned(), |millis| format!("time:{}", utc(millis)))
 }
 
 #[cfg(test)]
@@ -185,5 +229,11 @@ mod tests {
         let tumbling = json!({"type": "tumbling", "size_ms": 1_500, "grace_ms": 60_000});
         assert_eq!(window(&tumbling), "tumbling 1500ms, grace 1m");
         assert_eq!(window(&Value::Null), "-");
+    }
+
+    #[test]
+    fn a_rejection_is_shown_on_one_line() {
+        let status = json!({"tasks": [{"partition": 0}, {"partition": 1, "last_rejection": "no\nfield"}]});
+        assert_eq!(rejections(&status), ["last rejection in partition 1: no field"]);
     }
 }
