@@ -4,11 +4,13 @@
     demo.py [--only VARIANT,...] [--readers http,java,page] [--seed N] [--keep]
 
 Each variant has a node of its own, the demo's topics, module and processors, and beside each processor one that gives
-final results. Both files are fed whole by demo/feeding.py, the feed ends, and what stands in the output topics is
+final results. Both files are fed whole by tests/feed, the feed ends, and what stands in the output topics is
 compared with window_model.py: with updates every window there is, with final results exactly those whose end and grace
 stream time has reached.
 
     model         the model itself against recorded windows of Kafka Streams; without a node.
+    command       `millstream demo` on its generated data, killed once and restarted: no row is missing or repeated, and
+                  the last value of each window matches the model.
     plain         nothing happens: each update and each final result is there once, in its order; read by a Java
                   consumer, by HTTP and from the page. Then a second deployment reads from the earliest row and gives
                   the same.
@@ -20,6 +22,7 @@ stream time has reached.
 """
 
 import argparse
+import datetime
 import json
 import pathlib
 import random
@@ -270,6 +273,62 @@ def model(run):
     run.report.case("model: the recorded windows of Kafka Streams", differences, f"{compared} windows")
 
 
+def command(run):
+    serve = run.server.command
+    run.server.command = lambda: ["demo" if word == "serve" else word for word in serve()]
+    run.start()
+    wait_until(lambda: run.door.get_or_none("/api/v1/processors/stock-prices"), "the demo is set up")
+    wait_for_more_rows(run)
+    run.kill_and_start()
+    wait_for_more_rows(run)
+    run.server.stop()
+    # Without the feeds, the topics stand still for the comparison.
+    run.server.command = serve
+    run.start()
+    first = datetime.datetime(2001, 1, 1)
+    flights = generated_rows(
+        run, "flights", "origin", datasets.MINUTE, lambda n: first + datetime.timedelta(minutes=7 * n)
+    )
+    stocks = generated_rows(
+        run, "stocks", "symbol", "%b %d %Y", lambda n: datetime.datetime(2000 + n // 60, n // 5 % 12 + 1, 1)
+    )
+    for name, spec in deployments.PROCESSORS.items():
+        found = run.door.get(f"/api/v1/processors/{name}")
+        wanted = {**spec, "version": 1, "max_future_ms": None}
+        differences = [f"{field} is {found.get(field)}" for field in wanted if found.get(field) != wanted[field]]
+        run.report.case(f"command: deployment of {name}", differences, f"{len(wanted)} fields")
+    run.check([job for job in demo_jobs(flights, stocks) if job.emit == "update"], each_once=False, readers=["http"])
+    run.server.stop()
+
+
+def wait_for_more_rows(run):
+    """Waits until both feeds have written more than one request's worth of rows."""
+    targets = {}
+
+    def has_grown(topic, rows):
+        count = sum(run.door.ends(topic))
+        return count >= targets.setdefault(topic, count + rows)
+
+    wait_until(lambda: has_grown("flights", 24) & has_grown("stocks", 2), "both feeds have written rows")
+
+
+def generated_rows(run, topic, key_field, date_format, date_of_row):
+    """Reads an input topic and checks that it has each row once."""
+    wait_until(lambda: run.door.ends(topic), f"{topic} has leaders")
+    consume = [harness.binary(), "-b", run.server.bootstrap, "topic", "consume", topic, "--exit", "--json"]
+    rows = []
+    for line in subprocess.check_output(consume, timeout=processing.WAIT_SECONDS_MAX).splitlines():
+        fields = json.loads(json.loads(line)["value"])
+        rows.append(datasets.Row(fields[key_field], datetime.datetime.strptime(fields["date"], date_format), fields))
+    # The final stop may interrupt a request, which has up to 8 flights or a single price.
+    dates = sorted(row.date for row in rows)[: -8 if topic == "flights" else None]
+    differences = [f"row {n} has the date {date}" for n, date in enumerate(dates) if date != date_of_row(n)]
+    if len({(row.key, row.time) for row in rows}) != len(rows):
+        differences.append("a row is repeated")
+    run.report.case(f"command: rows of {topic}", differences, f"{len(rows)} rows")
+    return datasets.DataSet(rows)
+
+
 def plain(run):
     run.start()
     flights, stocks = datasets.Flights(), datasets.Stocks()
@@ -361,7 +420,14 @@ def changelog(run):
 
 # What may keep a variant from coming to its end.
 FAILURES = (AssertionError, harness.ServerError, processing.Problem, results.ReadError, subprocess.SubprocessError)
-VARIANTS = {"model": model, "plain": plain, "out-of-order": out_of_order, "kill9": kill9, "changelog": changelog}
+VARIANTS = {
+    "model": model,
+    "command": command,
+    "plain": plain,
+    "out-of-order": out_of_order,
+    "kill9": kill9,
+    "changelog": changelog,
+}
 
 
 def names(text, known):
@@ -380,8 +446,9 @@ def main():
     parser.add_argument("--keep", action="store_true", help="keep a variant's directory when something is wrong")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
-    datasets.install()
-    options.module = processing.plugin("delay-statistics")
+    if set(options.only) - {"model", "command"}:
+        datasets.install()
+        options.module = processing.plugin("delay-statistics")
     report = Report()
     for name in options.only:
         directory = tempfile.mkdtemp(prefix=f"millstream-demo-{name}-")

@@ -1,4 +1,4 @@
-//! The command line as a whole: what all verbs share, and the list of verbs. Each verb's own arguments stand beside it.
+//! The top-level commands and their shared options. Each command defines its own arguments in its module.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ Examples:
 
 const TIMEOUT_SECONDS_MAX: u64 = 3600;
 
-/// A streaming platform: broker, gateway and command line in one.
+/// A Kafka-compatible streaming platform: broker, HTTP API and command-line client in one program.
 #[derive(Parser, Debug)]
 #[command(name = "millstream", version, after_help = AFTER_HELP, propagate_version = true)]
 pub(crate) struct Cli {
@@ -50,24 +50,24 @@ pub(crate) enum Verb {
     /// Takes the same options as `serve`. After a restart, the demo continues where it stopped.
     Demo(ServeArgs),
     Health(commands::health::HealthArgs),
-    /// Make, look at and change topics; write and read records.
+    /// Manage topics, and produce and consume records.
     #[command(subcommand)]
     Topic(commands::topic::Verb),
-    /// Look at consumer groups and move their offsets.
+    /// Manage consumer groups and their offsets.
     #[command(subcommand)]
     Group(commands::group::Verb),
-    /// Look at the cluster.
+    /// Show cluster information.
     #[command(subcommand)]
     Cluster(commands::cluster::Verb),
-    /// Look at and change configurations.
+    /// Show and change the configuration of topics, brokers and groups.
     #[command(subcommand)]
     Config(commands::config::Verb),
-    /// Look at the files of log directories, without a node; make indexes anew; take directories over from Kafka and back.
+    /// Inspect log files, rebuild indexes, and import or export Apache Kafka data. Needs no running node.
     #[command(subcommand)]
     Log(commands::log::Verb),
-    /// Build WebAssembly plugins, deploy them, and look at what they do.
+    /// Build, deploy and monitor WebAssembly plugins.
     Wasm(commands::wasm::WasmArgs),
-    /// Print a script that completes this command line in a shell.
+    /// Print a shell completion script.
     Completions {
         /// Shell to generate the script for.
         shell: clap_complete::Shell,
@@ -77,10 +77,10 @@ pub(crate) enum Verb {
     Man,
 }
 
-/// Which cluster.
+/// Connection options.
 #[derive(Args, Debug, Clone)]
 pub(crate) struct ClusterArgs {
-    /// Brokers to begin with, separated by commas.
+    /// Bootstrap brokers, separated by commas.
     #[arg(
         short,
         long,
@@ -91,7 +91,7 @@ pub(crate) struct ClusterArgs {
         default_value = "127.0.0.1:9092"
     )]
     pub(crate) bootstrap: Vec<String>,
-    /// How long an operation may take before it is given up.
+    /// Timeout for each operation, in seconds or with a unit, such as 2m.
     #[arg(long, global = true, value_name = "SECONDS", default_value = "30", value_parser = timeout_seconds)]
     pub(crate) timeout: u64,
 }
@@ -121,16 +121,16 @@ impl ClusterArgs {
     }
 }
 
-/// A cluster that answers, and who asks.
+/// A connected client and the identity that it uses.
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) context: CallContext,
 }
 
-/// How results are shown.
+/// Output options.
 #[derive(Args, Debug, Clone, Copy)]
 pub(crate) struct OutputArgs {
-    /// For people, or for programs.
+    /// Output format.
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t = OutputFormat::Table)]
     pub(crate) output: OutputFormat,
 }
@@ -148,16 +148,16 @@ pub(crate) enum OutputFormat {
     Json,
 }
 
-/// Whether to go ahead with what cannot be undone.
+/// Confirmation of irreversible actions.
 #[derive(Args, Debug, Clone, Copy)]
 pub(crate) struct ConfirmArgs {
-    /// Do not ask.
+    /// Skip the confirmation prompt.
     #[arg(short, long)]
     pub(crate) yes: bool,
 }
 
 impl ConfirmArgs {
-    /// Asks whoever sits at the terminal; where nobody does, only `--yes` is consent.
+    /// Prompts for confirmation. Without a terminal, `--yes` is required.
     pub(crate) fn confirm(self, what: &str) -> anyhow::Result<()> {
         use std::io::{IsTerminal, Write};
         if self.yes {
@@ -165,14 +165,14 @@ impl ConfirmArgs {
         }
         anyhow::ensure!(
             std::io::stdin().is_terminal(),
-            "{what} cannot be undone: say --yes if it is meant"
+            "{what} cannot be undone: use --yes to confirm"
         );
         let mut terminal = std::io::stderr().lock();
         write!(terminal, "{what}? This cannot be undone. [y/N] ")?;
         terminal.flush()?;
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer)?;
-        anyhow::ensure!(matches!(answer.trim(), "y" | "Y" | "yes"), "nothing was done");
+        anyhow::ensure!(matches!(answer.trim(), "y" | "Y" | "yes"), "cancelled");
         Ok(())
     }
 }
@@ -183,12 +183,12 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn the_definition_holds_together() {
+    fn the_command_definition_is_valid() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn the_cluster_may_be_named_behind_the_verb() {
+    fn bootstrap_brokers_may_follow_the_command() {
         let cli = Cli::try_parse_from(["millstream", "topic", "list", "-b", "a:1,b:2", "-o", "json"]).unwrap();
         assert_eq!(cli.cluster.bootstrap, ["a:1", "b:2"]);
     }
@@ -215,5 +215,24 @@ mod tests {
             commands.extend(command.get_subcommands().cloned());
         }
         assert!(Cli::try_parse_from(["millstream", "wasm", "build", "-o", "a.wasm"]).is_ok());
+    }
+
+    #[test]
+    fn the_examples_in_the_help_parse() {
+        let mut commands = vec![Cli::command()];
+        while let Some(command) = commands.pop() {
+            let help = command
+                .get_after_help()
+                .map(ToString::to_string)
+                .unwrap_or_default()
+                .replace("\\\n", "");
+            for example in help
+                .split(['\n', '|', '<'])
+                .filter(|part| part.trim().starts_with("millstream "))
+            {
+                assert!(Cli::try_parse_from(example.split_whitespace()).is_ok(), "{example}");
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The verbs of the command line, a file each.
+//! The commands, and the argument parsers and clients that they share.
 
 pub(crate) mod cluster;
 pub(crate) mod completions;

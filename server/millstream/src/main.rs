@@ -1,4 +1,4 @@
-//! The binary: reads the command line, does what it says and ends with a code that scripts can rely on.
+//! Entry point: parses the command line, runs the command and maps its result to an exit code.
 
 mod cli;
 mod commands;
@@ -21,7 +21,7 @@ use clap::Parser;
 
 use cli::{Cli, ClusterArgs, Verb};
 
-/// Something was refused or went wrong.
+/// The command failed.
 const EXIT_FAILED: u8 = 1;
 /// The cluster could not be reached, or did not answer in time.
 const EXIT_UNREACHABLE: u8 = 3;
@@ -41,7 +41,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs a verb that asks a cluster.
+/// Runs a client command on a new runtime.
 fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

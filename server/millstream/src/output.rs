@@ -1,10 +1,10 @@
-//! Where words go: data to standard output, everything meant for people to standard error.
+//! Command output. Data goes to standard output, and status messages and errors go to standard error.
 
 use std::io::{self, IsTerminal, Write};
 
 use serde_json::Value;
 
-/// Rows under headings, in columns as wide as what stands in them.
+/// A table whose columns are as wide as their widest cell.
 #[derive(Debug)]
 pub(crate) struct Table {
     headings: Vec<&'static str>,
@@ -52,7 +52,7 @@ impl Table {
     }
 }
 
-/// One value on one line.
+/// Prints a JSON value on one line.
 pub(crate) fn print_json(value: &Value) -> io::Result<()> {
     let mut out = io::stdout().lock();
     serde_json::to_writer(&mut out, value)?;
@@ -60,7 +60,7 @@ pub(crate) fn print_json(value: &Value) -> io::Result<()> {
     out.flush()
 }
 
-/// A line of data.
+/// Prints a line to standard output.
 pub(crate) fn print_line(line: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(line.as_bytes())?;
@@ -68,20 +68,20 @@ pub(crate) fn print_line(line: &str) -> io::Result<()> {
     out.flush()
 }
 
-/// A word to whoever sits at the terminal.
+/// Prints a message to standard error.
 pub(crate) fn tell(message: &str) {
-    // Nobody is left to be told if this fails.
+    // A failure to write to standard error cannot be reported.
     let _ = writeln!(io::stderr().lock(), "{message}");
 }
 
-/// An error with its causes.
+/// Prints an error and its causes.
 pub(crate) fn tell_error(error: &anyhow::Error) {
     let colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let (start, end) = if colour { ("\x1b[1;31m", "\x1b[0m") } else { ("", "") };
     tell(&format!("{start}error:{end} {error:#}"));
 }
 
-/// Whether the reader of our output has gone, which is its right.
+/// Whether the reader closed standard output. This is normal in a pipeline such as `| head`.
 pub(crate) fn is_closed_pipe(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| {
         let io = cause.downcast_ref::<io::Error>().map(io::Error::kind);

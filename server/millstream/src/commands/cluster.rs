@@ -1,4 +1,4 @@
-//! `cluster info`
+//! `cluster info`: shows the cluster ID and the brokers.
 
 use clap::Subcommand;
 use serde_json::json;
@@ -8,7 +8,7 @@ use crate::output::{Table, print_json, print_line};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
-    /// The cluster's id, its brokers and which of them takes requests to the controller.
+    /// Show the cluster ID, the brokers, and which broker accepts controller requests.
     Info(OutputArgs),
 }
 

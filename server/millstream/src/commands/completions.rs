@@ -1,4 +1,4 @@
-//! `completions SHELL`
+//! `completions SHELL`: prints a shell completion script.
 
 use std::io::Write;
 

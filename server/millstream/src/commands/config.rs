@@ -1,4 +1,4 @@
-//! `config describe|set|unset`: the keys of a topic, a broker, all brokers or a group.
+//! `config describe|set|unset`: the configuration of a topic, a broker, all brokers or a group.
 
 use clap::{Args, Subcommand};
 use client::admin::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
@@ -8,53 +8,63 @@ use serde_json::json;
 use crate::cli::{ClusterArgs, OutputArgs, Session};
 use crate::output::{Table, print_json, tell};
 
+const SET_EXAMPLES: &str = "\
+Example:
+  millstream config set --topic orders retention.ms=86400000";
+
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
-    /// Show keys, their values and where these come from.
+    /// Show configuration values and their sources.
     Describe {
         #[command(flatten)]
         resource: ResourceArgs,
-        /// Keys to show; without any, those that have been set.
+        /// Keys to show. Default: the keys that were set dynamically.
         keys: Vec<String>,
-        /// Show the keys that have their defaults, too.
+        /// Include keys with default or static values.
         #[arg(short, long)]
         all: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Set keys.
+    /// Set configuration values.
+    #[command(after_help = SET_EXAMPLES)]
     Set {
         #[command(flatten)]
         resource: ResourceArgs,
+        /// Values to set.
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
         settings: Vec<(String, String)>,
-        /// Only check whether it could be done.
+        /// Validate the change without applying it.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Take settings back, so that the defaults hold again.
+    /// Reset configuration keys to their defaults.
     Unset {
         #[command(flatten)]
         resource: ResourceArgs,
+        /// Keys to reset.
         #[arg(required = true, value_name = "KEY")]
         keys: Vec<String>,
-        /// Only check whether it could be done.
+        /// Validate the change without applying it.
         #[arg(long)]
         dry_run: bool,
     },
 }
 
-/// Whose keys.
+/// The resource to configure.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 pub(crate) struct ResourceArgs {
+    /// Select a topic.
     #[arg(long, value_name = "NAME", value_parser = topic_name)]
     topic: Option<TopicName>,
+    /// Select a broker.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     broker: Option<i32>,
-    /// What holds for every broker without a value of its own.
+    /// Select the cluster-wide defaults, which apply to every broker without its own value.
     #[arg(long)]
     all_brokers: bool,
+    /// Select a consumer group.
     #[arg(long, value_name = "ID", value_parser = group_id)]
     group: Option<GroupId>,
 }
@@ -73,7 +83,7 @@ impl ResourceArgs {
 pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("KEY=VALUE is expected".to_owned()),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 
@@ -82,7 +92,7 @@ pub(crate) fn topic_name(text: &str) -> Result<TopicName, String> {
 }
 
 pub(crate) fn group_id(text: &str) -> Result<GroupId, String> {
-    GroupId::new(text).ok_or_else(|| "a group's name is not empty".to_owned())
+    GroupId::new(text).ok_or_else(|| "the group ID must not be empty".to_owned())
 }
 
 pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
@@ -140,7 +150,11 @@ pub(crate) async fn alter(
         .client
         .alter_configs(&session.context, resource, changes, dry_run)
         .await?;
-    tell(if dry_run { "could be changed" } else { "changed" });
+    tell(if dry_run {
+        "configuration would be changed (dry run)"
+    } else {
+        "configuration changed"
+    });
     Ok(())
 }
 

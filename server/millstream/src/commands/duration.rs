@@ -1,6 +1,6 @@
-//! Spans of time as they are written on the command line: `500ms`, `90s`, `15m`, `2h`, `90d`.
+//! Parses and formats durations: `500ms`, `90s`, `15m`, `2h`, `90d`.
 
-/// Milliseconds; a number without a unit could mean anything, and is none.
+/// Parses a duration into milliseconds. A number without a unit is ambiguous and is rejected.
 pub(crate) fn duration_ms(text: &str) -> Option<i64> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     if !digits.starts_with(|c: char| c.is_ascii_digit()) {
@@ -17,12 +17,13 @@ pub(crate) fn duration_ms(text: &str) -> Option<i64> {
     digits.parse::<i64>().ok()?.checked_mul(unit)
 }
 
-/// The same for an argument.
+/// Parses a duration argument into milliseconds.
 pub(crate) fn duration_argument(text: &str) -> Result<i64, String> {
-    duration_ms(text).ok_or_else(|| "a number with ms, s, m, h or d behind it is expected, as in 90s or 15m".to_owned())
+    duration_ms(text)
+        .ok_or_else(|| "expected a whole number and a unit (ms, s, m, h or d), such as 90s or 15m".to_owned())
 }
 
-/// The span in the largest unit that shows it exactly.
+/// Formats a duration in the largest unit that represents it exactly.
 pub(crate) fn shown(millis: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
     match units.iter().find(|(unit, _)| millis != 0 && millis % unit == 0) {

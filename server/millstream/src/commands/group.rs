@@ -1,4 +1,4 @@
-//! `group list|describe|seek|delete`
+//! `group list|describe|seek|delete`: manages consumer groups and their offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,15 +13,21 @@ use super::offset_argument::OffsetArgument;
 use crate::cli::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
 use crate::output::{Table, ignore_closed_pipe, print_json, print_line, tell};
 
+const SEEK_EXAMPLES: &str = "\
+Examples:
+  millstream group seek billing --to earliest
+  millstream group seek billing --to -2h --topic orders --dry-run";
+
 /// The state of a group without members.
 const STATE_EMPTY: &str = "Empty";
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
-    /// The groups there are.
+    /// List consumer groups.
     List(OutputArgs),
-    /// A group's members, and how far it has come.
+    /// Show a group's members, committed offsets and lag.
     Describe {
+        /// Group ID.
         #[arg(value_parser = group_id)]
         group: GroupId,
         #[command(flatten)]
@@ -29,8 +35,9 @@ pub(crate) enum Verb {
     },
     #[command(alias = "reset")]
     Seek(SeekArgs),
-    /// Delete groups without members, with their offsets.
+    /// Delete empty groups and their committed offsets.
     Delete {
+        /// IDs of the groups to delete.
         #[arg(required = true, value_parser = group_id)]
         groups: Vec<GroupId>,
         #[command(flatten)]
@@ -38,18 +45,22 @@ pub(crate) enum Verb {
     },
 }
 
-/// Move the offsets of a group that has no members at present.
+/// Reset the committed offsets of a group. The group must have no active members.
 #[derive(Args, Debug)]
+#[command(after_help = SEEK_EXAMPLES)]
 pub(crate) struct SeekArgs {
+    /// Group ID.
     #[arg(value_parser = group_id)]
     group: GroupId,
-    /// Where to: earliest, latest, N, -N (so many before the end), @MILLISECONDS or @-DURATION.
-    #[arg(long, allow_hyphen_values = true)]
+    /// New position: earliest, latest, an offset, -N (N records before the end), or a time.
+    ///
+    /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: OffsetArgument,
-    /// Only in these topics, also ones that the group has not read yet; without it, in all that it has offsets for.
+    /// Topic to reset, even if the group has not read it yet (repeatable). Default: all topics with committed offsets.
     #[arg(short, long = "topic", value_name = "TOPIC", value_parser = topic_name)]
     topics: Vec<TopicName>,
-    /// Only show what would be done.
+    /// Show the new offsets without committing them.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -110,7 +121,7 @@ fn dash(text: &str) -> String {
     }
 }
 
-/// A partition that a group reads, has read, or both.
+/// A partition that is assigned to the group or has a committed offset.
 struct Progress {
     partition: TopicPartition,
     committed: Option<Offset>,
@@ -236,7 +247,7 @@ async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
     let partitions = partitions_to_move(session, &args, &before).await?;
     anyhow::ensure!(
         !partitions.is_empty(),
-        "group {} has no offsets: name topics with --topic",
+        "group {} has no offsets: select topics with --topic",
         args.group
     );
     let mut targets = BTreeMap::new();
@@ -248,7 +259,7 @@ async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
     }
     ignore_closed_pipe(show_move(&before, &targets, args.output))?;
     if args.dry_run {
-        tell("nothing was changed");
+        tell("nothing was changed (dry run)");
         return Ok(());
     }
     if let Ok(group) = client.describe_group(context, &args.group).await {
@@ -263,7 +274,7 @@ async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
     for (_, outcome) in client.alter_group_offsets(context, &args.group, &targets).await? {
         outcome?;
     }
-    tell(&format!("{} partitions moved", targets.len()));
+    tell(&format!("offsets reset for {} partitions", targets.len()));
     Ok(())
 }
 

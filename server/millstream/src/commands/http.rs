@@ -1,6 +1,6 @@
-//! A client of the HTTP door of a node: one request a connection, an answer that is JSON or a problem document.
+//! A client for a node's HTTP API. Each request uses its own connection and returns JSON or a problem document.
 //!
-//! What an answer may take is bounded in bytes, and in time until it is there; a stream may stay open.
+//! Responses are limited in size and time. An event stream may stay open indefinitely.
 
 use std::time::Duration;
 
@@ -16,17 +16,17 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-/// Largest answer that is read, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Of a problem's errors, how many are shown.
+/// Maximum size of a response body.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of errors shown from one problem document.
 const ERRORS_SHOWN_MAX: usize = 5;
 const PORT_DEFAULT: u16 = 80;
 pub(crate) const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 
-/// Which door.
+/// HTTP connection options.
 #[derive(Args, Debug, Clone)]
 pub(crate) struct HttpArgs {
-    /// The HTTP door of a node.
+    /// Base URL of a node's HTTP API.
     #[arg(
         long,
         global = true,
@@ -38,7 +38,7 @@ pub(crate) struct HttpArgs {
     pub(crate) http: Uri,
 }
 
-/// Why a request has no answer that could be used.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
     #[error("{url} cannot be reached")]
@@ -47,9 +47,9 @@ pub(crate) enum HttpError {
         #[source]
         cause: std::io::Error,
     },
-    #[error("{url} did not answer within {} s", limit.as_secs())]
+    #[error("{url} did not respond within {} s", limit.as_secs())]
     Timeout { url: String, limit: Duration },
-    /// What the other side says went wrong, in a line.
+    /// The server's error, on one line.
     #[error("{0}")]
     Refused(String),
     /// Like `Refused`, for status 404.
@@ -57,14 +57,14 @@ pub(crate) enum HttpError {
     NotFound(String),
 }
 
-/// What is sent along.
+/// A request body.
 pub(crate) enum Payload {
     Nothing,
     Json(Value),
     Module(Bytes),
 }
 
-/// The door that requests go to.
+/// Sends requests to one node.
 #[derive(Clone)]
 pub(crate) struct HttpClient {
     url: Uri,
@@ -88,7 +88,7 @@ impl HttpClient {
         }
     }
 
-    /// The status, and the body: null if there is none.
+    /// Returns the status and the JSON body. An empty body is null.
     pub(crate) async fn send(
         &self,
         method: Method,
@@ -102,7 +102,7 @@ impl HttpClient {
             let body = if body.is_empty() {
                 Value::Null
             } else {
-                serde_json::from_slice(&body).context("the answer is no JSON")?
+                serde_json::from_slice(&body).context("the response is not valid JSON")?
             };
             Ok((status, body))
         };
@@ -113,7 +113,7 @@ impl HttpClient {
         tokio::time::timeout(self.timeout, whole).await.map_err(|_| late())?
     }
 
-    /// Opens a stream of events; its beginning must come in time, the rest may take for ever.
+    /// Opens an event stream. The timeout applies only until the response headers arrive.
     pub(crate) async fn open(&self, path: &str) -> anyhow::Result<Incoming> {
         let begin = self.exchange(Method::GET, path, Payload::Nothing, "text/event-stream");
         let late = || HttpError::Timeout {
@@ -124,7 +124,7 @@ impl HttpClient {
         Ok(response.into_body())
     }
 
-    /// One request on a connection of its own; any status from 400 on is an error.
+    /// Sends one request on a new connection. A status of 400 or above is an error.
     async fn exchange(
         &self,
         method: Method,
@@ -132,7 +132,7 @@ impl HttpClient {
         payload: Payload,
         accept: &str,
     ) -> anyhow::Result<Response<Incoming>> {
-        let authority = self.url.authority().context("the URL names no host")?;
+        let authority = self.url.authority().context("the URL has no host")?;
         let host = authority.host().trim_start_matches('[').trim_end_matches(']');
         let address = (host, authority.port_u16().unwrap_or(PORT_DEFAULT));
         let socket = TcpStream::connect(address).await.map_err(|cause| HttpError::Connect {
@@ -142,7 +142,7 @@ impl HttpClient {
         let (mut sender, connection) = http1::handshake(TokioIo::new(socket))
             .await
             .context("opening the connection")?;
-        // What goes wrong with the connection is told by the answer that does not come.
+        // Connection errors are reported by `send_request`.
         tokio::spawn(connection);
         let target = format!("{}{path}", self.url.path().trim_end_matches('/'));
         let mut request = Request::builder()
@@ -153,7 +153,7 @@ impl HttpClient {
             .header(ACCEPT, accept);
         let body = match payload {
             Payload::Nothing => {
-                // The door wants a content type that a page could not send unasked, with or without a body.
+                // The API requires a content type even without a body, to block cross-site requests.
                 request = request.header(CONTENT_TYPE, "application/json");
                 Bytes::new()
             }
@@ -166,8 +166,8 @@ impl HttpClient {
                 bytes
             }
         };
-        let request = request.body(Full::new(body)).context("making the request")?;
-        let response = sender.send_request(request).await.context("waiting for the answer")?;
+        let request = request.body(Full::new(body)).context("building the request")?;
+        let response = sender.send_request(request).await.context("waiting for the response")?;
         let status = response.status();
         if status.as_u16() < 400 {
             return Ok(response);
@@ -181,20 +181,20 @@ impl HttpClient {
 }
 
 async fn collect(response: Response<Incoming>) -> anyhow::Result<Bytes> {
-    let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
     let body = body
         .map_err(|error| anyhow::anyhow!(error))
-        .context("reading the answer")?;
+        .context("reading the response")?;
     Ok(body.to_bytes())
 }
 
-/// An address of the door: plain HTTP, a host, and nothing behind it.
+/// Parses a base URL: plain HTTP, a host, and optionally the path prefix of a reverse proxy.
 pub(crate) fn base_url(text: &str) -> Result<Uri, String> {
-    let url: Uri = text.parse().map_err(|error| format!("it is no URL: {error}"))?;
+    let url: Uri = text.parse().map_err(|error| format!("invalid URL: {error}"))?;
     match url.scheme_str() {
         Some("http") => {}
         Some(other) => return Err(format!("{other}:// is not supported, only http://")),
-        None => return Err("http://HOST:PORT is expected".to_owned()),
+        None => return Err("expected http://HOST:PORT".to_owned()),
     }
     if url.query().is_some() {
         return Err("the URL must not have a query".to_owned());
@@ -202,7 +202,7 @@ pub(crate) fn base_url(text: &str) -> Result<Uri, String> {
     Ok(url)
 }
 
-/// A problem document in one line: what happened, then what is wrong with each part.
+/// Formats a problem document on one line: the summary, then the individual errors.
 fn refusal(status: StatusCode, body: &[u8]) -> String {
     let problem: Value = serde_json::from_slice(body).unwrap_or_default();
     let text = |name: &str| problem[name].as_str().filter(|text| !text.is_empty());

@@ -1,5 +1,6 @@
-//! `log …`: looks at the files of log directories, without a node. `rebuild-index` makes indexes anew, `import` and `export`
-//! make directories; all three only where no node runs.
+//! `log`: works directly on the files in log directories.
+//!
+//! `dump` and `verify` only read. `rebuild-index`, `import` and `export` require a stopped node.
 
 mod decoder;
 mod dump;
@@ -19,11 +20,11 @@ use clap::Subcommand;
 use storage::RealDisk;
 use storage::inspect::Target;
 
-use crate::output::{is_closed_pipe, tell_error};
+use crate::output::tell_error;
 
-/// Something was found.
+/// Verification found problems.
 const EXIT_FINDINGS: u8 = 1;
-/// A look at the files could not be had.
+/// Verification could not run.
 const EXIT_COULD_NOT_RUN: u8 = 2;
 
 #[derive(Subcommand, Debug)]
@@ -44,7 +45,6 @@ pub(crate) fn run(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Verify(args) => Ok(match verify::run(&args) {
             Ok(true) => ExitCode::SUCCESS,
             Ok(false) => ExitCode::from(EXIT_FINDINGS),
-            Err(error) if is_closed_pipe(&error) => ExitCode::SUCCESS,
             Err(error) => {
                 tell_error(&error);
                 ExitCode::from(EXIT_COULD_NOT_RUN)
@@ -53,8 +53,8 @@ pub(crate) fn run(verb: Verb) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// What the operator has named; a folder's name must be seen even where it was given as `.`.
+/// Resolves a path argument. It is canonicalized because the directory's name is needed, even for `.`.
 fn target(path: &Path) -> anyhow::Result<Target> {
-    let whole: PathBuf = std::fs::canonicalize(path).with_context(|| format!("looking at {}", path.display()))?;
+    let whole: PathBuf = std::fs::canonicalize(path).with_context(|| format!("resolving {}", path.display()))?;
     Ok(Target::of(&RealDisk, &whole)?)
 }

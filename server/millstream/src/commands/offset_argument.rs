@@ -1,4 +1,4 @@
-//! Positions as they are written on the command line: `start`, `end`, `42`, `-5`, `@1700000000000`, `@-1h`.
+//! Parses positions in a partition: `start`, `end`, `42`, `-5`, `-1h`, `2026-01-31T10:00:00Z`, `@1700000000000`.
 
 use std::str::FromStr;
 
@@ -7,16 +7,16 @@ use model::{Offset, Timestamp};
 
 use super::time::{TIME_FORMS, now_ms, time_ms};
 
-/// Where to begin, or to put an offset.
+/// A position to read from, seek to or trim to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum OffsetArgument {
     Start,
     End,
-    /// That offset.
+    /// An absolute offset.
     At(Offset),
-    /// So many records before the end.
+    /// A number of records before the end.
     BeforeEnd(u64),
-    /// The first record of that time or later.
+    /// The first record at or after this time.
     Time(Timestamp),
 }
 
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_position_is_refused() {
+    fn invalid_positions_are_rejected() {
         for text in [
             "",
             "-",

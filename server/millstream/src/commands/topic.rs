@@ -1,4 +1,4 @@
-//! `topic …`: this file has the verbs that administer; writing and reading records have their own.
+//! `topic`: topic administration. `produce` and `consume` have their own modules.
 
 mod compaction;
 mod consume;
@@ -24,11 +24,21 @@ use crate::cli::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
 use crate::commands::http::HttpArgs;
 use crate::output::{Table, ignore_closed_pipe, print_json, print_line, tell};
 
+const TRIM_EXAMPLES: &str = "\
+Examples:
+  millstream topic trim orders --before -7d
+  millstream topic trim orders --before 1000 --partitions 0 --yes";
+
+const CREATE_EXAMPLES: &str = "\
+Examples:
+  millstream topic create orders --partitions 3
+  millstream topic create users --config cleanup.policy=compact";
+
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
-    /// The topics there are.
+    /// List topics.
     List {
-        /// Show the cluster's own topics, too.
+        /// Include internal topics.
         #[arg(short, long)]
         internal: bool,
         #[command(flatten)]
@@ -38,44 +48,51 @@ pub(crate) enum Verb {
     Describe(DescribeArgs),
     /// Change a topic's configuration.
     Alter {
+        /// Topic name.
         #[arg(value_parser = topic_name)]
         topic: TopicName,
-        /// Set a key.
+        /// Set a configuration value (repeatable).
         #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
         set: Vec<(String, String)>,
-        /// Take a setting back.
+        /// Reset a configuration key to its default (repeatable).
         #[arg(short, long, value_name = "KEY")]
         unset: Vec<String>,
-        /// Only check whether it could be done.
+        /// Validate the request without applying it.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Delete topics with all their records.
+    /// Delete topics and all their records.
     Delete {
+        /// Topic names.
         #[arg(required = true, value_parser = topic_name)]
         topics: Vec<TopicName>,
         #[command(flatten)]
         confirm: ConfirmArgs,
     },
-    /// Give a topic more partitions. Keys go to other partitions from then on.
+    /// Add partitions to a topic. New records with an existing key may then go to a different partition.
     AddPartitions {
+        /// Topic name.
         #[arg(value_parser = topic_name)]
         topic: TopicName,
-        /// How many it shall have in all.
+        /// Total number of partitions after the change.
         #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
         total: u32,
-        /// Only check whether it could be done.
+        /// Validate the request without applying it.
         #[arg(long)]
         dry_run: bool,
     },
     /// Delete a topic's oldest records.
+    #[command(after_help = TRIM_EXAMPLES)]
     Trim {
+        /// Topic name.
         #[arg(value_parser = topic_name)]
         topic: TopicName,
-        /// Delete what lies before: end, an offset, -N (so many before the end), @MILLISECONDS or @-DURATION.
-        #[arg(long, allow_hyphen_values = true)]
+        /// Delete records before this position: end, an offset, -N (N records before the end), or a time.
+        ///
+        /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
+        #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
         before: OffsetArgument,
-        /// Only of these partitions.
+        /// Partitions to trim, separated by commas. Default: all.
         #[arg(short, long, value_name = "PARTITION", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
         partitions: Vec<i32>,
         #[command(flatten)]
@@ -87,16 +104,16 @@ pub(crate) enum Verb {
     Consume(consume::ConsumeArgs),
 }
 
-/// A topic's partitions, their offsets, and what is configured.
+/// Show a topic's partitions, offsets and configuration.
 #[derive(Args, Debug)]
 pub(crate) struct DescribeArgs {
+    /// Topic name.
     #[arg(value_parser = topic_name)]
     topic: TopicName,
-    /// Show the keys that have their defaults, too.
+    /// Include configuration keys with default values.
     #[arg(short, long)]
     all_configs: bool,
-    /// Show how far each partition is compacted, too. The HTTP door of a node is asked; it tells of the partitions that
-    /// this node leads.
+    /// Include compaction progress. Uses the HTTP API (--http) and covers the partitions that this node leads.
     #[arg(long)]
     compaction: bool,
     #[command(flatten)]
@@ -107,21 +124,24 @@ pub(crate) struct DescribeArgs {
 
 /// Create topics.
 #[derive(Args, Debug)]
+#[command(after_help = CREATE_EXAMPLES)]
 pub(crate) struct CreateArgs {
+    /// Topic names.
     #[arg(required = true, value_parser = topic_name)]
     topics: Vec<TopicName>,
-    /// How many partitions; without it, the cluster's default.
+    /// Number of partitions. Default: the cluster's num.partitions.
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     partitions: Option<u32>,
-    /// How many replicas; without it, the cluster's default.
+    /// Replication factor. Default: the cluster's default.replication.factor.
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     replicas: Option<u16>,
+    /// Topic configuration value (repeatable).
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
-    /// Leave a topic that exists as it is.
+    /// Skip topics that already exist.
     #[arg(long)]
     if_not_exists: bool,
-    /// Only check whether it could be done.
+    /// Validate the request without applying it.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -141,7 +161,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         } => {
             anyhow::ensure!(
                 !set.is_empty() || !unset.is_empty(),
-                "nothing to change: give --set or --unset"
+                "nothing to change: use --set or --unset"
             );
             let set = set.into_iter().map(|(key, value)| ConfigChange::Set(key, value));
             let changes: Vec<_> = set.chain(unset.into_iter().map(ConfigChange::Unset)).collect();
@@ -159,7 +179,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
             client.create_partitions(&context, &topic, total, dry_run).await?;
             tell(&format!(
                 "{topic} {} {total} partitions",
-                if dry_run { "could have" } else { "has" }
+                if dry_run { "would have" } else { "has" }
             ));
             Ok(())
         }
@@ -228,7 +248,7 @@ async fn create(session: &Session, args: CreateArgs) -> anyhow::Result<()> {
             .await
         {
             Err(error) if args.if_not_exists && error.code() == ErrorCode::TopicAlreadyExists => {
-                tell(&format!("{name} exists already"));
+                tell(&format!("{name} already exists"));
                 continue;
             }
             created => created?,
@@ -245,7 +265,7 @@ async fn create(session: &Session, args: CreateArgs) -> anyhow::Result<()> {
             let count = created
                 .partitions
                 .map_or_else(String::new, |count| format!(" with {count} partitions"));
-            let done = if args.dry_run { "could be created" } else { "created" };
+            let done = if args.dry_run { "would be created" } else { "created" };
             tell(&format!("{name} {done}{count}"));
         }
     }
@@ -314,7 +334,7 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
 
 type Offsets = BTreeMap<PartitionIndex, i64>;
 
-/// Says why partitions have no leader, by the first of them.
+/// Warns about partitions without a leader, giving the reason for the first one.
 async fn warn_of_leaderless(session: &Session, topic: &Topic) {
     let mut leaderless = topic.partitions.iter().filter(|partition| partition.leader.is_none());
     let Some(first) = leaderless.next() else { return };
@@ -325,13 +345,13 @@ async fn warn_of_leaderless(session: &Session, topic: &Topic) {
     if let Err(error) = session.client.leader(&session.context, &partition).await {
         let more = match leaderless.count() {
             0 => String::new(),
-            more => format!("; {more} more of its partitions have no leader"),
+            more => format!("; {more} more partitions have no leader"),
         };
         tell(&format!("warning: {error}{more}"));
     }
 }
 
-/// Of the partitions that have a leader.
+/// Lists the offsets of the partitions that have a leader.
 async fn offsets(session: &Session, topic: &Topic, spec: OffsetSpec) -> Offsets {
     let partition = |index| TopicPartition {
         topic: topic.name.clone(),
@@ -437,7 +457,7 @@ async fn trim(
     Ok(())
 }
 
-/// All partitions of a topic, or those that were asked for.
+/// Returns the partitions in `only`, or all partitions if it is empty.
 fn chosen_partitions(topic: &Topic, only: &[i32]) -> Result<Vec<TopicPartition>, Error> {
     let of = |index| TopicPartition {
         topic: topic.name.clone(),
@@ -450,7 +470,10 @@ fn chosen_partitions(topic: &Topic, only: &[i32]) -> Result<Vec<TopicPartition>,
         let known = PartitionIndex::from_wire(*index).filter(|index| topic.partition(*index).is_some());
         known.map(of).ok_or_else(|| {
             let count = topic.partitions.len();
-            Error::Invalid(format!("topic {} has no partition {index}, it has {count}", topic.name))
+            Error::Invalid(format!(
+                "topic {} has no partition {index} (partition count: {count})",
+                topic.name
+            ))
         })
     });
     chosen.collect()

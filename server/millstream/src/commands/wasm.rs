@@ -1,7 +1,6 @@
-//! `wasm build|upload|deploy|list|describe|status|pause|resume|logs|delete`: plugins from source to what they are doing.
+//! `wasm`: builds, deploys and monitors plugins.
 //!
-//! Building is local; all else asks the HTTP door of a node, since what is deployed is looked at and checked there. This
-//! file has the verbs that look and switch.
+//! `build` runs locally. All other commands use a node's HTTP API, where modules and deployments are validated.
 
 mod build;
 mod deploy;
@@ -33,49 +32,57 @@ pub(crate) struct WasmArgs {
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
     Build(build::BuildArgs),
-    /// Put a module where every node finds it; prints its digest.
+    /// Upload a module to the cluster and print its digest.
     Upload {
+        /// WebAssembly component to upload.
         #[arg(value_name = "FILE")]
         module: PathBuf,
         #[command(flatten)]
         output: OutputArgs,
     },
     Deploy(deploy::DeployArgs),
-    /// The processors there are.
+    /// List processors or modules.
     List {
-        /// The modules instead.
+        /// List modules instead of processors.
         #[arg(short, long)]
         modules: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// How a processor is deployed; of a module, what it says of itself.
+    /// Show a processor's deployment, or a module's description and settings.
     Describe {
+        /// Processor name, module digest, or a unique digest prefix of at least 4 digits.
         #[arg(value_name = "NAME|SHA256")]
         what: Named,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// What the tasks of a processor are doing.
+    /// Show the state, lag and row counts of a processor's tasks.
+    ///
+    /// The state `rejecting` means that all recent rows were rejected. FUTURE ROWS counts rows beyond --max-future.
     Status {
+        /// Processor name.
         name: Processor,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Let a processor rest; it keeps its state and its place.
+    /// Pause a processor. State and position are kept.
     Pause {
+        /// Processor name.
         name: Processor,
     },
-    /// Let a processor go on, also one that has stopped by itself.
+    /// Resume a paused or failed processor.
     Resume {
+        /// Processor name.
         name: Processor,
     },
     Logs(logs::LogsArgs),
-    /// Delete a processor and its state, or a module that nothing uses. What was written to topics stays.
+    /// Delete a processor and its state, or an unused module. Records already written to topics are kept.
     Delete {
+        /// Processor name, module digest, or a unique digest prefix of at least 4 digits.
         #[arg(value_name = "NAME|SHA256")]
         what: Named,
-        /// Keep the topic with the processor's state.
+        /// Keep the changelog topic, which holds the processor's state.
         #[arg(long)]
         keep_state: bool,
         #[command(flatten)]
@@ -98,13 +105,13 @@ impl std::str::FromStr for Processor {
 }
 
 impl Processor {
-    /// Names have no characters that a path would have to escape.
+    /// Processor names need no URL escaping.
     fn path(&self) -> String {
         format!("/api/v1/processors/{}", self.0)
     }
 }
 
-/// Digests are taken for modules, all else for processors.
+/// A full digest names a module. Anything else is parsed as a processor name.
 #[derive(Clone, Debug)]
 pub(crate) enum Named {
     Module(Digest),

@@ -1,4 +1,4 @@
-//! What the records of the cluster's own topics mean, in the JSON that Apache Kafka's tool prints.
+//! Decodes the records of internal topics into the JSON that kafka-dump-log prints.
 
 use bytes::Bytes;
 use clap::ValueEnum;
@@ -6,7 +6,7 @@ use model::record_batch::RecordView;
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::internal_records::{group_coordinator, share_coordinator, transaction_coordinator};
 
-/// Whose records they are.
+/// The internal topic that the records belong to.
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Decoder {
     /// `__consumer_offsets`
@@ -25,7 +25,7 @@ pub(super) enum Decoded {
     Failed(String),
 }
 
-/// Reads a coordinator's record: the three kinds have the same shape and no trait in common.
+/// Decodes a coordinator record. The three record types have the same shape but share no trait.
 macro_rules! parts {
     ($module:ident) => {
         |key, value| {
@@ -40,7 +40,7 @@ macro_rules! parts {
 }
 
 impl Decoder {
-    /// What stands behind `key:` and `payload:`.
+    /// The text printed after `key:` and `payload:`.
     pub(super) fn texts(self, record: &RecordView<'_>) -> (Option<String>, Option<String>) {
         match (self, self.decode(record)) {
             (_, Decoded::Failed(why)) => (Some(why), None),
@@ -77,7 +77,7 @@ const TRANSACTION_STATES: [&str; 8] = [
     "PrepareEpochFence",
 ];
 
-/// Apache Kafka's tool names the state; the message has its number. An unknown one stays a number.
+/// Replaces the state's number with its name, as kafka-dump-log does. Unknown states stay numbers.
 fn with_status_named(json: &str) -> String {
     const FIELD: &str = r#""transactionStatus":"#;
     let Some(at) = json.find(FIELD).map(|at| at + FIELD.len()) else {

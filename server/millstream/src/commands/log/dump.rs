@@ -1,4 +1,4 @@
-//! `log dump`: each kind of file in the lines that Apache Kafka's own tool prints, or as one JSON object a line.
+//! `log dump`: prints log files in the format of kafka-dump-log, or as one JSON object per line.
 
 use std::io::{BufWriter, StdoutLock, Write};
 use std::path::{Path, PathBuf};
@@ -21,28 +21,34 @@ use super::dump_records::dump_batches;
 use crate::cli::OutputArgs;
 use crate::output::tell;
 
-/// No other file than a log or an index is read that is larger.
+const DUMP_EXAMPLES: &str = "\
+Example:
+  millstream log dump --print-records data/log/orders-*/*.log";
+
+/// Size limit for files other than logs and indexes.
 const SMALL_FILE_BYTES_MAX: usize = 64 << 20;
 
-/// Print what stands in files of log directories: logs, indexes, snapshots, checkpoints. A node may be running.
+/// Print the contents of log segments, indexes, snapshots and checkpoints. Safe while the node is running.
 #[derive(Args, Debug)]
+#[command(after_help = DUMP_EXAMPLES)]
 pub(crate) struct DumpArgs {
+    /// Files to print.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Print the records, too: a line each.
+    /// Also print one line per record.
     #[arg(long, alias = "deep-iteration")]
     deep: bool,
-    /// Print the records with their keys and values (as JSON, their headers, too).
+    /// Also print records with their keys and values. JSON output includes their headers.
     #[arg(long, alias = "print-data-log")]
     print_records: bool,
-    /// Print keys and values of records of the cluster's own topics as what they mean.
+    /// Decode the keys and values of an internal topic.
     #[arg(long, value_enum)]
     decoder: Option<Decoder>,
     #[command(flatten)]
     output: OutputArgs,
 }
 
-/// Where lines go, and in what form.
+/// The output stream and its format.
 pub(super) struct Sink<'a> {
     pub(super) out: BufWriter<StdoutLock<'a>>,
     pub(super) json: bool,
@@ -62,7 +68,7 @@ impl Sink<'_> {
         self.out.write_all(b"\n")
     }
 
-    /// A row of named numbers and words: `name: value` in a line, or an object.
+    /// Prints named values as a line of `name: value` pairs or as a JSON object.
     fn row(&mut self, kind: &str, fields: &[(&str, Value)]) -> std::io::Result<()> {
         if self.json {
             let mut object = Map::new();
@@ -102,7 +108,7 @@ fn dump(sink: &mut Sink<'_>, path: &Path) -> anyhow::Result<()> {
     } else {
         sink.line(&format!("Dumping {}", path.display()))?;
     }
-    // Files that are on their way out or in are dumped as what they are.
+    // Ignore the temporary suffixes of deletion and compaction when detecting the file type.
     let plain = [".deleted", ".cleaned", ".swap"]
         .iter()
         .find_map(|suffix| name.strip_suffix(suffix))
@@ -120,15 +126,18 @@ fn dump(sink: &mut Sink<'_>, path: &Path) -> anyhow::Result<()> {
             Some("timeindex") => time_index(sink, path),
             Some("txnindex") => transaction_index(sink, path),
             Some("snapshot") => snapshot(sink, path),
-            _ => bail!("this is no file of a log directory that has a form to print"),
+            _ => bail!("unsupported file type: expected a log segment, index, snapshot, checkpoint or metadata file"),
         },
     }
 }
 
-/// Says what an index has at its end that is no entry.
+/// Reports trailing bytes that do not form an index entry.
 fn tell_rest(path: &Path, left: u64) {
     if left > 0 {
-        tell(&format!("the last {left} bytes of {} are no entry", path.display()));
+        tell(&format!(
+            "the last {left} bytes of {} are not an index entry",
+            path.display()
+        ));
     }
 }
 
@@ -245,7 +254,7 @@ fn leader_epochs(sink: &mut Sink<'_>, path: &Path) -> anyhow::Result<()> {
 
 fn properties(sink: &mut Sink<'_>, path: &Path) -> anyhow::Result<()> {
     let bytes = read_small_file(&RealDisk, path, SMALL_FILE_BYTES_MAX)?;
-    let text = std::str::from_utf8(&bytes).context("the file is no text")?;
+    let text = std::str::from_utf8(&bytes).context("the file is not valid UTF-8")?;
     let fields: Vec<(&str, Value)> = text
         .lines()
         .filter_map(|line| line.split_once(':'))

@@ -1,4 +1,4 @@
-//! Batches and their records, in the lines of Apache Kafka's own tool or as JSON objects.
+//! Prints batches and records in the format of kafka-dump-log or as JSON objects.
 
 use std::path::Path;
 
@@ -77,7 +77,7 @@ fn dump_batch(sink: &mut Sink<'_>, file: &BatchFile<storage::disk::RealFile>, ba
     Ok(())
 }
 
-/// The outer error is of printing, the inner one of reading.
+/// The outer error is a failure to print. The inner error is a failure to read.
 fn dump_records(
     sink: &mut Sink<'_>,
     batch: &BatchAt,
@@ -193,7 +193,7 @@ fn batch_json(batch: &BatchAt) -> Value {
     })
 }
 
-/// That of nothing is -1.
+/// Null has size -1.
 fn size(bytes: Option<&[u8]>) -> i64 {
     bytes.and_then(|bytes| i64::try_from(bytes.len()).ok()).unwrap_or(-1)
 }
@@ -249,7 +249,7 @@ fn control_words(record: &RecordView<'_>) -> String {
         Some(ControlRecord::Commit(marker)) => {
             format!(" endTxnMarker: COMMIT coordinatorEpoch: {}", marker.coordinator_epoch)
         }
-        // The one that Kafka's tool ends with a colon.
+        // kafka-dump-log prints a colon only after this type.
         Some(change @ ControlRecord::LeaderChange(_)) => format!(" LeaderChange: {}", change.value_json()),
         Some(other) => format!(" {} {}", control_name(&other), other.value_json()),
         None => match record.key.and_then(ControlType::from_key) {
@@ -312,7 +312,7 @@ fn record_json(sink: &Sink<'_>, header: &BatchHeader, record: &RecordView<'_>) -
     Value::Object(fields)
 }
 
-/// The protocol writes its own JSON.
+/// Parses the JSON text that the protocol crate generates.
 fn parsed(json: &str) -> Value {
     serde_json::from_str(json).unwrap_or_else(|_| json!(json))
 }

@@ -1,4 +1,4 @@
-//! What `log import` and `log export` have in common: paths, progress, and how what is to be known is shown.
+//! Shared parts of `log import` and `log export`: paths, progress and reports.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -15,19 +15,19 @@ use storage::transfer::{CopyOptions, Tally};
 use crate::cli::OutputArgs;
 use crate::output::{print_json, print_line, tell};
 
-/// Progress is told each time that so much was taken along.
+/// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 1 << 30;
 
-/// The arguments of both.
+/// Options of both `import` and `export`.
 #[derive(Args, Debug)]
 pub(super) struct ExchangeArgs {
-    /// The log directory that holds the metadata log, where it is another one (metadata.log.dir).
+    /// Directory of the metadata log, if it is separate (metadata.log.dir).
     #[arg(long, value_name = "DIRECTORY")]
     metadata_dir: Option<PathBuf>,
-    /// Give complete segments a second name in the target instead of copying them; both must be in one file system.
+    /// Hard-link complete segments instead of copying them. Source and target must be on the same file system.
     #[arg(long)]
     link: bool,
-    /// Only say what would be done.
+    /// Show the plan without writing anything.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub(super) struct ExchangeArgs {
 }
 
 impl ExchangeArgs {
-    /// Looks at the source, a log directory or a data directory with one.
+    /// Inspects the source, which is a log directory or a data directory.
     pub(super) fn examine(&self, source: &Path, direction: Direction) -> anyhow::Result<Exchange<RealDisk>> {
         let request = Request {
             source: log_directory(source)?,
@@ -45,7 +45,7 @@ impl ExchangeArgs {
         Ok(Exchange::examine(RealDisk, &request)?)
     }
 
-    /// Makes the target and tells what there is to know. False if it was only to be said.
+    /// Creates the target and prints the report. Returns false for a dry run.
     pub(super) fn carry_out(
         &self,
         exchange: Exchange<RealDisk>,
@@ -83,9 +83,9 @@ impl ExchangeArgs {
         Ok(())
     }
 
-    /// A key of the configuration that is not handed on.
+    /// Reports a configuration key that is not exported.
     pub(super) fn show_left_out(&self, key: &str) -> anyhow::Result<()> {
-        let what = format!("{key} is left out of the configuration: Kafka does not know it");
+        let what = format!("{key} is omitted from the configuration: Kafka does not support it");
         if self.output.is_json() {
             print_json(&json!({"kind": "notice", "notice": "config-left-out", "what": what}))?;
         } else {
@@ -94,7 +94,7 @@ impl ExchangeArgs {
         Ok(())
     }
 
-    /// What there is to copy.
+    /// Prints what would be copied.
     fn show_plan(&self, plan: &Plan, bytes: u64) -> anyhow::Result<()> {
         let (topics, partitions) = (plan.image.topics.len(), plan.partition_count());
         let Plan {
@@ -140,16 +140,15 @@ impl ExchangeArgs {
 fn log_directory(path: &Path) -> anyhow::Result<PathBuf> {
     match super::target(path)? {
         Target::Directory(directory) => Ok(directory),
-        Target::Partition { path, .. } => bail!(
-            "{} is the folder of one partition: name the log directory",
-            path.display()
-        ),
+        Target::Partition { path, .. } => {
+            bail!("{} is a partition directory: specify the log directory", path.display())
+        }
     }
 }
 
-/// Where a directory will be, whether or not it is there: links above it are followed.
+/// The absolute path of a directory that may not exist yet. Symbolic links in its ancestors are resolved.
 pub(super) fn target_directory(path: &Path) -> anyhow::Result<PathBuf> {
-    let whole = std::path::absolute(path).with_context(|| format!("looking at {}", path.display()))?;
+    let whole = std::path::absolute(path).with_context(|| format!("resolving {}", path.display()))?;
     let (mut there, mut below) = (whole.as_path(), Vec::new());
     let real = loop {
         if let Ok(real) = std::fs::canonicalize(there) {
@@ -169,7 +168,7 @@ fn now() -> anyhow::Result<Timestamp> {
         .duration_since(UNIX_EPOCH)
         .context("the clock is before 1970")?;
     Ok(Timestamp::from_millis(
-        i64::try_from(since.as_millis()).context("the clock is far off")?,
+        i64::try_from(since.as_millis()).context("the system time is out of range")?,
     ))
 }
 

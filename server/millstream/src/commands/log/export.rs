@@ -1,4 +1,4 @@
-//! `log export`
+//! `log export`: copies a node's data to a directory that Apache Kafka can start from.
 
 use std::path::{Path, PathBuf};
 
@@ -11,21 +11,26 @@ use super::exchange::{ExchangeArgs, target_directory};
 use super::server_properties::{Written, write};
 use crate::output::tell;
 
-/// The file that Kafka is started with.
+const EXPORT_EXAMPLES: &str = "\
+Example:
+  millstream log export ./data ./kafka-data";
+
+/// Name of the generated Kafka configuration file.
 const SERVER_PROPERTIES: &str = "server.properties";
 
-/// Leave a directory that Apache Kafka 4.4.0 starts from, of the data of a node that was stopped in good order.
+/// Export the data of a cleanly stopped node for Apache Kafka 4.4.0.
 ///
-/// Made are TARGET/log (its log.dirs) and TARGET/server.properties. The source stays as it is. The state of processors
-/// beside the logs is not taken along: it is restored from the changelog topics, which are.
+/// Creates TARGET/log (Kafka's log.dirs) and TARGET/server.properties. The source is not changed. Local processor state
+/// is not exported, but can be restored from the exported changelog topics.
 #[derive(Args, Debug)]
+#[command(after_help = EXPORT_EXAMPLES)]
 pub(crate) struct ExportArgs {
     /// The node's data directory, or its log directory.
     #[arg(value_name = "DATA_DIR")]
     source: PathBuf,
-    /// The directory to be made; it must not be there, or be empty.
+    /// Directory to create. It must be empty or not exist.
     target: PathBuf,
-    /// The properties file that the node was started with: what Kafka knows of it goes into TARGET/server.properties.
+    /// The node's properties file. Keys that Kafka supports are copied to TARGET/server.properties.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
@@ -54,7 +59,7 @@ pub(super) fn run(args: &ExportArgs) -> anyhow::Result<()> {
     }
     if is_made {
         tell(&format!(
-            "start it: bin/kafka-server-start.sh {}",
+            "start Kafka with: bin/kafka-server-start.sh {}",
             target.join(SERVER_PROPERTIES).display()
         ));
     }

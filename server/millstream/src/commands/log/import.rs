@@ -1,4 +1,4 @@
-//! `log import`
+//! `log import`: copies the data of an Apache Kafka node to a new data directory.
 
 use std::path::PathBuf;
 
@@ -8,19 +8,24 @@ use quorum::exchange::Direction;
 use super::exchange::{ExchangeArgs, target_directory};
 use crate::output::tell;
 
-/// A node has this id if nothing is said.
+const IMPORT_EXAMPLES: &str = "\
+Example:
+  millstream log import /var/lib/kafka --data-dir ./data";
+
+/// The default `node.id`.
 const NODE_ID_DEFAULT: i32 = 1;
 
-/// Take over the data of an Apache Kafka node that is broker and controller for itself and was stopped in good order.
+/// Import the data of a cleanly stopped, single-node Apache Kafka cluster (combined broker and controller).
 ///
-/// What is taken over: topics with their ids, configurations, records, producers' state, committed offsets. The source
-/// stays as it is. What is kept and has no effect here is told.
+/// Imports topics with their IDs, configuration, records, producer state and committed offsets. The source is not
+/// changed. Data that is kept but has no effect in Millstream is reported.
 #[derive(Args, Debug)]
+#[command(after_help = IMPORT_EXAMPLES)]
 pub(crate) struct ImportArgs {
-    /// The node's log directory (log.dirs).
+    /// Kafka's log directory (log.dirs).
     #[arg(value_name = "SOURCE")]
     source: PathBuf,
-    /// The data directory to be made; it must not be there, or be empty.
+    /// Data directory to create. It must be empty or not exist.
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     #[command(flatten)]
@@ -37,10 +42,10 @@ pub(super) fn run(args: &ImportArgs) -> anyhow::Result<()> {
             id => format!(" --set node.id={id}"),
         };
         tell(&format!(
-            "start it: millstream serve --data-dir {}{node_id}",
+            "start the node with: millstream serve --data-dir {}{node_id}",
             target.display()
         ));
-        tell("what Kafka's server.properties said is not in the data: give that file with --config");
+        tell("settings in Kafka's server.properties are not imported: pass that file with --config");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `log rebuild-index`
+//! `log rebuild-index`: rebuilds indexes and missing producer snapshots.
 
 use std::path::PathBuf;
 
@@ -11,13 +11,13 @@ use storage::inspect::{Finding, Watcher};
 use crate::cli::OutputArgs;
 use crate::output::{print_json, print_line, tell};
 
-/// Make the indexes and the missing producer snapshots of stopped nodes anew, from their logs.
+/// Rebuild indexes and missing producer snapshots from the logs. The node must be stopped.
 #[derive(Args, Debug)]
 pub(crate) struct RebuildIndexArgs {
-    /// Data directories, log directories or folders of partitions.
+    /// Data directories, log directories or partition directories.
     #[arg(required = true, value_name = "DIRECTORY")]
     paths: Vec<PathBuf>,
-    /// The logs' index.interval.bytes.
+    /// The index.interval.bytes value of the logs.
     #[arg(long, value_name = "BYTES", default_value = "4096")]
     index_interval_bytes: u32,
     #[command(flatten)]
@@ -50,12 +50,12 @@ pub(super) fn run(args: &RebuildIndexArgs) -> anyhow::Result<()> {
         }))?;
     } else {
         tell(&format!(
-            "{} partitions, {} segments: {} files are new",
+            "{} partitions, {} segments: {} files rebuilt",
             tally.partitions, tally.segments, tally.files_changed
         ));
         if tally.bytes_unreadable > 0 {
             tell(&format!(
-                "{} bytes are no sound batches and have no entries: millstream log verify says where",
+                "{} bytes are not valid batches and were not indexed: run `millstream log verify` for details",
                 tally.bytes_unreadable
             ));
         }
@@ -65,7 +65,7 @@ pub(super) fn run(args: &RebuildIndexArgs) -> anyhow::Result<()> {
 
 struct Printer {
     output: OutputArgs,
-    /// Standard output is gone; the work goes on.
+    /// A failure to print. Rebuilding continues regardless.
     failed: Option<std::io::Error>,
 }
 
@@ -84,7 +84,7 @@ impl Audience for Printer {
             let path = file.path.to_string_lossy();
             print_json(&json!({"kind": "file", "path": path, "changed": file.changed}))
         } else if file.changed {
-            print_line(&format!("made anew: {}", file.path.display()))
+            print_line(&format!("rebuilt: {}", file.path.display()))
         } else {
             Ok(())
         };

@@ -1,7 +1,7 @@
-//! The `server.properties` with which Apache Kafka serves an exported directory.
+//! Generates the `server.properties` that Apache Kafka needs to serve an exported directory.
 //!
-//! Where the node listens is taken from what it registered, the rest from the file that it was started with, if there is
-//! one. Keys under `millstream.` stay away: Kafka does not know them.
+//! Listeners come from the node's registration. Other keys come from its properties file, if there is one. Keys that
+//! start with `millstream.` are omitted, because Kafka does not support them.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use quorum::exchange::Plan;
 use raft::VoterEndpoint;
 
 const OWN_KEYS: &str = "millstream.";
-/// What a node needs whose internal topics have one replica.
+/// Settings for internal topics with a single replica.
 const ONE_REPLICA: [(&str, &str); 5] = [
     ("offsets.topic.replication.factor", "1"),
     ("share.coordinator.state.topic.min.isr", "1"),
@@ -19,9 +19,9 @@ const ONE_REPLICA: [(&str, &str); 5] = [
     ("transaction.state.log.min.isr", "1"),
     ("transaction.state.log.replication.factor", "1"),
 ];
-/// Where the quorum's members and the data are is what was exported, whatever the file said.
+/// Keys that the exported data determines, regardless of the original file.
 const REPLACED: [&str; 4] = ["controller.quorum.voters", "log.dir", "metadata.log.dir", "broker.id"];
-/// Internal topics whose number of partitions is also a key: the key follows the topic that is there.
+/// Internal topics and the keys for their partition counts. Each key is set to match the exported topic.
 const PARTITION_COUNTS: [(&str, &str); 3] = [
     ("__consumer_offsets", "offsets.topic.num.partitions"),
     ("__share_group_state", "share.coordinator.state.topic.num.partitions"),
@@ -29,7 +29,7 @@ const PARTITION_COUNTS: [(&str, &str); 3] = [
 ];
 const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
-/// A file and what did not go into it.
+/// The generated file and the keys omitted from it.
 pub(super) struct Written {
     pub(super) text: String,
     pub(super) left_out: Vec<String>,
@@ -70,7 +70,7 @@ fn pair(key: &str, value: impl Into<String>) -> (String, String) {
     (key.to_owned(), value.into())
 }
 
-/// Everything that says where the node is found: as it registered.
+/// Listener settings, taken from the node's registration.
 fn listeners(plan: &Plan) -> BTreeMap<String, String> {
     let brokers: &[Endpoint] = plan.image.cluster.broker(plan.node_id).map_or(&[], |it| &it.endpoints);
     let controllers: &[VoterEndpoint] = plan.voters.get(plan.node_id).map_or(&[], |it| &it.endpoints);
@@ -93,7 +93,7 @@ fn listeners(plan: &Plan) -> BTreeMap<String, String> {
         bound.push(format!("{name}://{}:{port}", bind_host(host)));
         protocols.push(format!("{name}:{}", protocol_name(protocol)));
     }
-    // Who listens at one address only is found there.
+    // A listener bound to a single address advertises that address.
     let elsewhere = controller.clone().filter(|(_, host, ..)| bind_host(host).is_empty());
     let advertised = broker.clone().chain(elsewhere);
     let advertised: Vec<String> = advertised
@@ -126,8 +126,8 @@ fn protocol_name(number: i16) -> &'static str {
         .unwrap_or(&PROTOCOLS[0])
 }
 
-/// A node that is reached at its own machine only listens there; the name by which others reach one need not be one of its
-/// own addresses.
+/// A loopback host is bound as it is. Any other advertised name may not be a local address, so it is not bound
+/// directly.
 fn bind_host(host: &str) -> String {
     let is_local = host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|it| it.is_loopback());
     if is_local { bracketed(host) } else { String::new() }
@@ -141,7 +141,7 @@ fn bracketed(host: &str) -> String {
     }
 }
 
-/// As a properties file of Java has it.
+/// Escapes text for a Java properties file.
 fn escape(text: &str, is_key: bool) -> String {
     let mut escaped = String::new();
     for (at, character) in text.chars().enumerate() {

@@ -1,4 +1,4 @@
-//! `log verify`
+//! `log verify`: checks log directories for damage.
 
 use std::path::PathBuf;
 
@@ -9,38 +9,38 @@ use storage::inspect::verify::{Looked, VerifyOptions, size_bytes, verify};
 use storage::inspect::{Finding, Severity, Watcher};
 
 use crate::cli::OutputArgs;
-use crate::output::{print_json, print_line, tell};
+use crate::output::{ignore_closed_pipe, print_json, print_line, tell};
 
-/// Progress is told each time that so much was read.
+/// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 512 << 20;
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0  nothing is wrong; there may be leftovers
-  1  something is damaged or to be repaired
-  2  a look could not be had; standard error says why";
+  0  no problems found; leftover files may exist
+  1  files are damaged or need repair
+  2  the check could not run; see standard error";
 
-/// Look for damage: every checksum, offset, index entry and checkpoint. Nothing is written; a node may be running.
+/// Check all checksums, offsets, index entries and checkpoints. Read-only, and safe while the node is running.
 #[derive(Args, Debug)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct VerifyArgs {
-    /// Data directories, log directories or folders of partitions.
+    /// Data directories, log directories or partition directories.
     #[arg(required = true, value_name = "DIRECTORY")]
     paths: Vec<PathBuf>,
-    /// Open the batches and read their records, too.
+    /// Also decompress the batches and check their records.
     #[arg(long)]
     records: bool,
-    /// The logs' index.interval.bytes.
+    /// The index.interval.bytes value of the logs.
     #[arg(long, value_name = "BYTES", default_value = "4096")]
     index_interval_bytes: u32,
-    /// Do not tell how far it is.
+    /// Do not print progress.
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
 
-/// True if nothing is wrong. Leftovers are not: each log that is compacted or shortened has some for a while.
+/// Returns true if no problem was found. Leftover files do not count: compaction and retention leave some for a while.
 pub(super) fn run(args: &VerifyArgs) -> anyhow::Result<bool> {
     let options = VerifyOptions {
         records: args.records,
@@ -71,16 +71,15 @@ pub(super) fn run(args: &VerifyArgs) -> anyhow::Result<bool> {
         looked.batches += one.batches;
         looked.bytes += one.bytes;
     }
-    if let Some(error) = printer.failed {
-        return Err(error.into());
-    }
+    // The exit code must report damage even if the reader of the findings has exited.
+    ignore_closed_pipe(printer.failed.map_or(Ok(()), Err))?;
     let [leftovers, repairable, damage] = printer.counts;
     if args.output.is_json() {
-        print_json(&json!({
+        ignore_closed_pipe(print_json(&json!({
             "kind": "summary", "partitions": looked.partitions, "segments": looked.segments,
             "batches": looked.batches, "bytes": looked.bytes, "damage": damage, "repairable": repairable,
             "leftovers": leftovers,
-        }))?;
+        })))?;
     } else {
         tell(&format!(
             "{} partitions, {} segments, {} batches, {} bytes: {damage} damaged, {repairable} repairable, {leftovers} left over",
@@ -95,7 +94,7 @@ struct Printer {
     progress: Option<Progress>,
     /// By severity.
     counts: [u64; 3],
-    /// Standard output is gone.
+    /// A failure to print.
     failed: Option<std::io::Error>,
 }
 

@@ -1,4 +1,4 @@
-//! `topic describe --compaction`: how far each partition is compacted, as the HTTP door of a node says it.
+//! `topic describe --compaction`: shows the compaction progress that a node's HTTP API reports.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::commands::duration::shown;
 use crate::commands::http::{HttpArgs, HttpClient};
 use crate::output::{Table, print_line, tell};
 
-/// What the door says of each partition that is compacted.
+/// The compaction status of each compacted partition.
 pub(super) struct Compaction(BTreeMap<i64, Value>);
 
 impl Compaction {
@@ -31,7 +31,7 @@ impl Compaction {
 
     pub(super) fn print(&self) -> anyhow::Result<()> {
         if self.0.is_empty() {
-            tell("no partition of it is compacted");
+            tell("the topic has no compacted partitions on this node");
             return Ok(());
         }
         print_line("")?;
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_round_is_told_in_a_line_and_none_is_a_dash() {
+    fn a_round_is_shown_on_one_line_or_as_a_dash() {
         assert_eq!(round(&Value::Null), "-");
         let ended =
             json!({"ended": 1, "duration_ms": 1500, "bytes_before": 1000, "bytes_after": 200, "records_removed": 3});

@@ -1,4 +1,4 @@
-//! `topic consume`: records as lines, from given positions or as a member of a group.
+//! `topic consume`: prints records from a given position or as a member of a consumer group.
 
 use std::collections::BTreeSet;
 
@@ -17,9 +17,20 @@ use crate::commands::offset_argument::OffsetArgument;
 use crate::commands::stop::Stop;
 use crate::output::{is_closed_pipe, tell};
 
-/// Print the records of topics, also those that are still to come.
+const CONSUME_EXAMPLES: &str = "\
+Examples:
+  millstream topic consume orders --offset -10 --exit
+  millstream topic consume orders --offset 2026-01-31T10:00:00Z -o json
+  millstream topic consume orders --group billing --format '%k\\t%v\\n'";
+
+/// Print records and wait for new ones.
+///
+/// Stops on SIGINT, SIGTERM or SIGHUP, or when standard output is closed. A group member first commits its offsets and
+/// leaves the group.
 #[derive(Args, Debug)]
+#[command(after_help = CONSUME_EXAMPLES)]
 pub(crate) struct ConsumeArgs {
+    /// Topics to read.
     #[arg(required = true, value_parser = topic_name)]
     topics: Vec<TopicName>,
     /// Where to start: start (the default), end, an offset, -N (N records before the end), or a time.
@@ -31,26 +42,29 @@ pub(crate) struct ConsumeArgs {
     /// Output format: text (the default), or json for one object per line with all fields of the record.
     #[arg(short, long, value_name = "FORMAT", allow_hyphen_values = true, value_parser = output_argument)]
     output: Vec<OutputArgument>,
-    /// Only these partitions.
+    /// Partitions to read, separated by commas. Default: all.
     #[arg(short, long, value_name = "PARTITION", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
-    /// Stop after so many records.
+    /// Exit after this many records.
     #[arg(short = 'n', long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Stop at the end of what is there.
+    /// Exit at the end of the partitions instead of waiting for new records.
     #[arg(short, long)]
     exit: bool,
-    /// How a record is printed: %t topic, %p partition, %o offset, %T timestamp, %k key, %v or %s value, %h headers,
-    /// %K and %S lengths; %k{hex}, %v{base64}; \n, \t, \xHH.
+    /// Template for each record. Default: `%v\n`.
+    ///
+    /// Fields: %t topic, %p partition, %o offset, %T timestamp in milliseconds, %T{rfc3339} timestamp as a date, %k
+    /// key, %v or %s value, %h headers, %K key length, %S value length. Keys and values can be encoded: %k{hex},
+    /// %v{base64}. Escapes: \n, \t, \r, \0, \xHH.
     #[arg(short, long, value_name = "TEMPLATE", conflicts_with = "json")]
     format: Option<RecordFormat>,
     /// Same as --output json.
     #[arg(short, long)]
     json: bool,
-    /// Read as a member of this group, and commit what was printed.
+    /// Join this consumer group and commit the offsets of printed records.
     #[arg(short, long, value_name = "ID", value_parser = group_id, conflicts_with = "partitions")]
     group: Option<GroupId>,
-    /// Leave out transactions that are open or were aborted.
+    /// Skip records of open or aborted transactions.
     #[arg(long)]
     read_committed: bool,
 }
@@ -153,7 +167,7 @@ async fn consume_in_group(
     let reset = match args.position() {
         OffsetArgument::Start => Reset::Earliest,
         OffsetArgument::End => Reset::Latest,
-        _ => anyhow::bail!("in a group --offset is start or end; `group seek` moves the group's offsets"),
+        _ => anyhow::bail!("with --group, --offset must be start or end; use `group seek` for other positions"),
     };
     let mut options = GroupMemberOptions::new(group, args.topics.iter().cloned().collect());
     options.reset = reset;
@@ -189,7 +203,7 @@ async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &
                 tell(&format!(
                     "reading {}",
                     if shown.is_empty() {
-                        "nothing".to_owned()
+                        "no partitions".to_owned()
                     } else {
                         shown.join(", ")
                     }
@@ -249,7 +263,7 @@ impl Printer {
         self.left == Some(0)
     }
 
-    /// Prints records until there are enough, and says how many those were.
+    /// Prints records up to the remaining count and returns how many were printed.
     async fn print(&mut self, partition: &TopicPartition, records: &[Record]) -> anyhow::Result<usize> {
         let wanted = self
             .left

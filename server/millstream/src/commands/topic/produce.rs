@@ -1,4 +1,4 @@
-//! `topic produce`: lines of standard input become records.
+//! `topic produce`: writes each line of standard input as a record.
 
 use std::io::{BufReader, Write};
 
@@ -19,12 +19,22 @@ use crate::commands::stop::Stop;
 use crate::commands::time::time_argument;
 use crate::output::{ignore_closed_pipe, tell};
 
-/// How many lines are read ahead of what is being written.
+const PRODUCE_EXAMPLES: &str = "\
+Examples:
+  millstream topic produce orders < orders.txt
+  millstream topic produce users --key-separator '\\t' < users.tsv
+  millstream topic consume orders --exit -o json | millstream topic produce copy --format json";
+
+/// Maximum number of lines that wait to be written.
 const LINES_AHEAD_MAX: usize = 10_000;
 
-/// Write the lines of standard input as records, one each.
+/// Write each line of standard input as a record.
+///
+/// LF or CR LF ends a line. A UTF-8 byte order mark is skipped. UTF-16 with a byte order mark is converted to UTF-8.
 #[derive(Args, Debug)]
+#[command(after_help = PRODUCE_EXAMPLES)]
 pub(crate) struct ProduceArgs {
+    /// Topic to write to.
     #[arg(value_parser = topic_name)]
     topic: TopicName,
     /// Input format: a value per line, or a JSON object per line as printed by `topic consume -o json`.
@@ -39,27 +49,29 @@ pub(crate) struct ProduceArgs {
     repartition: bool,
     #[command(flatten)]
     lines: LineArgs,
-    /// The key of every record.
+    /// Key for every record.
     #[arg(short, long, conflicts_with = "key_separator")]
     key: Option<String>,
-    /// What stands between key and value in a line; a line without it has no key.
+    /// Separator between key and value. Accepts \t, \r, \0, \\ and \xHH. A line without the separator has no key.
     #[arg(short = 'K', long, value_name = "TEXT", value_parser = separator)]
     key_separator: Option<Bytes>,
-    /// A header of every record.
+    /// Header for every record (repeatable).
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = key_value)]
     headers: Vec<(String, String)>,
-    /// The partition; without it, by the key, or where there is no key, wherever there is room.
+    /// Partition to write to. Default: chosen by key, or any available partition for records without a key.
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// The timestamp of every record in milliseconds since 1970; without it, now.
+    /// Timestamp for every record: RFC 3339 (UTC if it has no zone), relative such as -90m, or milliseconds since 1970.
+    /// Default: now.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time_argument)]
     timestamp: Option<i64>,
+    /// Compression codec.
     #[arg(short = 'z', long, value_enum, default_value_t = Codec::None)]
     compression: Codec,
-    /// An empty value is a tombstone.
+    /// Write empty values as tombstones (null values).
     #[arg(short = 'Z', long)]
     tombstone: bool,
-    /// Let the cluster create the topic if it does that.
+    /// Create the topic if it is missing and the cluster allows automatic creation.
     #[arg(long)]
     create: bool,
     #[command(flatten)]
@@ -302,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_value_is_a_tombstone_only_if_that_is_said() {
+    fn an_empty_value_is_a_tombstone_only_with_the_flag() {
         assert_eq!(args("first -k a -Z").record(b"").unwrap().unwrap().value, None);
         assert_eq!(
             args("first -k a").record(b"").unwrap().unwrap().value,

@@ -1,4 +1,4 @@
-//! How a record is printed: a format in the manner of rpk and kcat, or one JSON object a line.
+//! Formats records with a template, as rpk and kcat do, or as one JSON object per line.
 
 use std::str::FromStr;
 
@@ -71,7 +71,7 @@ fn directive(rest: &mut &str) -> Result<Piece, String> {
     let letter = rest
         .chars()
         .next()
-        .ok_or("a format ends in %: write %% for a percent sign")?;
+        .ok_or("the format ends with %: use %% for a percent sign")?;
     *rest = &rest[letter.len_utf8()..];
     Ok(match letter {
         '%' => Piece::Literal(b"%".to_vec()),
@@ -92,24 +92,24 @@ fn directive(rest: &mut &str) -> Result<Piece, String> {
         'h' => Piece::Headers,
         other => {
             return Err(format!(
-                "%{other} is not known: %t topic, %p partition, %o offset, %T timestamp, %k key, %v or %s value, \
+                "unknown field %{other}, expected %t topic, %p partition, %o offset, %T timestamp, %k key, %v or %s value, \
                  %K and %S their lengths, %h headers"
             ));
         }
     })
 }
 
-/// `{hex}` or `{base64}` behind a letter.
+/// Parses the optional `{hex}` or `{base64}` after a field.
 fn encoding(rest: &mut &str) -> Result<Encoding, String> {
     let Some(inner) = rest.strip_prefix('{') else {
         return Ok(Encoding::Plain);
     };
-    let (name, after) = inner.split_once('}').ok_or("a format has { without }")?;
+    let (name, after) = inner.split_once('}').ok_or("the format has an unclosed {")?;
     *rest = after;
     match name {
         "hex" => Ok(Encoding::Hex),
         "base64" => Ok(Encoding::Base64),
-        other => Err(format!("{{{other}}} is not known: {{hex}} and {{base64}} are")),
+        other => Err(format!("unknown encoding {{{other}}}, expected {{hex}} or {{base64}}")),
     }
 }
 
@@ -133,7 +133,7 @@ pub(super) fn unescape(text: &str) -> Vec<u8> {
 }
 
 fn escape(rest: &mut &str) -> Result<u8, String> {
-    let letter = rest.chars().next().ok_or("a format ends in a backslash")?;
+    let letter = rest.chars().next().ok_or("the format ends with a backslash")?;
     *rest = &rest[letter.len_utf8()..];
     match letter {
         'n' => Ok(b'\n'),
@@ -142,13 +142,13 @@ fn escape(rest: &mut &str) -> Result<u8, String> {
         '0' => Ok(0),
         '\\' => Ok(b'\\'),
         'x' => {
-            let digits = rest.get(..2).ok_or("\\x wants two hex digits")?;
-            let byte = u8::from_str_radix(digits, 16).map_err(|_| "\\x wants two hex digits")?;
+            let digits = rest.get(..2).ok_or("\\x needs two hex digits")?;
+            let byte = u8::from_str_radix(digits, 16).map_err(|_| "\\x needs two hex digits")?;
             *rest = &rest[2..];
             Ok(byte)
         }
         other => Err(format!(
-            "\\{other} is not known: \\n, \\t, \\r, \\0, \\\\ and \\xHH are"
+            "unknown escape \\{other}, expected \\n, \\t, \\r, \\0, \\\\ or \\xHH"
         )),
     }
 }
@@ -178,7 +178,7 @@ impl RecordFormat {
     }
 }
 
-/// That of nothing is -1, to be told from that of an empty value.
+/// Null has length -1, which distinguishes it from an empty value.
 fn write_length(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     out.extend(
         bytes
@@ -212,7 +212,7 @@ impl Encoding {
     }
 }
 
-/// One object with everything of a record. Bytes that are no UTF-8 stand as base64 under a name that says so.
+/// All fields of a record as a JSON object.
 pub(super) fn envelope(topic: &TopicName, partition: i32, record: &Record) -> Value {
     let mut fields = Map::new();
     fields.insert("topic".to_owned(), json!(topic.as_str()));
@@ -233,7 +233,7 @@ pub(super) fn envelope(topic: &TopicName, partition: i32, record: &Record) -> Va
     Value::Object(fields)
 }
 
-/// Bytes as text, or under another name as base64.
+/// Stores UTF-8 as the field `name`, and other bytes as `name_base64`.
 pub(crate) fn put_bytes(fields: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
     match bytes.map(|bytes| std::str::from_utf8(bytes).map_err(|_| bytes)) {
         None => fields.insert(name.to_owned(), Value::Null),
@@ -287,14 +287,14 @@ mod tests {
     }
 
     #[test]
-    fn a_format_that_means_nothing_is_refused() {
+    fn invalid_formats_are_rejected() {
         for format in ["%", "%q", "%v{", "%v{oct}", "\\", "\\q", "\\x4", "\\xzz", "\\x\u{e9}"] {
             assert!(format.parse::<RecordFormat>().is_err(), "{format}");
         }
     }
 
     #[test]
-    fn bytes_that_are_no_text_stand_as_base64() {
+    fn binary_data_is_printed_as_base64() {
         let envelope = envelope(&TopicName::new("first").unwrap(), 2, &record());
         assert_eq!(envelope["key"], "k");
         assert_eq!(envelope["value_base64"], "/3Y=");

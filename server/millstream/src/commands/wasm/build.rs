@@ -1,4 +1,4 @@
-//! `wasm build DIR`: a plugin written in Rust becomes a component, by cargo and then by what its SDK left in the module.
+//! `wasm build DIR`: compiles a Rust plugin with cargo and wraps the module as a WebAssembly component.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -11,18 +11,18 @@ use wit_component::ComponentEncoder;
 use crate::output::{print_line, tell};
 
 const TARGET: &str = "wasm32-unknown-unknown";
-/// How the sections of a module are called that hold its interface.
+/// Name prefix of the custom sections that hold a module's interface.
 const INTERFACE: &[u8] = b"component-type";
-/// With this set cargo makes the standard library itself.
+/// If this variable is set, cargo builds the standard library itself.
 const BUILD_STD: &str = "CARGO_UNSTABLE_BUILD_STD";
 
-/// Build a plugin written in Rust; prints where the component is.
+/// Build a Rust plugin and print the path of the component.
 #[derive(Args, Debug)]
 pub(crate) struct BuildArgs {
-    /// The folder with the plugin's Cargo.toml.
+    /// Directory that contains the plugin's Cargo.toml.
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
-    /// Where to write the component; without it, beside what cargo makes.
+    /// File to write the component to. Default: next to cargo's output.
     #[arg(
         long = "output-file",
         visible_alias = "output",
@@ -38,7 +38,7 @@ pub(super) fn run(args: &BuildArgs) -> anyhow::Result<()> {
     ensure_standard_library(&args.folder)?;
     let core = compile(&args.folder)?;
     let bytes = std::fs::read(&core).with_context(|| format!("reading {}", core.display()))?;
-    let component = component(&bytes).with_context(|| format!("making a component of {}", core.display()))?;
+    let component = component(&bytes).with_context(|| format!("creating a component from {}", core.display()))?;
     let file = args.output.clone().unwrap_or_else(|| beside(&core));
     std::fs::write(&file, &component).with_context(|| format!("writing {}", file.display()))?;
     tell(&format!("{} KiB", component.len().div_ceil(1024)));
@@ -52,17 +52,17 @@ fn beside(core: &Path) -> PathBuf {
     core.with_file_name(format!("{stem}.component.wasm"))
 }
 
-/// A core module that was built with the SDK carries the interface that it was written for.
+/// Wraps a core module, using the interface that the SDK embedded in it.
 fn component(core: &[u8]) -> anyhow::Result<Vec<u8>> {
     let carries = core.windows(INTERFACE.len()).any(|bytes| bytes == INTERFACE);
     ensure!(
         carries,
-        "it does not say for which interface it was made: is it built with millstream-sdk?"
+        "the module declares no interface: build it with millstream-sdk"
     );
     ComponentEncoder::default().validate(true).module(core)?.encode()
 }
 
-/// The compiler that cargo will use in the folder, asked there since a toolchain file may choose another.
+/// Runs rustc in the plugin's directory, because a toolchain file there may select another compiler.
 fn ensure_standard_library(folder: &Path) -> anyhow::Result<()> {
     if std::env::var_os(BUILD_STD).is_some() {
         return Ok(());
@@ -82,7 +82,7 @@ fn ensure_standard_library(folder: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The core module that cargo made of the package's library.
+/// Runs cargo and returns the path of the core module.
 fn compile(folder: &Path) -> anyhow::Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let child = Command::new(&cargo)
@@ -102,18 +102,18 @@ fn compile(folder: &Path) -> anyhow::Result<PathBuf> {
     match <[PathBuf; 1]>::try_from(made) {
         Ok([module]) => Ok(module),
         Err(made) if made.is_empty() => bail!(
-            "{} makes no WebAssembly module: its Cargo.toml needs `crate-type = [\"cdylib\"]` below [lib]",
+            "{} produces no WebAssembly module: its Cargo.toml needs `crate-type = [\"cdylib\"]` in [lib]",
             folder.display()
         ),
         Err(made) => bail!(
-            "{} makes {} modules: name the folder of one plugin",
+            "{} produces {} modules: specify the directory of one plugin",
             folder.display(),
             made.len()
         ),
     }
 }
 
-/// The module that a message of cargo's tells of.
+/// The module path in a JSON message from cargo, if any.
 fn module_of(message: &Value) -> Option<PathBuf> {
     if message["reason"] != "compiler-artifact" {
         return None;
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_without_a_manifest_is_told() {
+    fn a_folder_without_a_manifest_is_rejected() {
         let args = BuildArgs {
             folder: std::env::temp_dir().join("no-such-plugin"),
             output: None,

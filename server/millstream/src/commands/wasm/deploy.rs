@@ -1,4 +1,4 @@
-//! `wasm upload` and `wasm deploy`: a file becomes a module, a module a processor over a topic.
+//! `wasm upload` and `wasm deploy`: upload a module and run it as a processor on a topic.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,16 +24,23 @@ use crate::commands::offset_argument::OffsetArgument;
 use crate::commands::time::{TIME_FORMS, time_argument};
 use crate::output::{print_json, tell};
 
-/// Let a module run over a topic, or change how it does.
+const DEPLOY_EXAMPLES: &str = "\
+Example:
+  millstream wasm deploy delays --module delay-statistics.wasm --input flights \\
+      --output-topic delays --window tumbling --size 1h --config value_field=delay";
+
+/// Create or update a processor.
 ///
-/// The topics that the processor writes to are made if they are not there.
+/// The topics that the processor writes to are created if they do not exist.
 #[derive(Args, Debug)]
+#[command(after_help = DEPLOY_EXAMPLES)]
 pub(crate) struct DeployArgs {
+    /// Processor name.
     name: Processor,
-    /// The module: a file, which is uploaded, or the digest of one that was.
+    /// Module to run: a file to upload, or the digest of an uploaded module (a unique prefix is enough).
     #[arg(short, long, value_name = "FILE|SHA256")]
     module: String,
-    /// The topic that is read.
+    /// Topic to read.
     #[arg(short, long, value_name = "TOPIC", value_parser = topic_name)]
     input: TopicName,
     /// Topic to write results to (required).
@@ -47,13 +54,13 @@ pub(crate) struct DeployArgs {
     /// Window type.
     #[arg(short, long)]
     window: WindowKind,
-    /// How long a window is, as in 60m or 90d.
+    /// Window size, such as 60m or 90d.
     #[arg(short, long, value_name = "DURATION", value_parser = duration_argument)]
     size: i64,
-    /// How far apart hopping windows begin.
+    /// Interval between the starts of hopping windows.
     #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, required_if_eq("window", "hopping"))]
     advance: Option<i64>,
-    /// How long after its end a window still takes rows.
+    /// Grace period: how long a window accepts late rows after its end.
     #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, default_value = "0ms")]
     grace: i64,
     /// How far a row's event time may be ahead of the node's clock, or `none` for no limit.
@@ -62,16 +69,18 @@ pub(crate) struct DeployArgs {
     /// period plus one minute.
     #[arg(long, value_name = "DURATION|none", value_parser = max_future)]
     max_future: Option<MaxFuture>,
-    /// A result after every row, or one when the window has closed.
+    /// When to emit results: after every row (update), or once when the window closes (final).
     #[arg(short, long, value_enum, default_value_t = Emit::Update)]
     emit: Emit,
-    /// Where a new processor begins: earliest, latest, offset:N or time:MILLISECONDS.
+    /// Where a new processor starts: earliest, latest, offset:N, time:MILLISECONDS, or a time.
+    ///
+    /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
     #[arg(short, long, default_value = "earliest", value_name = "POSITION", allow_hyphen_values = true, value_parser = begin)]
     from: From,
-    /// A setting of the module.
+    /// Module setting (repeatable).
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
-    /// Print the processor as JSON.
+    /// Same as --output json.
     #[arg(long)]
     json: bool,
 }
@@ -132,7 +141,7 @@ enum Emit {
     Final,
 }
 
-/// The name that the command line and the door have for it.
+/// The name of a value, which is the same on the command line and in the HTTP API.
 fn word(value: impl ValueEnum) -> String {
     let value = value.to_possible_value();
     value.map_or_else(String::new, |value| value.get_name().to_owned())
@@ -196,13 +205,13 @@ fn request(args: &DeployArgs, module: &str) -> anyhow::Result<Value> {
     Ok(body)
 }
 
-/// What the door says of the module.
+/// Uploads a module and returns its description.
 pub(super) async fn upload(api: &HttpClient, file: &Path) -> anyhow::Result<Value> {
     let read = || format!("reading {}", file.display());
     let size = std::fs::metadata(file).with_context(read)?.len();
     anyhow::ensure!(
         size <= MODULE_BYTES_MAX as u64,
-        "{} has {size} bytes, a module at most {MODULE_BYTES_MAX}",
+        "{} is {size} bytes, which exceeds the fixed module limit of {MODULE_BYTES_MAX} bytes",
         file.display()
     );
     let bytes = std::fs::read(file).with_context(read)?;

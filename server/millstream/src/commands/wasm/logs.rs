@@ -1,7 +1,6 @@
-//! `wasm logs [-f]`: what a processor's module said.
+//! `wasm logs [-f]`: prints a processor's log.
 //!
-//! Following reads a stream of events, a line each, whose data is an entry; lines that are longer than an entry can be
-//! are an error.
+//! `--follow` reads server-sent events, one per log entry. An oversized event is an error.
 
 use anyhow::Context;
 use clap::Args;
@@ -17,23 +16,24 @@ use crate::commands::stop::Stop;
 use crate::commands::time::utc;
 use crate::output::{print_line, tell};
 
-/// Longest line of a stream, in bytes: well above what an entry may take.
+/// Maximum size of an event, well above that of any log entry.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
-/// Print what a processor's module has logged.
+/// Print a processor's log.
 #[derive(Args, Debug)]
 pub(crate) struct LogsArgs {
+    /// Processor name.
     name: Processor,
-    /// Go on with what comes.
+    /// Wait for new entries.
     #[arg(short, long)]
     follow: bool,
-    /// Begin with the entry of this sequence number.
+    /// Start at this sequence number.
     #[arg(long, value_name = "SEQUENCE")]
     from: Option<u64>,
-    /// At most so many entries.
+    /// Maximum number of entries.
     #[arg(short = 'n', long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "follow")]
     limit: Option<u32>,
-    /// Print one JSON object a line with everything of the entry.
+    /// Same as --output json: one object per line with all fields of the entry.
     #[arg(short, long)]
     json: bool,
     #[command(flatten)]
@@ -55,7 +55,9 @@ pub(super) async fn run(api: &HttpClient, args: LogsArgs) -> anyhow::Result<()> 
     }
     let found = api.get(&path).await?;
     if let Some(count) = found["left_out"].as_u64().filter(|count| *count > 0) {
-        tell(&format!("{count} entries were left out: too much was logged at once"));
+        tell(&format!(
+            "{count} entries were dropped because the module logged too much at once"
+        ));
     }
     for entry in found["entries"].as_array().map_or(&[][..], Vec::as_slice) {
         print_line(&render(entry, json))?;
@@ -73,10 +75,10 @@ async fn follow(mut stream: Incoming, json: bool) -> anyhow::Result<()> {
             frame = stream.frame() => frame,
         };
         let Some(frame) = frame else { break };
-        let frame = frame.context("the stream broke off")?;
+        let frame = frame.context("the log stream was interrupted")?;
         let Some(data) = frame.data_ref() else { continue };
         for (name, data) in events.take(data)? {
-            let value: Value = serde_json::from_str(&data).context("an event is no JSON")?;
+            let value: Value = serde_json::from_str(&data).context("a log event is not valid JSON")?;
             if name == "error" {
                 return Err(HttpError::Refused(text(&value, "detail").to_owned()).into());
             }
@@ -85,7 +87,7 @@ async fn follow(mut stream: Incoming, json: bool) -> anyhow::Result<()> {
             }
         }
     }
-    tell("the stream has ended");
+    tell("the server closed the log stream");
     Ok(())
 }
 
@@ -93,7 +95,7 @@ fn render(entry: &Value, json: bool) -> String {
     if json { entry.to_string() } else { line(entry) }
 }
 
-/// Time, level, partition, message and fields, in one line whatever the message holds.
+/// Formats time, level, partition, message and fields on one line. Line breaks are escaped.
 fn line(entry: &Value) -> String {
     let time = entry["time"].as_i64().map_or_else(|| "-".to_owned(), utc);
     let partition = entry["partition"].as_i64();
@@ -108,10 +110,10 @@ fn line(entry: &Value) -> String {
     line.replace('\n', "\\n").replace('\r', "\\r")
 }
 
-/// Cuts a stream of server-sent events into events: name and data.
+/// Parses server-sent events into name and data.
 #[derive(Default)]
 struct Events {
-    /// A line whose end is still to come.
+    /// The incomplete last line.
     partial: Vec<u8>,
     name: String,
     data: String,

@@ -1,4 +1,4 @@
-//! Processors, modules and tasks as people read them. What an answer lacks is shown as `-`.
+//! Formats processors, modules and tasks as tables. Missing fields are shown as `-`.
 
 use serde_json::Value;
 
@@ -6,15 +6,15 @@ use crate::commands::duration::shown;
 use crate::commands::time::utc;
 use crate::output::{Table, print_line};
 
-/// How much of a digest is enough to tell modules apart by eye.
+/// Number of digits in an abbreviated digest.
 const DIGEST_SHOWN: usize = 12;
 
-/// A text of an object.
+/// A string field of an object.
 pub(super) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or("-")
 }
 
-/// Anything of an object.
+/// A field of any type as a table cell.
 fn cell(value: &Value, name: &str) -> String {
     match &value[name] {
         Value::Null => "-".to_owned(),
@@ -107,7 +107,7 @@ pub(super) fn module(module: &Value) -> anyhow::Result<()> {
         return Ok(());
     }
     print_line("")?;
-    let mut table = Table::new(&["SETTING", "REQUIRED", "DEFAULT", "WHAT IT IS"]);
+    let mut table = Table::new(&["SETTING", "REQUIRED", "DEFAULT", "DESCRIPTION"]);
     for parameter in parameters {
         table.row([
             cell(parameter, "name"),
@@ -126,7 +126,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
         processor["version"],
         text(processor, "state")
     ))?;
-    let mut table = Table::new(&["WHAT", "VALUE"]);
+    let mut table = Table::new(&["FIELD", "VALUE"]);
     let rows = [
         ("module", cell(processor, "module")),
         ("input", cell(processor, "input")),

@@ -1,10 +1,10 @@
-"""What the demo has on a node: two topics, one module, a processor over each topic. Making it again changes nothing."""
+"""The topics and processors of `millstream demo`, for tests that feed their own data. Every step is idempotent."""
 
 import hashlib
 import pathlib
 
 PARTITIONS = 3
-MODULE = pathlib.Path(__file__).resolve().parent.parent / "target" / "plugins" / "delay-statistics.wasm"
+MODULE = pathlib.Path(__file__).resolve().parents[2] / "target" / "plugins" / "delay-statistics.wasm"
 
 HOUR = 3_600_000
 DAY = 24 * HOUR
