@@ -172,13 +172,12 @@ impl<D: Disk> Driver<D> {
             self.begin_work();
             tokio::select! {
                 command = commands.recv(), if self.waiting.len() < WAITING_MAX => {
-                    let Some(mut command) = command else { return Ok(()) };
-                    for _ in 0..COMMANDS_PER_ROUND {
+                    let Some(first) = command else { return Ok(()) };
+                    let queued = std::iter::from_fn(|| commands.try_recv().ok());
+                    for command in std::iter::once(first).chain(queued).take(COMMANDS_PER_ROUND) {
                         if !self.take_on(command)? {
                             return Ok(());
                         }
-                        let Ok(next) = commands.try_recv() else { break };
-                        command = next;
                     }
                 }
                 done = ended(&mut self.sync) => {

@@ -106,3 +106,16 @@ async fn the_leader_describes_the_quorum_and_refuses_what_it_does_not_serve() {
     );
     quorum.stop().await.unwrap();
 }
+
+#[tokio::test]
+async fn no_request_is_dropped_when_more_are_queued_than_one_round_takes() {
+    let disk = SimDisk::new(4);
+    let quorum = running(&disk, formatted(&disk), 1).await;
+    let mut calls = tokio::task::JoinSet::new();
+    for number in 0..2 * COMMANDS_PER_ROUND {
+        let handle = quorum.handle();
+        calls.spawn(async move { handle.call(create(&format!("t{number}"), 1), 7).await });
+    }
+    assert!(calls.join_all().await.iter().all(Result::is_ok));
+    quorum.stop().await.unwrap();
+}
