@@ -6,7 +6,7 @@ import sys
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 ROOT = TESTS.parent
-sys.path[:0] = [str(TESTS / "harness"), str(ROOT / "demo")]
+sys.path[:0] = [str(TESTS / "harness"), str(TESTS / "feed")]
 
 import server as harness  # noqa: E402
 from door import Door, Problem, Unreachable  # noqa: E402, F401 (the tests import Problem from here)

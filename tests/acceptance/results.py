@@ -11,7 +11,7 @@ import sys
 import urllib.parse
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(TESTS.parent / "demo"))
+sys.path.insert(0, str(TESTS / "feed"))
 
 RECORDS_PER_READ = 10_000
 JAVA_SECONDS_MAX = 600

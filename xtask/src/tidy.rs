@@ -1,9 +1,11 @@
-//! `tidy`: the rules of the house that a program can check, also run as a test.
+//! `tidy`: checks the repository rules. It also runs as a test.
 //!
 //! - `layers`: which crate may use which, and what keeps the deterministic ones deterministic.
 //! - `files`: heads, names and sizes of files, and words that have no place in them.
 //! - `evidence`: the tests that the page on compatibility names are there.
+//! - `config_keys`: code reads every key that is listed as in effect.
 
+mod config_keys;
 mod evidence;
 mod files;
 mod layers;
@@ -33,6 +35,7 @@ fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut findings = layers::check(root)?;
     findings.extend(files::check(root)?);
     findings.extend(evidence::check(root)?);
+    findings.extend(config_keys::check(root)?);
     Ok(findings)
 }
 
@@ -41,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_house_is_tidy() {
+    fn the_repository_is_tidy() {
         let findings = check(&root::path().unwrap()).unwrap();
         assert!(findings.is_empty(), "\n{}\n", findings.join("\n"));
     }

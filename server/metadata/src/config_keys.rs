@@ -17,6 +17,7 @@ mod keys;
 mod layers;
 mod listeners;
 mod names;
+mod protection;
 mod server_properties;
 mod topic_settings;
 mod value;
@@ -35,7 +36,7 @@ pub use keys::{Scope, all, lookup};
 pub use layers::{BrokerConfigs, Configs};
 pub use listeners::{Address, Endpoint, Listener, ListenerSettings, SecurityProtocol};
 pub use names::{Notice, hint};
-pub use server_properties::{Loaded, ServerProperties, Setting};
+pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
     AckDurability, CleanupPolicy, CompressionType, ProduceValidation, TimestampType, TopicSettings,
 };

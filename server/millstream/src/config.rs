@@ -1,12 +1,18 @@
-//! A node's configuration: file, environment and command line in, typed settings out. Only here is either read.
+//! Loads a node's configuration from its file, the environment and the command line.
 
+pub(crate) mod controller_port;
+mod placeholders;
+
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
-use metadata::config_keys::{BrokerSettings, Configs, ServerProperties, Setting};
+use metadata::config_keys::{BrokerSettings, Configs, DEFAULT_LOG_DIRECTORY, ServerProperties, Setting, decode_text};
 use storage::log_directory::META_PROPERTIES;
 use tracing::warn;
+
+const CONFIG_FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Below the data directory: the log directories, beside what else a node keeps.
 const LOG_FOLDER: &str = "log";
@@ -34,28 +40,18 @@ pub(crate) struct NodeConfig {
     pub(crate) settings: BrokerSettings,
     /// Where the node keeps what is not a log: modules, their native code, the stores of tasks.
     pub(crate) data_directory: PathBuf,
+    /// The controller port, if the node chose it.
+    pub(crate) chosen_controller_port: Option<u16>,
 }
 
 impl NodeConfig {
     pub(crate) fn load(args: ServeArgs) -> anyhow::Result<Self> {
-        let mut properties = match &args.config {
-            Some(file) => {
-                let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
-                ServerProperties::from_file(&text).with_context(|| format!("in {}", file.display()))?
-            }
-            None => ServerProperties::single_node(),
-        };
-        properties = properties
-            .with_environment(std::env::vars())
-            .context("in the environment")?;
-        if let Some(directory) = &args.data_dir {
-            properties = properties.with_settings([log_directory(directory)?]);
-        }
-        let loaded = properties.with_settings(args.settings).load()?;
+        let properties = merge_sources(&args)?;
+        let mut loaded = properties.clone().load()?;
         for notice in &loaded.notices {
             warn!("{notice}");
         }
-        let settings = BrokerSettings::resolve(&loaded.configs)?;
+        let mut settings = BrokerSettings::resolve(&loaded.configs)?;
         if !settings.roles.broker || !settings.roles.controller {
             bail!("process.roles must be broker,controller: nodes of one role are not supported yet");
         }
@@ -71,11 +67,90 @@ impl NodeConfig {
         }
         let first = settings.log.directories.first().map(Path::new);
         let data_directory = args.data_dir.or_else(|| first.map(beside));
+        let data_directory = data_directory.context("log.dirs names no directory")?;
+        // The port is saved in the data directory, which is only known after a first load.
+        let chosen_controller_port = loaded
+            .has_added_controller
+            .then(|| controller_port::choose(&data_directory))
+            .transpose()?;
+        if let Some(port) = chosen_controller_port {
+            loaded = properties.with_controller_port(port).load()?;
+            settings = BrokerSettings::resolve(&loaded.configs)?;
+        }
+        warn_about_replication(&settings);
         Ok(NodeConfig {
             static_configs: loaded.configs.static_values,
-            data_directory: data_directory.context("log.dirs names no directory")?,
             settings,
+            data_directory,
+            chosen_controller_port,
         })
+    }
+}
+
+fn merge_sources(args: &ServeArgs) -> anyhow::Result<ServerProperties> {
+    let properties = match &args.config {
+        Some(file) => read_properties(file)?,
+        None => ServerProperties::single_node(),
+    };
+    let mut properties = properties
+        .with_environment(std::env::vars_os())?
+        .with_settings(args.data_dir.as_deref().map(log_directory).transpose()?)
+        .with_settings(args.settings.iter().cloned());
+    // Release 0.1.0 ignored `log.dir` when it ran without a file. Such a node must still find its data.
+    let values = properties.values();
+    if args.config.is_none()
+        && !values.contains_key("log.dirs")
+        && values.get("log.dir").is_some_and(|path| !holds_data(Path::new(path)))
+        && holds_data(Path::new(DEFAULT_LOG_DIRECTORY))
+    {
+        warn!("log.dir is ignored because {DEFAULT_LOG_DIRECTORY} holds data; set log.dirs to use another directory");
+        properties = properties.with_settings([format!("log.dirs={DEFAULT_LOG_DIRECTORY}").parse()?]);
+    }
+    let resolved = placeholders::resolve(properties.values())?;
+    Ok(properties.with_settings(resolved))
+}
+
+/// Reads a properties file in UTF-8, Latin-1 or UTF-16.
+pub(crate) fn read_properties(path: &Path) -> anyhow::Result<ServerProperties> {
+    decode_text(&read_bounded(path)?)
+        .and_then(|text| ServerProperties::from_file(&text))
+        .with_context(|| format!("cannot parse {}", path.display()))
+}
+
+fn read_bounded(path: &Path) -> anyhow::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(CONFIG_FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        .with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(
+        bytes.len() as u64 <= CONFIG_FILE_BYTES_MAX,
+        "{} is larger than {CONFIG_FILE_BYTES_MAX} bytes, the limit for a configuration file",
+        path.display()
+    );
+    Ok(bytes)
+}
+
+fn holds_data(log_directory: &Path) -> bool {
+    log_directory.join(META_PROPERTIES).exists()
+}
+
+/// A file from a larger cluster asks for replicas that one node cannot provide.
+fn warn_about_replication(settings: &BrokerSettings) {
+    for (key, factor, affected) in [
+        (
+            "default.replication.factor",
+            settings.replication_factor,
+            "topics that use this default",
+        ),
+        (
+            "offsets.topic.replication.factor",
+            settings.offsets_topic.replication_factor,
+            "the offsets topic for consumer groups",
+        ),
+    ] {
+        if factor > 1 {
+            warn!("{key} is {factor}, but the cluster has one broker: {affected} cannot be created; set it to 1");
+        }
     }
 }
 
@@ -96,7 +171,7 @@ fn beside(log_directory: &Path) -> PathBuf {
 fn left_out(data_directory: &Path, log_directories: &[String]) -> Option<PathBuf> {
     let folder = data_directory.join(LOG_FOLDER);
     let is_same = |named: &String| same_file(Path::new(named), &folder);
-    (folder.join(META_PROPERTIES).exists() && !log_directories.iter().any(is_same)).then_some(folder)
+    (holds_data(&folder) && !log_directories.iter().any(is_same)).then_some(folder)
 }
 
 fn same_file(one: &Path, other: &Path) -> bool {

@@ -41,6 +41,7 @@ impl Directories {
         if !paths.contains(&metadata_directory) {
             paths.push(metadata_directory.clone());
         }
+        check_not_zookeeper(&paths, &metadata_directory)?;
         let mut missing = Vec::new();
         let mut usable = Vec::new();
         for path in paths {
@@ -98,6 +99,21 @@ impl Directories {
             metadata_disk: metadata_disk.context("the metadata directory is not open")?,
         })
     }
+}
+
+/// Rejects the data of a ZooKeeper-mode broker before anything in it changes: opening would upgrade `meta.properties`.
+fn check_not_zookeeper(paths: &[PathBuf], metadata_directory: &Path) -> anyhow::Result<()> {
+    let is_zookeeper = |path: &&PathBuf| MetaProperties::read(&RealDisk, path).is_ok_and(|it| it.version == 0);
+    if !metadata_directory.join("__cluster_metadata-0").exists()
+        && let Some(path) = paths.iter().find(is_zookeeper)
+    {
+        bail!(
+            "{} belongs to a Kafka broker that keeps its metadata in ZooKeeper. Use an empty directory, or migrate that broker \
+             to KRaft and run `millstream log import`",
+            path.display()
+        );
+    }
+    Ok(())
 }
 
 /// A directory without identity must hold no records.

@@ -9,9 +9,11 @@ use gateway::AllowedHosts;
 use metadata::config_keys::{
     Address, BrokerSettings, ConnectionSettings, Endpoint, Listener as Setting, SecurityProtocol,
 };
-use network::{ConnectionLimits, Listener, ListenerLimits};
+use network::{ConnectionLimits, Listener, ListenerLimits, SocketOptions};
 use rustix::system::uname;
 use tokio::net::TcpListener;
+
+use crate::connection_quotas;
 
 /// How long a new connection may be silent before its first request.
 const FIRST_REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -46,7 +48,7 @@ impl AdvertisedEndpoints {
 
 impl Doors {
     pub(crate) async fn bind(settings: &BrokerSettings) -> anyhow::Result<Self> {
-        let limits = limits(&settings.connections);
+        let limits = limits(&settings.connections).await;
         Ok(Doors {
             broker: bind(&settings.listeners.broker, &limits).await?,
             controller: bind(&settings.listeners.controller, &limits).await?,
@@ -164,11 +166,15 @@ fn advertise(endpoints: &[Endpoint], bound: &[Listener]) -> anyhow::Result<Vec<A
     advertised.collect()
 }
 
-fn limits(settings: &ConnectionSettings) -> ListenerLimits {
+async fn limits(settings: &ConnectionSettings) -> ListenerLimits {
     let idle_max = settings.idle_max.unwrap_or(FOR_EVER);
     ListenerLimits {
-        connections_max: settings.connections_max,
-        connections_per_address_max: settings.connections_per_ip_max,
+        quotas: connection_quotas::resolve(settings).await,
+        socket: SocketOptions {
+            send_buffer_bytes: settings.send_buffer_bytes,
+            receive_buffer_bytes: settings.receive_buffer_bytes,
+            backlog: settings.listen_backlog,
+        },
         connection: ConnectionLimits {
             frame_bytes_max: settings.request_bytes_max,
             first_request_wait_max: FIRST_REQUEST_WAIT_MAX.min(idle_max),

@@ -3,6 +3,7 @@
 mod cli;
 mod commands;
 mod config;
+mod connection_quotas;
 mod directories;
 mod doors;
 mod figures;
@@ -11,6 +12,7 @@ mod node;
 mod output;
 mod plugin_host;
 mod serve;
+mod service_manager;
 mod telemetry;
 
 use std::process::ExitCode;

@@ -34,8 +34,10 @@ pub(crate) fn format(
     endpoints: &[Advertised],
     now: Timestamp,
 ) -> anyhow::Result<()> {
-    if !settings.quorum.voters.is_empty() {
-        bail!("controller.quorum.voters is set: only a quorum of this node alone, without it, can be formatted");
+    if settings.quorum.voters.iter().any(|voter| voter.id != settings.node_id) {
+        bail!(
+            "controller.quorum.voters lists other nodes, but Millstream runs as a single node: list only this node, or remove the key"
+        );
     }
     let cluster_id = draw()?.to_string();
     let endpoints = endpoints.iter().map(|endpoint| VoterEndpoint {

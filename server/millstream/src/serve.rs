@@ -20,18 +20,18 @@ use network::{Dispatch, Listener};
 use quorum::{ControllerDispatch, ImageStream, Quorum};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
-use crate::config::{NodeConfig, ServeArgs};
+use crate::config::{NodeConfig, ServeArgs, controller_port};
 use crate::directories::{Directories, draw};
 use crate::doors::{Doors, allowed_hosts};
 use crate::in_process::InProcessController;
 use crate::node::{self, QuorumParts};
 use crate::plugin_host::LazyHost;
-use crate::{figures, output, telemetry};
+use crate::{connection_quotas, figures, output, service_manager, telemetry};
 
 /// How many threads may wait for disks at a time.
 const BLOCKING_THREADS_MAX: usize = 64;
@@ -109,6 +109,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         static_configs,
         settings,
         data_directory,
+        chosen_controller_port,
     } = config;
     let clock = Clock::start();
     let doors = Doors::bind(&settings).await?;
@@ -122,6 +123,9 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
             clock.now(),
         )
     })?;
+    if let Some(port) = chosen_controller_port {
+        controller_port::save(&data_directory, port);
+    }
     let quorum = node::start_quorum(QuorumParts {
         settings: &settings,
         static_configs: static_configs.clone(),
@@ -131,6 +135,12 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         directory_id: found.metadata_directory_id,
         endpoints: &advertised.controller,
     })?;
+    tokio::spawn(connection_quotas::follow(
+        quorum.handle().subscribe(),
+        settings.node_id,
+        static_configs.clone(),
+        doors.broker.iter().map(Listener::admission).collect(),
+    ));
     let controller = Arc::new(ControllerDispatch::new(quorum.handle()));
     let channel = InProcessController {
         controller: controller.clone(),
@@ -181,6 +191,9 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
     let mut open = OpenDoors::new();
     open.serve(doors.controller, &controller);
     let broker = broker::start(parts, registration, updates).await?;
+    // Once clients are served, a signal must lead to a clean shutdown.
+    let terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
+    let interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let door = Arc::new(ClientDoor::new(broker.broker().clone()));
     open.serve(doors.broker, &door);
     let listener = inter_broker_name.as_str().into();
@@ -220,6 +233,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
     );
     info!("ready");
     output::tell(&greeting);
+    service_manager::notify("READY=1");
     on_ready(http_url);
     let mut node = Node {
         quorum,
@@ -228,7 +242,8 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         open,
         directories,
     };
-    node.until_stopped().await?;
+    node.until_stopped(terminate, interrupt).await?;
+    service_manager::notify("STOPPING=1");
     node.stop().await
 }
 
@@ -316,9 +331,7 @@ impl Node {
     ///
     /// # Errors
     /// If a part of the node cannot go on.
-    async fn until_stopped(&mut self) -> anyhow::Result<()> {
-        let mut terminate = signal(SignalKind::terminate()).context("listening for SIGTERM")?;
-        let mut interrupt = signal(SignalKind::interrupt()).context("listening for SIGINT")?;
+    async fn until_stopped(&mut self, mut terminate: Signal, mut interrupt: Signal) -> anyhow::Result<()> {
         tokio::select! {
             _ = terminate.recv() => info!("told to stop"),
             _ = interrupt.recv() => info!("interrupted: stopping"),

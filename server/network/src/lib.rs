@@ -4,6 +4,7 @@
 //! request that does not decode ends its connection, and nothing here is unbounded. Answers leave a connection in the
 //! order of its requests.
 
+mod admission;
 mod answers;
 pub mod connection;
 pub mod dispatch;
@@ -12,7 +13,8 @@ mod idle_timer;
 pub mod listener;
 pub mod peer;
 
+pub use admission::{Admission, ConnectionQuotas};
 pub use connection::ConnectionLimits;
 pub use dispatch::{Answer, ApiVersionRange, Dispatch, DispatchFuture, Principal, RequestContext};
-pub use listener::{BindError, Listener, ListenerLimits};
+pub use listener::{BindError, Listener, ListenerLimits, SocketOptions};
 pub use peer::{CallError, Peer};

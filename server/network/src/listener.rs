@@ -1,17 +1,17 @@
 //! A listener: accepts connections within its limits and serves each in a task of its own.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
+use crate::admission::{Admission, ConnectionQuotas};
 use crate::connection::{Connection, ConnectionLimits};
 use crate::dispatch::Dispatch;
 
@@ -19,15 +19,26 @@ use crate::dispatch::Dispatch;
 const ACCEPT_RETRY_WAIT: Duration = Duration::from_millis(100);
 /// How long connections may take, once the listener stops, to send what they owe.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Large enough for the clients that reconnect together after a restart.
+const DEFAULT_BACKLOG: u32 = 1024;
 
 /// How many connections a listener serves at a time, and what each may do.
 #[derive(Clone, Debug)]
 pub struct ListenerLimits {
-    /// `max.connections`
-    pub connections_max: usize,
-    /// `max.connections.per.ip`
-    pub connections_per_address_max: usize,
+    pub quotas: ConnectionQuotas,
+    pub socket: SocketOptions,
     pub connection: ConnectionLimits,
+}
+
+/// Options of a listening socket. The kernel tunes a buffer whose size is `None`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SocketOptions {
+    /// `socket.send.buffer.bytes`
+    pub send_buffer_bytes: Option<u32>,
+    /// `socket.receive.buffer.bytes`
+    pub receive_buffer_bytes: Option<u32>,
+    /// `socket.listen.backlog.size`
+    pub backlog: Option<u32>,
 }
 
 /// Why a listener cannot start.
@@ -44,11 +55,9 @@ pub struct BindError {
 pub struct Listener {
     name: Arc<str>,
     sockets: Vec<TcpListener>,
-    limits: ListenerLimits,
+    limits: ConnectionLimits,
+    admission: Admission,
 }
-
-/// How many connections there are from each address; entries of zero are removed.
-type Census = Arc<Mutex<BTreeMap<IpAddr, usize>>>;
 
 impl Listener {
     /// Binds to each address that `host` stands for; an empty host is every address of the machine.
@@ -59,13 +68,17 @@ impl Listener {
         let host = if host.is_empty() { "0.0.0.0" } else { host };
         let error = |source| BindError {
             listener: name.to_owned(),
-            address: format!("{host}:{port}"),
+            address: if host.contains(':') {
+                format!("[{host}]:{port}")
+            } else {
+                format!("{host}:{port}")
+            },
             source,
         };
         let mut sockets = Vec::new();
         let addresses: Vec<SocketAddr> = tokio::net::lookup_host((host, port)).await.map_err(error)?.collect();
         for address in addresses {
-            match TcpListener::bind(address).await {
+            match listen(address, limits.socket) {
                 Ok(socket) => sockets.push(socket),
                 // `localhost` may name an IPv6 address on a machine that has none.
                 Err(source) if source.kind() == io::ErrorKind::AddrNotAvailable && !sockets.is_empty() => {}
@@ -78,8 +91,15 @@ impl Listener {
         Ok(Listener {
             name: name.into(),
             sockets,
-            limits,
+            limits: limits.connection,
+            admission: Admission::new(limits.quotas),
         })
+    }
+
+    /// The handle through which the quotas can change while the listener runs.
+    #[must_use]
+    pub fn admission(&self) -> Admission {
+        self.admission.clone()
     }
 
     #[must_use]
@@ -101,8 +121,12 @@ impl Listener {
     /// Accepts and serves until `stop` turns true; then ends every connection. What producers were promised an answer to is
     /// answered before.
     pub async fn serve<N: Dispatch>(self, node: Arc<N>, stop: watch::Receiver<bool>) {
-        let Listener { name, sockets, limits } = self;
-        let census = Census::default();
+        let Listener {
+            name,
+            sockets,
+            limits,
+            admission,
+        } = self;
         let mut acceptors = JoinSet::new();
         for socket in sockets {
             acceptors.spawn(accept(
@@ -110,7 +134,7 @@ impl Listener {
                 name.clone(),
                 limits.clone(),
                 node.clone(),
-                census.clone(),
+                admission.clone(),
                 stop.clone(),
             ));
         }
@@ -122,9 +146,9 @@ impl Listener {
 async fn accept<N: Dispatch>(
     socket: TcpListener,
     name: Arc<str>,
-    limits: ListenerLimits,
+    limits: ConnectionLimits,
     node: Arc<N>,
-    census: Census,
+    admission: Admission,
     mut stop: watch::Receiver<bool>,
 ) {
     let mut connections = JoinSet::new();
@@ -134,21 +158,28 @@ async fn accept<N: Dispatch>(
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
             accepted = socket.accept() => match accepted {
                 Ok((stream, client)) => {
-                    let Some(seat) = Seat::take(&census, client.ip(), &limits) else {
-                        warn!(listener = %name, %client, "connection refused: too many");
-                        continue;
+                    let permit = match admission.admit(client.ip()) {
+                        Ok(permit) => permit,
+                        Err(limit) => {
+                            warn!(listener = %name, %client, limit, "connection refused: too many connections");
+                            continue;
+                        }
                     };
-                    if let Err(error) = prepare(&stream) {
+                    // Further clients wait in the backlog meanwhile.
+                    if let Some(start) = admission.throttle(Instant::now()) {
+                        sleep_until(start).await;
+                    }
+                    if let Err(error) = stream.set_nodelay(true) {
                         warn!(listener = %name, %client, %error, "connection refused");
                         continue;
                     }
                     let mut stop = stop.clone();
                     let stop = async move { stopped(&mut stop).await };
-                    let (node, name, limits) = (node.clone(), name.clone(), limits.connection.clone());
+                    let (node, name, limits) = (node.clone(), name.clone(), limits.clone());
                     let connection = Connection::new(node, name, client, stream, limits, stop);
                     connections.spawn(async move {
                         connection.run().await;
-                        drop(seat);
+                        drop(permit);
                     });
                 }
                 Err(error) => {
@@ -170,39 +201,20 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
-fn prepare(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)
-}
-
-/// A connection's place among the allowed ones; given back when dropped.
-struct Seat {
-    census: Census,
-    address: IpAddr,
-}
-
-impl Seat {
-    fn take(census: &Census, address: IpAddr, limits: &ListenerLimits) -> Option<Seat> {
-        let mut counts = census.lock().unwrap_or_else(PoisonError::into_inner);
-        let here = counts.get(&address).copied().unwrap_or(0);
-        if counts.values().sum::<usize>() >= limits.connections_max || here >= limits.connections_per_address_max {
-            return None;
-        }
-        counts.insert(address, here + 1);
-        Some(Seat {
-            census: census.clone(),
-            address,
-        })
+/// Accepted sockets inherit the buffer sizes. Setting them before `listen` lets TCP choose a matching window scale.
+fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    socket.set_reuseaddr(true)?;
+    if let Some(bytes) = options.send_buffer_bytes {
+        socket.set_send_buffer_size(bytes)?;
     }
-}
-
-impl Drop for Seat {
-    fn drop(&mut self) {
-        let mut counts = self.census.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(count) = counts.get_mut(&self.address) {
-            *count -= 1;
-            if *count == 0 {
-                counts.remove(&self.address);
-            }
-        }
+    if let Some(bytes) = options.receive_buffer_bytes {
+        socket.set_recv_buffer_size(bytes)?;
     }
+    socket.bind(address)?;
+    socket.listen(options.backlog.unwrap_or(DEFAULT_BACKLOG))
 }

@@ -109,8 +109,11 @@ async fn start_with(connections_max: usize, holds: bool, write_wait_max: Duratio
 
 async fn start_within(connections_max: usize, holds: bool, write_wait_max: Duration, idle_max: Duration) -> Running {
     let limits = ListenerLimits {
-        connections_max,
-        connections_per_address_max: usize::MAX,
+        quotas: network::ConnectionQuotas {
+            total_max: connections_max,
+            ..Default::default()
+        },
+        socket: network::SocketOptions::default(),
         connection: ConnectionLimits {
             frame_bytes_max: 1000,
             first_request_wait_max: idle_max,

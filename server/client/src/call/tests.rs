@@ -161,8 +161,8 @@ struct Served {
 impl Served {
     async fn start(node: &Arc<FakeNode>, port: u16) -> Served {
         let limits = ListenerLimits {
-            connections_max: 100,
-            connections_per_address_max: 100,
+            quotas: network::ConnectionQuotas::default(),
+            socket: network::SocketOptions::default(),
             connection: ConnectionLimits {
                 frame_bytes_max: 1 << 20,
                 first_request_wait_max: Duration::from_secs(10),

@@ -9,8 +9,8 @@ use super::error::{AlterError, ConfigError};
 use super::group_checks::{MetricsError, check_client_metrics, check_group};
 use super::keys::{Scope, lookup};
 use super::layers::{BrokerConfigs, Configs};
-use super::names;
 use super::{BrokerSettings, topic_settings};
+use super::{names, protection};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -123,6 +123,12 @@ pub fn alter(
     }
     check_names(target, changes)?;
     check(target, &next, broker)?;
+    // Deleting stays possible, so that a stored setting can be removed.
+    if target.scope() == Scope::Broker && changes.iter().any(|change| change.operation != Operation::Delete) {
+        let mut values = broker.static_values.clone();
+        values.extend(next.clone());
+        protection::check(&values).map_err(|error| AlterError::Request(error.to_string()))?;
+    }
     let mut changed: Vec<Changed> = changes
         .iter()
         .map(|change| (change.name.to_owned(), next.get(change.name).cloned()))

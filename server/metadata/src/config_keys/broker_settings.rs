@@ -71,9 +71,9 @@ pub struct ConnectionSettings {
     pub idle_max: Option<Duration>,
     pub queued_requests_max: usize,
     /// `None` leaves the size to the operating system.
-    pub send_buffer_bytes: Option<usize>,
-    pub receive_buffer_bytes: Option<usize>,
-    pub listen_backlog: u32,
+    pub send_buffer_bytes: Option<u32>,
+    pub receive_buffer_bytes: Option<u32>,
+    pub listen_backlog: Option<u32>,
     pub request_timeout: Duration,
     pub failed_authentication_delay: Duration,
 }
@@ -371,7 +371,11 @@ fn positive(values: &BrokerValues, name: &'static str) -> Result<Option<Duration
 }
 
 fn connections(values: &BrokerValues) -> Result<ConnectionSettings, ConfigError> {
-    let buffer = |name: &'static str| Ok(limit(values, name)?.and_then(|bytes| usize::try_from(bytes).ok()));
+    // Kafka's default buffer sizes would turn off the kernel's tuning, and its backlog of 50 drops bursts of connections.
+    let if_set = |name: &'static str| {
+        let value = limit(values, name)?.filter(|_| values.texts().contains_key(name));
+        Ok(value.and_then(|value| u32::try_from(value).ok()))
+    };
     Ok(ConnectionSettings {
         request_bytes_max: values.size("socket.request.max.bytes")?,
         connections_max: values.size("max.connections")?,
@@ -380,9 +384,9 @@ fn connections(values: &BrokerValues) -> Result<ConnectionSettings, ConfigError>
         creation_rate_max: values.size("max.connection.creation.rate")?,
         idle_max: limit(values, "connections.max.idle.ms")?.map(Duration::from_millis),
         queued_requests_max: values.size("queued.max.requests")?,
-        send_buffer_bytes: buffer("socket.send.buffer.bytes")?,
-        receive_buffer_bytes: buffer("socket.receive.buffer.bytes")?,
-        listen_backlog: count(values, "socket.listen.backlog.size")?,
+        send_buffer_bytes: if_set("socket.send.buffer.bytes")?,
+        receive_buffer_bytes: if_set("socket.receive.buffer.bytes")?,
+        listen_backlog: if_set("socket.listen.backlog.size")?,
         request_timeout: millis(values, "request.timeout.ms")?,
         failed_authentication_delay: millis(values, "connection.failed.authentication.delay.ms")?,
     })

@@ -5,6 +5,7 @@ use model::spelling;
 use super::definition::{KeyDefinition, Standing};
 use super::error::{ConfigError, cut};
 use super::keys::{Scope, all, lookup};
+use super::protection::AUTHORIZER_KEYS;
 
 /// Something an operator should read about a key that is accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,6 +16,10 @@ pub enum Notice {
     Removed(String, &'static str),
     /// Read, but without effect so far.
     NotYet(String),
+    /// A key in the file that resembles no known key.
+    Unknown(String),
+    /// Environment variables that look like configuration but set no key.
+    IgnoredVariables(Vec<String>),
 }
 
 impl std::fmt::Display for Notice {
@@ -23,6 +28,12 @@ impl std::fmt::Display for Notice {
             Notice::NoMeaning(name) => write!(f, "{name} concerns the Java virtual machine and has no meaning here"),
             Notice::Removed(name, since) => write!(f, "{name} is ignored: {since}"),
             Notice::NotYet(name) => write!(f, "{name} is accepted but not yet in effect"),
+            Notice::Unknown(name) => write!(f, "{name} is ignored: it is not a known configuration key"),
+            Notice::IgnoredVariables(names) => write!(
+                f,
+                "ignoring environment variables that are not MILLSTREAM_ followed by a configuration key: {}",
+                names.join(", ")
+            ),
         }
     }
 }
@@ -31,6 +42,7 @@ impl std::fmt::Display for Notice {
 const KNOWN_WRONG: &[(&str, &str)] = &[
     ("auto.commit.offset", "enable.auto.commit (of consumers)"),
     ("broker.http.listeners", "millstream.http.listeners"),
+    ("data.dir", "log.dirs"),
     ("default.partitions", "num.partitions"),
     ("http.listeners", "millstream.http.listeners"),
     ("log.directory", "log.dirs"),
@@ -102,33 +114,15 @@ const REMOVED: &[(&str, &str)] = &[
     ),
     ("port", "listeners took its place in Kafka 3.0"),
     ("reserved.broker.max.id", "ids are no longer generated since Kafka 4.0"),
-    ("zookeeper.clientCnxnSocket", "there is no ZooKeeper since Kafka 4.0"),
-    ("zookeeper.connect", "there is no ZooKeeper since Kafka 4.0"),
-    (
-        "zookeeper.connection.timeout.ms",
-        "there is no ZooKeeper since Kafka 4.0",
-    ),
-    (
-        "zookeeper.max.in.flight.requests",
-        "there is no ZooKeeper since Kafka 4.0",
-    ),
-    (
-        "zookeeper.metadata.migration.enable",
-        "there is no ZooKeeper since Kafka 4.0",
-    ),
-    ("zookeeper.session.timeout.ms", "there is no ZooKeeper since Kafka 4.0"),
-    ("zookeeper.set.acl", "there is no ZooKeeper since Kafka 4.0"),
 ];
 
 /// Prefixes under which plugins and JVM tools of Kafka have settings of their own.
 const FOREIGN_PREFIXES: &[&str] = &[
-    "config.providers.",
     "rlmm.config.",
     "rsm.config.",
     "client.quota.callback.",
     "confluent.",
     "metrics.jmx.",
-    "zookeeper.ssl.",
 ];
 
 const LISTENER_PREFIX: &str = "listener.name.";
@@ -192,6 +186,15 @@ pub(super) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
     if let Some((_, since)) = REMOVED.iter().find(|(removed, _)| *removed == name) {
         return Ok(Some(Notice::Removed(name.to_owned(), since)));
     }
+    if name.starts_with("zookeeper.") {
+        return Ok(Some(Notice::Removed(name.to_owned(), "Millstream uses no ZooKeeper")));
+    }
+    if name.starts_with("config.providers.") {
+        return Ok(None);
+    }
+    if AUTHORIZER_KEYS.contains(&name) {
+        return Ok(Some(Notice::NotYet(name.to_owned())));
+    }
     if FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
         return Ok(Some(Notice::NoMeaning(name.to_owned())));
     }
@@ -247,8 +250,14 @@ fn nearest(scope: Scope, name: &str) -> Option<&'static str> {
     }
     let limit = (name.len() / 5).min(4);
     all(scope)
-        .filter(|key| key.name.len().abs_diff(name.len()) <= limit)
-        .filter_map(|key| Some((spelling::distance(name, key.name)?, key.name)))
+        .map(|key| key.name)
+        .chain(
+            AUTHORIZER_KEYS
+                .into_iter()
+                .filter(|key| scope == Scope::Broker && *key != name),
+        )
+        .filter(|key| key.len().abs_diff(name.len()) <= limit)
+        .filter_map(|key| Some((spelling::distance(name, key)?, key)))
         .filter(|(distance, _)| *distance <= limit)
         .min()
         .map(|(_, key)| key)

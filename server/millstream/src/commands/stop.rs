@@ -3,11 +3,12 @@
 //! The first signal lets the command finish its work, such as committing offsets. A later one exits at once.
 
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use anyhow::Context;
-use rustix::event::{PollFd, PollFlags, poll};
-use rustix::io::Errno;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -53,15 +54,20 @@ impl Stop {
     pub(crate) fn on_signal_or_closed_output() -> anyhow::Result<Self> {
         let stop = Stop::on_signal()?;
         let requested = stop.0.clone();
-        std::thread::spawn(move || {
-            let out = io::stdout();
-            // With no events requested, poll returns only on an error or a hangup. For a file it never returns.
-            let mut watched = [PollFd::new(&out, PollFlags::empty())];
-            while poll(&mut watched, None) == Err(Errno::INTR) {}
-            if watched[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) {
-                requested.send_replace(true);
-            }
-        });
+        // Registering a regular file fails, and a file has no reader that could exit.
+        let out = io::stdout().as_fd().try_clone_to_owned();
+        if let Ok(out) = out.and_then(pipe::Sender::from_owned_fd_unchecked) {
+            tokio::spawn(async move {
+                while let Ok(ready) = out.ready(Interest::WRITABLE).await {
+                    if ready.is_write_closed() {
+                        requested.send_replace(true);
+                        return;
+                    }
+                    // Clears the readiness without writing, so that the loop waits for the next event.
+                    let _ = out.try_io(|| Err::<(), _>(io::ErrorKind::WouldBlock.into()));
+                }
+            });
+        }
         Ok(stop)
     }
 

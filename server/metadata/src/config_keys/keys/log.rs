@@ -140,7 +140,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("60000")
         .at_least(0)
         .high()
-        .in_effect()
         .doc("The time between two log start offset checkpoints."),
     int("log.index.interval.bytes")
         .default("4096")
@@ -192,7 +191,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     boolean("log.preallocate")
         .default("false")
         .cluster_wide()
-        .in_effect()
         .doc("Whether a new segment's file gets its full size at once."),
     long("log.remote.copy.lag.bytes")
         .default("-1")

@@ -20,7 +20,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     list("early.start.listeners")
         .check(Check::Entries)
         .high()
-        .in_effect()
         .doc("Listeners that open before the authorizer is ready."),
     int("fetch.max.bytes")
         .default("57671680")
@@ -73,7 +72,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("max.incremental.fetch.session.cache.slots")
         .default("1000")
         .at_least(0)
-        .in_effect()
         .doc("How many incremental fetch sessions are kept."),
     int("max.request.partition.size.limit")
         .default("2000")
@@ -105,12 +103,10 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("500")
         .at_least(1)
         .high()
-        .in_effect()
         .doc("The most requests that wait before sockets are no longer read."),
     int("request.timeout.ms")
         .default("30000")
         .high()
-        .in_effect()
         .doc("How long a request between nodes may take."),
     int("share.fetch.purgatory.purge.interval.requests")
         .default("1000")

@@ -41,11 +41,10 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .check(Check::Entries)
         .low()
         .cluster_wide()
-        .no_meaning()
-        .doc("Names of Java classes that fetch values from elsewhere."),
+        .in_effect()
+        .doc("The providers that resolve placeholders in the static configuration: env, file and directory."),
     boolean("controlled.shutdown.enable")
         .default("true")
-        .in_effect()
         .doc("Whether a stopping broker hands its leaderships over first."),
     list("controller.listener.names")
         .required()
@@ -66,7 +65,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("controller.quorum.append.linger.ms")
         .default("25")
         .at_least(0)
-        .in_effect()
         .doc("How long the active controller gathers writes before it syncs them."),
     boolean("controller.quorum.auto.join.enable")
         .default("false")
@@ -76,48 +74,40 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("")
         .check(Check::BootstrapServers)
         .high()
-        .in_effect()
         .doc("Addresses at which controllers are found at first."),
     int("controller.quorum.election.backoff.max.ms")
         .default("1000")
         .at_least(0)
         .high()
-        .in_effect()
         .doc("The longest wait before a lost election is tried again."),
     int("controller.quorum.election.timeout.ms")
         .default("1000")
         .at_least(0)
         .high()
-        .in_effect()
         .doc("How long a candidate waits for votes."),
     int("controller.quorum.fetch.max.bytes")
         .default("1048576")
         .at_least(1)
         .low()
-        .in_effect()
         .doc("The most metadata log bytes that one fetch brings."),
     int("controller.quorum.fetch.snapshot.max.bytes")
         .default("1048576")
         .at_least(1)
         .low()
-        .in_effect()
         .doc("The most snapshot bytes that one fetch brings."),
     int("controller.quorum.fetch.timeout.ms")
         .default("2000")
         .at_least(0)
         .high()
-        .in_effect()
         .doc("How long a voter goes without the leader's word before it stands for election."),
     int("controller.quorum.request.timeout.ms")
         .default("2000")
         .at_least(0)
-        .in_effect()
         .doc("How long a request within the quorum may take."),
     int("controller.quorum.retry.backoff.ms")
         .default("20")
         .at_least(0)
         .low()
-        .in_effect()
         .doc("The wait before a failed request within the quorum is sent again."),
     list("controller.quorum.voters")
         .default("")
@@ -148,7 +138,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("Whether topics can be deleted."),
     int("initial.broker.registration.timeout.ms")
         .default("60000")
-        .in_effect()
         .doc("How long a starting broker tries to register before it gives up."),
     long("internal.metadata.delete.delay.millis")
         .default("60000")

@@ -144,7 +144,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("How many replicas must have a record before acks=all is answered."),
     boolean("preallocate")
         .default("false")
-        .in_effect()
         .synonyms(&[same("log.preallocate")])
         .doc("Whether a new segment's file gets its full size at once."),
     long("remote.copy.lag.bytes")

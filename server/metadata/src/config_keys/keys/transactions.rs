@@ -18,7 +18,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .at_least(1)
         .low()
         .internal()
-        .in_effect()
         .doc("The time between two looks for expired producer ids."),
     int("producer.id.expiration.ms")
         .default("86400000")

@@ -1,6 +1,6 @@
 //! The properties format, and the merge of file, environment and command line.
 
-use super::super::BrokerSettings;
+use super::super::{BrokerSettings, Change, Operation, Scope, Target, all, alter};
 use super::*;
 use proptest::prelude::*;
 
@@ -71,7 +71,8 @@ fn environment_wins_over_the_file_and_the_command_line_over_both() {
         .map(|properties| properties.with_settings(["message.max.bytes=3".parse().expect("a setting")]))
         .and_then(ServerProperties::load)
         .expect("valid");
-    let values: Vec<&str> = loaded.configs.static_values.values().map(String::as_str).collect();
+    let values = ["log.segment.bytes", "message.max.bytes", "num.partitions"]
+        .map(|key| loaded.configs.static_values[key].as_str());
     assert_eq!(values, ["3000000", "3", "1"]);
     assert!(loaded.notices.is_empty());
 }
@@ -93,9 +94,13 @@ fn variables_find_their_keys() {
         ),
         ("MILLSTREAM_ZOOKEEPER_CONNECT", "zookeeper.connect"),
     ] {
-        assert_eq!(key_of_variable(variable).as_deref(), Ok(key), "{variable}");
+        assert_eq!(
+            environment::classify(variable),
+            Ok(Variable::Key(key.to_owned())),
+            "{variable}"
+        );
     }
-    let error = key_of_variable("MILLSTREAM_LOG_SEGMNET_BYTES")
+    let error = environment::classify("MILLSTREAM_LOG_SEGMNET_BYTES")
         .expect_err("misspelt")
         .to_string();
     assert!(
@@ -170,6 +175,165 @@ fn secrets_do_not_reach_a_log() {
     let settings: Setting = "ssl.key.password=hush".parse().expect("a setting");
     let shown = format!("{properties:?} {settings:?} {:?}", properties.clone().load());
     assert!(!shown.contains("hush") && shown.contains("ssl.key.password"), "{shown}");
+}
+
+fn load(text: &str) -> Result<Loaded, ConfigError> {
+    ServerProperties::from_file(text)?.with_controller_port(4000).load()
+}
+
+#[test]
+fn every_common_encoding_gives_the_same_text() {
+    let text = "broker.rack=Zürich\r\n";
+    let marked = format!("\u{feff}{text}");
+    for bytes in [
+        text.as_bytes().to_vec(),
+        marked.as_bytes().to_vec(),
+        b"broker.rack=Z\xfcrich\r\n".to_vec(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ] {
+        assert_eq!(decode_text(&bytes).as_deref(), Ok(text));
+    }
+    for bytes in [&b"a\0=\0"[..], b"\xff\xfea", b"\xff\xfe\0\0a\0\0\0"] {
+        assert!(decode_text(bytes).unwrap_err().to_string().contains("UTF-16"));
+    }
+}
+
+#[test]
+fn foreign_variables_are_ignored_with_one_notice() {
+    let variables = [
+        "KAFKA_NUM_PARTITIONS",
+        "MILLSTREAM_ENV_LOG_RETENTION_HOURS",
+        "MILLSTREAM_HTTP_PORT",
+        "MILLSTREAM_HTTP_SERVICE_HOST",
+        "MILLSTREAM_PORT",
+        "MILLSTREAM_PORT_9092_TCP_ADDR",
+        "MILLSTREAM_SERVICE_PORT_KAFKA",
+        "MILLSTREAM_VERSION",
+    ];
+    let properties = ServerProperties::single_node().with_environment(variables.map(|name| (name, "x")));
+    let loaded = properties.unwrap().load().unwrap();
+    assert_eq!(
+        loaded.notices,
+        [Notice::IgnoredVariables(variables.map(str::to_owned).into())]
+    );
+    assert_eq!(loaded.configs, ServerProperties::single_node().load().unwrap().configs);
+    for near_miss in [
+        "MILLSTREAM_HTTP_LISTENER",
+        "MILLSTREAM_SUPER_USER",
+        "MILLSTREAM_DATA_DIR",
+    ] {
+        assert!(
+            environment::classify(near_miss)
+                .unwrap_err()
+                .to_string()
+                .contains("did you mean")
+        );
+    }
+}
+
+#[test]
+fn bytes_that_are_not_utf8_matter_only_in_the_value_of_a_key() {
+    let bytes = <OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(b"Z\xfcrich");
+    let with = |name: &OsStr| ServerProperties::single_node().with_environment([(name, bytes)]);
+    assert!(with(bytes).is_ok() && with("MILLSTREAM_CITY".as_ref()).is_ok());
+    let error = with("MILLSTREAM_BROKER_RACK".as_ref()).unwrap_err();
+    assert!(error.to_string().contains("MILLSTREAM_BROKER_RACK"));
+}
+
+#[test]
+fn a_partial_file_is_completed_to_a_single_node() {
+    for (text, id, controller_port, directory) in [
+        ("", 1, 9093, DEFAULT_LOG_DIRECTORY),
+        (
+            "listeners=PLAINTEXT://:9093\nbroker.id=0\nlog.dir=/d\nzookeeper.sync.time.ms=1",
+            0,
+            4000,
+            "/d",
+        ),
+        (
+            "broker.id=-1\nlog.dirs=/d\nadvertised.listeners=PLAINTEXT://h:9092\ncruise.control.topic=x",
+            1,
+            9093,
+            "/d",
+        ),
+        (
+            "listeners=IN://:1,OUT://:2\nlistener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT",
+            1,
+            4000,
+            DEFAULT_LOG_DIRECTORY,
+        ),
+        (
+            "process.roles=controller,broker\nnode.id=5\nlisteners=PLAINTEXT://:1",
+            5,
+            4000,
+            "/tmp/kafka-logs",
+        ),
+    ] {
+        let loaded = load(text).expect(text);
+        let settings = BrokerSettings::resolve(&loaded.configs).expect(text);
+        let controller = &settings.listeners.controller[0];
+        assert_eq!(
+            (controller.host.as_deref(), controller.port),
+            (Some("127.0.0.1"), controller_port),
+            "{text}"
+        );
+        assert_eq!(loaded.has_added_controller, controller_port == 4000, "{text}");
+        assert_eq!(
+            (settings.node_id.get(), settings.offsets_topic.replication_factor),
+            (id, 1),
+            "{text}"
+        );
+        assert_eq!(settings.log.directories, [directory], "{text}");
+    }
+}
+
+#[test]
+fn a_complete_file_is_left_as_it_is() {
+    let text = include_str!("kafka-server.properties");
+    assert_eq!(
+        load(text).unwrap().configs.static_values,
+        parse_properties(text).unwrap()
+    );
+}
+
+#[test]
+fn protection_that_cannot_be_enforced_is_rejected_by_key() {
+    for text in [
+        "authorizer.class.name=x.Authorizer",
+        "super.users=User:admin",
+        "allow.everyone.if.no.acl.found=false",
+        "create.topic.policy.class.name=x.Policy",
+        "alter.config.policy.class.name=x.Policy",
+        "security.inter.broker.protocol=SSL",
+        "listeners=PLAINTEXT://:1, sasl_ssl://:2",
+        "advertised.listeners=SSL://h:2",
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,controller:SSL\nlisteners=PLAINTEXT://:1,CONTROLLER://:2",
+        "vendor.authorization.url=x",
+    ] {
+        let error = load(text).unwrap_err().to_string();
+        assert!(error.contains(text.split_once('=').unwrap().0), "{error}");
+    }
+    let harmless = "authorizer.class.name=\nsuper.users=\nallow.everyone.if.no.acl.found=true\nssl.keystore.location=/k\n\
+                    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL";
+    assert!(load(harmless).is_ok());
+}
+
+#[test]
+fn protection_cannot_be_requested_at_run_time_either() {
+    let broker = load("").unwrap().configs;
+    for (name, value) in [
+        ("super.users", "User:admin"),
+        ("listener.security.protocol.map", "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"),
+    ] {
+        let change = Change {
+            name,
+            operation: Operation::Set,
+            value: Some(value),
+        };
+        let error = alter(Target::Broker, &Configs::new(), &[change], &broker).unwrap_err();
+        assert!(error.to_string().contains("unsupported security settings"), "{error}");
+    }
 }
 
 /// What Java's `Properties.store` would write.

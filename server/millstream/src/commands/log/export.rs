@@ -1,6 +1,6 @@
 //! `log export`: copies a node's data to a directory that Apache Kafka can start from.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
@@ -44,7 +44,7 @@ pub(super) fn run(args: &ExportArgs) -> anyhow::Result<()> {
         .to_str()
         .with_context(|| format!("{} is not UTF-8", log_directory.display()))?;
     let given = match &args.config {
-        Some(file) => read(file)?,
+        Some(file) => crate::config::read_properties(file)?,
         None => ServerProperties::default(),
     };
     let exchange = args.exchange.examine(&args.source, Direction::Export)?;
@@ -64,9 +64,4 @@ pub(super) fn run(args: &ExportArgs) -> anyhow::Result<()> {
         ));
     }
     Ok(())
-}
-
-fn read(file: &Path) -> anyhow::Result<ServerProperties> {
-    let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
-    ServerProperties::from_file(&text).with_context(|| format!("in {}", file.display()))
 }
