@@ -1,32 +1,41 @@
-# The two commands of README.md, and the inner loop. Chores are `cargo xtask VERB`.
+# Common commands. `cargo xtask` lists the other development tasks.
 CARGO ?= cargo
+CARGO_TARGET_DIR ?= target
+
+# Arguments for `millstream demo`: make run ARGS='--data-dir DIR'.
+ARGS ?=
+# The suites to run: make suites TEST_SUITES="python node".
 TEST_SUITES ?=
 
-# Arguments of `serve` for `make run`.
-ARGS ?=
+# MILLSTREAM=PATH selects an existing binary instead of building one.
+BUILD := $(if $(MILLSTREAM),,release)
+BINARY := $(or $(MILLSTREAM),$(CARGO_TARGET_DIR)/release/millstream)
 
-.PHONY: run test check fmt release plugins suites web-ui
+.PHONY: run release package plugins web-ui test check fmt suites
 
-# Without the demo's plugin or data the node runs all the same, and it is said what is missing.
-run: release
-	-$(CARGO) xtask plugins
-	demo/run $(ARGS)
+# Start a node with the live demo.
+run: $(BUILD)
+	"$(BINARY)" demo $(ARGS)
+
+release:
+	$(CARGO) build --locked --release --package millstream
+
+# Write the tar.gz, the .deb and the container file to dist/.
+package: $(BUILD)
+	packaging/build.py
 
 plugins:
 	$(CARGO) xtask plugins
 
-# The browser's UI, which the program carries. Nothing is done if it is built and nothing has changed.
+# Rebuild web-ui/dist after a change to the UI. Needs Node. The result is committed and embedded in the binary.
 web-ui:
 	web-ui/build/run
 
-release: web-ui
-	$(CARGO) build --release --package millstream
-
-# Everything that CI runs.
+# Run everything that CI runs.
 test:
 	$(CARGO) xtask ci
 
-# The inner loop.
+# Run the format check, the lints and the unit tests.
 check:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- --deny warnings
@@ -35,6 +44,6 @@ check:
 fmt:
 	$(CARGO) fmt --all
 
-# The black-box suites alone: make suites TEST_SUITES="python node".
-suites: release
+# Run only the client suites.
+suites: $(BUILD)
 	tests/run $(TEST_SUITES)

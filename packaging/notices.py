@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+"""Collects the license texts of third-party libraries.
+
+Run this file after `npm ci` in web-ui to regenerate web-ui-licenses.txt. That file is committed so that packaging needs no Node.
+"""
+
+import re
+from collections import defaultdict
+from pathlib import Path
+
+from libraries import ROOT, Library, web_ui_packages
+
+WEB_UI_NOTICES = ROOT / "packaging/web-ui-licenses.txt"
+LICENSE_FILE = re.compile(r"(un)?licen[sc]e|copying|copyright|notice", re.IGNORECASE)
+SOURCE_SUFFIXES = (".rs", ".c", ".h", ".js", ".mjs", ".ts")
+# Wasmtime publishes some of its crates without the license file of their common repository.
+WASMTIME_PREFIXES = ("cranelift-", "pulley-", "wasmtime-")
+# The rest of Vite's license file covers code that runs only at build time.
+VITE_APPENDIX = "# Licenses of bundled dependencies"
+RULE = "=" * 80
+
+
+def license_texts(directory: Path) -> list[str]:
+    """Searches subdirectories too, because vendored code has its own license files."""
+    files = [
+        path
+        for path in sorted(directory.rglob("*"))
+        if LICENSE_FILE.match(path.name) and path.suffix not in SOURCE_SUFFIXES and path.is_file()
+    ]
+    return [path.read_text("utf-8", "replace").partition(VITE_APPENDIX)[0].strip("\n") for path in files]
+
+
+def render(title: str, libraries: list[Library]) -> str:
+    """Returns each distinct text once, below the libraries that it covers. Exits if a required text is missing."""
+    directories = {library.name: library.directory for library in libraries}
+    covered: defaultdict[str, list[Library]] = defaultdict(list)
+    for library in sorted(set(libraries)):
+        texts = license_texts(library.directory)
+        if not texts and library.name.startswith(WASMTIME_PREFIXES):
+            texts = license_texts(directories["wasmtime"])
+        if not texts and library.license == "0BSD":
+            texts = ["The BSD Zero Clause License does not require a notice."]
+        if not texts:
+            raise SystemExit(f"{library} has no license file in {library.directory}")
+        for text in dict.fromkeys(texts):
+            covered[text].append(library)
+    sections = ["\n".join([RULE, *map(str, users), RULE, "", text]) for text, users in covered.items()]
+    return "\n\n".join([title, *sections]) + "\n"
+
+
+def listed(notices: str) -> set[str]:
+    """Returns the libraries named in the output of `render`."""
+    return {line for heading in notices.split(f"\n{RULE}\n")[1::2] for line in heading.splitlines()}
+
+
+def web_ui() -> str:
+    """Returns the committed notices of the web UI. Exits if they do not match the lock file."""
+    text = WEB_UI_NOTICES.read_text("utf-8")
+    if changed := listed(text) ^ set(map(str, web_ui_packages())):
+        raise SystemExit(
+            f"{WEB_UI_NOTICES.name} is out of date for {', '.join(sorted(changed))}: "
+            "run `npm ci` in web-ui, then packaging/notices.py"
+        )
+    return text
+
+
+if __name__ == "__main__":
+    WEB_UI_NOTICES.write_text(render("Licenses of the libraries in Millstream's web UI", web_ui_packages()), "utf-8")
