@@ -1,6 +1,5 @@
 //! From a request to its handler: the one table of what this broker serves.
 
-use std::future::ready;
 use std::sync::Arc;
 
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
@@ -70,17 +69,17 @@ impl Dispatch for ClientDoor {
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
         match request {
-            Request::Produce(request) => {
-                let answer = produce::handle(&self.broker, vec![(context, request)]).pop();
-                Box::pin(ready(answer.expect("each request has an answer")))
-            }
+            Request::Produce(request) => Box::pin(async move {
+                let answer = produce::handle(&self.broker, vec![(context, request)]).await.pop();
+                answer.expect("each request has an answer")
+            }),
             request => Box::pin(async move { self.answer(&context, request).await }),
         }
     }
 
     fn produce_all(self: Arc<Self>, requests: Vec<(RequestContext, ProduceRequest)>) -> DispatchFuture<Vec<Answer>> {
-        // It never waits, and there are too many of them to take room for what others keep while they do.
-        Box::pin(ready(produce::handle(&self.broker, requests)))
+        // Produce has its own future because it is frequent and the future of `answer` is large.
+        Box::pin(async move { produce::handle(&self.broker, requests).await })
     }
 }
 

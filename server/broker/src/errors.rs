@@ -1,5 +1,6 @@
 //! What goes wrong below the handlers, as the codes and texts that clients see: the one place where errors become codes.
 
+use model::record_batch::BatchError;
 use model::{ErrorCode, Offset};
 use storage::{AppendError, ReadError};
 
@@ -36,8 +37,16 @@ impl From<ErrorCode> for Refusal {
 impl From<AppendError> for Refusal {
     fn from(error: AppendError) -> Self {
         let code = error.error_code();
-        // For the others the client has a text of its own, which says what to do.
-        let message = matches!(code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp).then(|| describe(&error));
+        let message = match (&error, code) {
+            (AppendError::Corrupt(BatchError::DecompressedTooLarge { limit }), _) => Some(format!(
+                "decompressed records exceed the limit of {limit} bytes (max.decompressed.message.bytes)"
+            )),
+            (_, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp | ErrorCode::MessageTooLarge) => {
+                Some(describe(&error))
+            }
+            // For the others the client has a text of its own, which says what to do.
+            _ => None,
+        };
         let record_errors = match &error {
             AppendError::InvalidRecords { what, records } => {
                 records.iter().map(|record| (*record, (*what).to_owned())).collect()
@@ -45,6 +54,9 @@ impl From<AppendError> for Refusal {
             AppendError::InvalidTimestamp { records } => {
                 let what = "the timestamp is outside of the allowed range";
                 records.iter().map(|record| (*record, what.to_owned())).collect()
+            }
+            AppendError::InvalidTimestampType { records } => {
+                records.iter().map(|record| (*record, error.to_string())).collect()
             }
             _ => Vec::new(),
         };

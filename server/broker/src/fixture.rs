@@ -87,6 +87,7 @@ pub(crate) fn leader(
         topic_id,
         index,
         replica: replication::Replica::lead(log, LeaderEpoch::new(0)).unwrap(),
+        replicas: 1,
         in_sync_replicas: 1,
         in_sync_replicas_min: 1,
         flusher,

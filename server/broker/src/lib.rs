@@ -30,6 +30,7 @@ mod running;
 mod scrubber;
 mod settings;
 mod stream_tasks;
+mod validation;
 
 pub use cleaner::{CleanerFigures, CompactionProgress, CompactionRound, CompactionState};
 pub use clock::Clock;

@@ -222,7 +222,11 @@ fn lead_partitions<'i>(
             continue;
         }
         if let Some(running) = broker.partitions().get(topic.id, *index) {
-            running.set_leadership(partition.leader_epoch, partition.in_sync_replicas.len());
+            running.set_leadership(
+                partition.leader_epoch,
+                partition.replicas.len(),
+                partition.in_sync_replicas.len(),
+            );
             if topic.name.as_str() == OFFSETS_TOPIC {
                 // Nobody may have led it in between, and the groups were given up.
                 broker.groups().start(running);
@@ -359,7 +363,6 @@ fn run(broker: &Arc<Broker>, unopened: &Unopened<'_>, replica: Replica<LogDisk>)
         partition,
         ref settings,
     } = *unopened;
-    let least = settings.min_insync_replicas as usize;
     let assigned = partition.directory_of(broker.id());
     let running = Partition::new(PartitionParts {
         topic: topic.name.clone(),
@@ -367,7 +370,8 @@ fn run(broker: &Arc<Broker>, unopened: &Unopened<'_>, replica: Replica<LogDisk>)
         index,
         replica,
         in_sync_replicas: partition.in_sync_replicas.len(),
-        in_sync_replicas_min: least,
+        replicas: partition.replicas.len(),
+        in_sync_replicas_min: settings.min_insync_replicas as usize,
         flusher: broker.flusher().clone(),
     });
     broker.partitions().add(running.clone());

@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use metadata::config_keys::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
 use metadata::image::{BrokerRegistration, ConfigResource, ConfigResourceType, FeaturesImage, Image, PartitionImage};
 use model::{BrokerId, ErrorCode, PartitionIndex, ProducerId, TopicName};
-use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use protocol::{Request, Response, Text};
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -25,6 +25,7 @@ use crate::partitions::{DirectoryFigures, Flusher, LogDirectories, Partitions};
 use crate::producer_ids::ProducerIds;
 use crate::recovered::Recovered;
 use crate::scrubber::{DamageFigures, Scrubber};
+use crate::validation::BatchValidator;
 
 /// How long the controller may take to create a topic that a client has asked about.
 const CREATION_WAIT_MS: i32 = 30_000;
@@ -99,6 +100,7 @@ pub struct Broker {
     cleaner: Cleaner,
     scrubber: Scrubber,
     mover: Mover,
+    validator: BatchValidator,
     /// Set once, when the controller has registered this incarnation.
     epoch: AtomicI64,
     view: watch::Sender<View>,
@@ -132,6 +134,7 @@ impl Broker {
             cleaner: Cleaner::default(),
             scrubber: Scrubber::default(),
             mover: Mover::default(),
+            validator: BatchValidator::default(),
             epoch: AtomicI64::new(-1),
             view: watch::Sender::new(View::default()),
         })
@@ -191,6 +194,10 @@ impl Broker {
 
     pub(crate) fn mover(&self) -> &Mover {
         &self.mover
+    }
+
+    pub(crate) fn validator(&self) -> &BatchValidator {
+        &self.validator
     }
 
     pub(crate) fn scrubber(&self) -> &Scrubber {
@@ -322,35 +329,13 @@ impl Broker {
 
     /// Asks the controller for topics that clients have asked about; what comes of it shows when they ask again.
     pub(crate) async fn create_missing_topics(&self, names: Vec<TopicName>) {
-        let topics = names.iter().map(|name| CreatableTopic {
-            name: Text::from(name.as_str()),
-            num_partitions: -1,
-            replication_factor: -1,
-            ..CreatableTopic::default()
-        });
-        self.create_topics(topics.collect()).await;
+        self.create_topics(names.iter().map(|name| with_defaults(name.as_str())).collect())
+            .await;
     }
 
     /// Asks the controller for the topic of the groups, and waits until this broker has it.
     pub(crate) async fn create_offsets_topic(&self) {
-        let settings = self.settings().offsets_topic;
-        let config = |name: &str, value: &str| CreatableTopicConfig {
-            name: name.into(),
-            value: Some(value.into()),
-            ..CreatableTopicConfig::default()
-        };
-        let topic = CreatableTopic {
-            name: OFFSETS_TOPIC.into(),
-            num_partitions: i32::try_from(settings.partitions).unwrap_or(i32::MAX),
-            replication_factor: i16::try_from(settings.replication_factor).unwrap_or(i16::MAX),
-            configs: vec![
-                config("cleanup.policy", "compact"),
-                config("compression.type", "producer"),
-                config("segment.bytes", &settings.segment_bytes.to_string()),
-            ],
-            ..CreatableTopic::default()
-        };
-        if !self.create_topics(vec![topic]).await {
+        if !self.create_topics(vec![with_defaults(OFFSETS_TOPIC)]).await {
             return;
         }
         let led = |view: &View| {
@@ -385,6 +370,16 @@ impl Broker {
                 false
             }
         }
+    }
+}
+
+/// Leaves all settings to the controller, which also knows those of the internal topics.
+fn with_defaults(name: &str) -> CreatableTopic {
+    CreatableTopic {
+        name: name.into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        ..CreatableTopic::default()
     }
 }
 

@@ -24,6 +24,7 @@ mod controller_registration;
 mod directory_assignment;
 mod features;
 mod in_sync_changes;
+mod internal_topics;
 mod leader_election;
 mod partition_creation;
 mod partition_reassignment;

@@ -25,6 +25,8 @@
 //! ```
 
 mod api_key;
+mod api_versions;
+pub mod authorized_operations;
 mod decode_anything;
 mod error;
 mod generated_prelude;

@@ -8,7 +8,9 @@
 use std::io;
 
 use model::{LeaderEpoch, Offset, Timestamp};
-use storage::{AppendError, Appended, Disk, Durability, LogOptions, Origin, PartitionLog, SyncDone, SyncHandle};
+use storage::{
+    AppendError, Appended, Disk, Durability, IncomingBatch, LogOptions, Origin, PartitionLog, SyncDone, SyncHandle,
+};
 
 use crate::high_watermark::counted;
 use crate::waiters::{WaiterId, WaiterNumbers, Waiters};
@@ -30,7 +32,7 @@ pub enum Effect {
 /// A batch to append.
 #[derive(Clone, Copy, Debug)]
 pub struct Produced<'a> {
-    pub batch: &'a [u8],
+    pub batch: IncomingBatch<'a>,
     /// Whether to ask for a [`WaiterId`] that is reached once the records are committed; where they are already there is none.
     pub wait: bool,
 }
@@ -137,7 +139,15 @@ impl<D: Disk> Replica<D> {
         wait: bool,
         effects: &mut Vec<Effect>,
     ) -> Result<(Appended, Option<WaiterId>), AppendError> {
-        let mut outcomes = self.append_all(&[Produced { batch, wait }], origin, now, effects);
+        let mut outcomes = self.append_all(
+            &[Produced {
+                batch: batch.into(),
+                wait,
+            }],
+            origin,
+            now,
+            effects,
+        );
         outcomes.pop().expect("each batch has an outcome")
     }
 

@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
 use coordinator::group::{GroupCall, GroupConfig, GroupResponse};
-use coordinator::{Effect, GroupShard, Now, Record, Shard, Token, WriteId};
+use coordinator::{Effect, GroupShard, Now, Record, Shard, Token};
 use model::record_batch::{BatchBuilder, BatchOptions};
 use model::{ErrorCode, Offset, Timestamp};
 use storage::Origin;
@@ -28,8 +29,18 @@ const BATCH_BYTES_MAX: usize = 512 * 1024;
 enum Phase {
     Loading,
     Active(Box<GroupShard>),
+    /// Only part of a write is in the log, so the shard was dropped. It is loaded again once that part is committed.
+    Stale(Option<Committed>),
     /// The log could not be read, or the partition is another broker's.
     Over,
+}
+
+/// Why a write did not reach the log in full.
+enum WriteError {
+    /// Nothing was appended.
+    Refused(ErrorCode),
+    /// The first batches were appended. The receiver, if any, resolves when they are committed.
+    Partial(Option<Committed>),
 }
 
 struct State {
@@ -83,7 +94,7 @@ impl GroupCoordinator {
             next_token,
         } = &mut *state;
         let shard = match phase {
-            Phase::Loading => return Err(ErrorCode::CoordinatorLoadInProgress),
+            Phase::Loading | Phase::Stale(_) => return Err(ErrorCode::CoordinatorLoadInProgress),
             Phase::Over => return Err(ErrorCode::NotCoordinator),
             Phase::Active(shard) => shard,
         };
@@ -118,8 +129,30 @@ impl GroupCoordinator {
         self.rescheduled.notify_one();
     }
 
-    /// Loads, then ticks until the partition is given up.
+    /// Serves the partition until it is given up, loading it again after each partial write.
     async fn run(self: Arc<Self>, config: GroupConfig) {
+        loop {
+            self.load_and_tick(config.clone()).await;
+            let committed = {
+                let mut state = self.lock();
+                let Phase::Stale(committed) = &mut state.phase else {
+                    return;
+                };
+                let committed = committed.take();
+                state.phase = Phase::Loading;
+                committed
+            };
+            // Loading stops at the high watermark, which must first pass everything that was appended.
+            if let Some(committed) = committed
+                && !matches!(committed.await, Ok(Ok(())))
+            {
+                return self.resign();
+            }
+        }
+    }
+
+    /// Loads the shard, then ticks for as long as it is active.
+    async fn load_and_tick(self: &Arc<Self>, config: GroupConfig) {
         let partition = self.partition.clone();
         let loaded = tokio::task::spawn_blocking(move || load(&partition, GroupShard::new(config))).await;
         match loaded {
@@ -159,7 +192,7 @@ impl GroupCoordinator {
     fn next_wait(&self) -> Option<Option<Instant>> {
         let now = self.clock.monotonic();
         match &self.lock().phase {
-            Phase::Over => None,
+            Phase::Over | Phase::Stale(_) => None,
             Phase::Loading => Some(None),
             Phase::Active(shard) => Some(shard.next_deadline().map(|due| Instant::now() + due.since(now))),
         }
@@ -187,32 +220,29 @@ impl GroupCoordinator {
                 Effect::Append { write, records } => {
                     let Phase::Active(shard) = &mut state.phase else { return };
                     let mut more = Vec::new();
-                    self.append(shard, write, &records, &mut more);
+                    let now = self.now();
+                    match append(&self.partition, &records, now.wall) {
+                        Ok((end, committed)) => {
+                            shard.appended(write, end);
+                            match committed {
+                                None => shard.committed(end, now, &mut more),
+                                Some(committed) => self.await_commit(committed),
+                            }
+                        }
+                        Err(WriteError::Refused(code)) => shard.append_failed(write, code, now, &mut more),
+                        Err(WriteError::Partial(committed)) => {
+                            warn!(partition = %self.partition.index(), "partial write, reloading groups");
+                            state.phase = Phase::Stale(committed);
+                            // Waiting callers get NOT_COORDINATOR, which leaves the outcome open and makes them retry.
+                            state.callers.clear();
+                            break;
+                        }
+                    }
                     effects.extend(more);
                 }
             }
         }
         self.rescheduled.notify_one();
-    }
-
-    fn append(
-        self: &Arc<Self>,
-        shard: &mut GroupShard,
-        write: WriteId,
-        records: &[Record],
-        effects: &mut Vec<Effect<GroupResponse>>,
-    ) {
-        let now = self.now();
-        match append(&self.partition, records, now.wall) {
-            Ok((end, committed)) => {
-                shard.appended(write, end);
-                match committed {
-                    None => shard.committed(end, now, effects),
-                    Some(committed) => self.await_commit(committed),
-                }
-            }
-            Err(code) => shard.append_failed(write, code, now, effects),
-        }
     }
 
     fn await_commit(self: &Arc<Self>, committed: Committed) {
@@ -254,14 +284,33 @@ fn append(
     partition: &Arc<Partition>,
     records: &[Record],
     now: Timestamp,
-) -> Result<(Offset, Option<Committed>), ErrorCode> {
-    let mut outcome = Err(ErrorCode::UnknownServerError);
+) -> Result<(Offset, Option<Committed>), WriteError> {
+    let refused = |code: ErrorCode| {
+        warn!(topic = %partition.topic(), partition = %partition.index(), %code, "write refused");
+        WriteError::Refused(code)
+    };
+    let mut last = None;
+    for batch in build_batches(records, partition.options().max_message_bytes, now).map_err(refused)? {
+        match partition.append(&batch, Origin::Coordinator, now, true) {
+            Ok((appended, committed)) => last = Some((appended.last_offset.plus(1), committed)),
+            Err(refusal) => {
+                let error = refused(refusal.code);
+                return Err(last.map_or(error, |(_, committed)| WriteError::Partial(committed)));
+            }
+        }
+    }
+    last.ok_or(WriteError::Refused(ErrorCode::UnknownServerError))
+}
+
+/// Builds all batches before the first is appended, so that one above `limit_bytes` cannot cause a partial write.
+fn build_batches(records: &[Record], limit_bytes: usize, now: Timestamp) -> Result<Vec<Bytes>, ErrorCode> {
+    let mut batches = Vec::new();
     let mut left = records;
     while !left.is_empty() {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         let mut taken = 0;
         for record in left {
-            let size = record.key.len() + record.value.as_ref().map_or(0, bytes::Bytes::len);
+            let size = record.key.len() + record.value.as_ref().map_or(0, Bytes::len);
             if taken > 0 && builder.uncompressed_bytes() + size > BATCH_BYTES_MAX {
                 break;
             }
@@ -272,12 +321,13 @@ fn append(
         }
         left = &left[taken..];
         let batch = builder.build().map_err(|_| ErrorCode::UnknownServerError)?;
-        let appended = partition.append(&batch, Origin::Coordinator, now, true);
-        let (appended, committed) = appended.map_err(|refusal| {
-            warn!(topic = %partition.topic(), partition = %partition.index(), code = %refusal.code, "write refused");
-            refusal.code
-        })?;
-        outcome = Ok((appended.last_offset.plus(1), committed));
+        if batch.len() > limit_bytes {
+            return Err(ErrorCode::MessageTooLarge);
+        }
+        batches.push(batch);
     }
-    outcome
+    Ok(batches)
 }
+
+#[cfg(test)]
+mod tests;

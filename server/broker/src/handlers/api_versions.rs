@@ -2,7 +2,7 @@
 //!
 //! The response header stays at version 0, so that a client that does not know the broker yet can read it; a version
 //! that is too new is answered by the connection, before a handler is asked. From version 5 on a request names the
-//! cluster and node that it believes to speak to (KIP-1242).
+//! cluster and node it expects; if either differs, the answer is REBOOTSTRAP_REQUIRED (KIP-1242).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -18,9 +18,7 @@ use protocol::messages::api_versions_response::{
 use crate::node::Broker;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
-const FIRST_WITH_SOFTWARE_NAME: i16 = 3;
 const FIRST_WITH_FEATURES_FROM_ZERO: i16 = 4;
-const SOFTWARE_NAME_LENGTH_MAX: usize = 255;
 
 pub(crate) fn handle(
     broker: &Arc<Broker>,
@@ -28,13 +26,13 @@ pub(crate) fn handle(
     request: &ApiVersionsRequest,
     ranges: &[ApiVersionRange],
 ) -> Answer {
-    if context.api_version >= FIRST_WITH_SOFTWARE_NAME
-        && !(is_software_name(&request.client_software_name) && is_software_name(&request.client_software_version))
+    if !request.is_valid(context.api_version) {
+        return refuse(ErrorCode::InvalidRequest);
+    }
+    if let Some(cluster_id) = request.cluster_id.as_deref()
+        && (cluster_id != broker.cluster_id() || request.node_id != broker.id().get())
     {
-        return Answer::now(ApiVersionsResponse {
-            error_code: ErrorCode::InvalidRequest.code(),
-            ..ApiVersionsResponse::default()
-        });
+        return refuse(ErrorCode::RebootstrapRequired);
     }
     let view = broker.view();
     Answer::now(ApiVersionsResponse {
@@ -75,28 +73,9 @@ pub(crate) fn handle(
     })
 }
 
-/// What KIP-511 allows: letters, digits, `-` and `.`, with a letter or digit at both ends.
-fn is_software_name(text: &str) -> bool {
-    let inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'.';
-    let edge = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
-    let bytes = text.as_bytes();
-    edge(bytes.first())
-        && edge(bytes.last())
-        && bytes.len() <= SOFTWARE_NAME_LENGTH_MAX
-        && bytes.iter().all(|byte| inner(*byte))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn software_names_follow_kip_511() {
-        for good in ["librdkafka", "2.12.1", "a", "kafka-python"] {
-            assert!(is_software_name(good), "{good}");
-        }
-        for bad in ["", "-x", "x-", "a b", "a/b", "ä"] {
-            assert!(!is_software_name(bad), "{bad}");
-        }
-    }
+fn refuse(code: ErrorCode) -> Answer {
+    Answer::now(ApiVersionsResponse {
+        error_code: code.code(),
+        ..ApiVersionsResponse::default()
+    })
 }

@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use metadata::image::ConfigResource;
 use model::{ErrorCode, Offset};
 use network::Answer;
 use protocol::messages::delete_records_request::DeleteRecordsRequest;
@@ -12,6 +11,7 @@ use protocol::messages::delete_records_response::{
 };
 
 use crate::errors::{Refusal, describe};
+use crate::handlers::keep_last_entries;
 use crate::node::Broker;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=2;
@@ -19,7 +19,12 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=2;
 const HIGH_WATERMARK: i64 = -1;
 
 /// Checkpoints and deletions of whole segments touch the disk, so it runs on the pool of threads that may wait for it.
-pub(crate) async fn handle(broker: &Arc<Broker>, request: DeleteRecordsRequest) -> Answer {
+pub(crate) async fn handle(broker: &Arc<Broker>, mut request: DeleteRecordsRequest) -> Answer {
+    let entries = request
+        .topics
+        .iter_mut()
+        .map(|topic| (&topic.name, &mut topic.partitions));
+    keep_last_entries(entries, |asked| asked.partition_index);
     let broker = broker.clone();
     let done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
     // The pool is going down with the node.
@@ -56,13 +61,8 @@ fn delete(broker: &Arc<Broker>, topic: &str, partition: i32, offset: i64) -> Res
         return Err(ErrorCode::InvalidTopicException.into());
     }
     // A compacted topic's records are deleted by tombstones alone.
-    let view = broker.view();
-    let resource = ConfigResource::topic(topic);
-    if !broker
-        .topic_settings(view.image.configs.of(&resource))
-        .cleanup_policy
-        .delete
-    {
+    let options = partition.options();
+    if options.compact && !options.delete {
         return Err(ErrorCode::PolicyViolation.into());
     }
     let before = match offset {

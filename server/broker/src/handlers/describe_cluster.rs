@@ -7,6 +7,7 @@ use std::sync::Arc;
 use model::{BrokerId, ErrorCode};
 use network::{Answer, RequestContext};
 use protocol::Text;
+use protocol::authorized_operations::CLUSTER_OPERATIONS;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
 
@@ -52,7 +53,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, context: &RequestContext, request: &D
         controller_id: view.live_brokers().map(|it| it.id).min().map_or(-1, BrokerId::get),
         brokers,
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            crate::handlers::CLUSTER_OPERATIONS
+            CLUSTER_OPERATIONS
         } else {
             i32::MIN
         },

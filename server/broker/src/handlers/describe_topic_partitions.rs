@@ -1,7 +1,8 @@
 //! DescribeTopicPartitions, version 0: topics in pages of a bounded number of partitions, by name, with the eligible
 //! leader replicas of KIP-966.
 //!
-//! The cursor names the first partition of the next page. Topics that sort before it are left out.
+//! The cursor names the first partition of the next page. Topics that sort before it are left out. Unlike in Metadata,
+//! a partition without a leader has no error code.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -11,6 +12,7 @@ use metadata::image::{PartitionImage, TopicImage};
 use model::{BrokerId, ErrorCode, TopicName};
 use network::{Answer, RequestContext};
 use protocol::Text;
+use protocol::authorized_operations::TOPIC_OPERATIONS;
 use protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
 use protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
@@ -36,14 +38,26 @@ pub(crate) fn handle(
     } else {
         request.topics.iter().map(|topic| topic.name.clone()).collect()
     };
+    if let Some(cursor) = &request.cursor
+        && (cursor.partition_index < 0 || !(request.topics.is_empty() || names.contains(&cursor.topic_name)))
+    {
+        return Answer::now(invalid_request(request));
+    }
     let (from_topic, from_partition) = match &request.cursor {
-        Some(cursor) => (cursor.topic_name.clone(), cursor.partition_index.max(0)),
+        Some(cursor) => (cursor.topic_name.clone(), cursor.partition_index),
         None => (Text::default(), 0),
     };
     let page = usize::try_from(request.response_partition_limit).unwrap_or(0).max(1);
     let mut room = page.min(broker.settings().fetch.request_partitions_max);
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names.iter().filter(|name| ***name >= *from_topic) {
+        if room == 0 {
+            response.next_cursor = Some(Cursor {
+                topic_name: name.clone(),
+                ..Default::default()
+            });
+            break;
+        }
         let first = if *name == from_topic { from_partition } else { 0 };
         let topic = match view.image.topics.by_name(name) {
             Some(topic) => topic,
@@ -54,9 +68,7 @@ pub(crate) fn handle(
         };
         let (rendered, next) = render(&view, context, topic, first, room);
         room -= rendered.partitions.len();
-        if !rendered.partitions.is_empty() {
-            response.topics.push(rendered);
-        }
+        response.topics.push(rendered);
         if let Some(partition_index) = next {
             response.next_cursor = Some(Cursor {
                 topic_name: name.clone(),
@@ -69,6 +81,18 @@ pub(crate) fn handle(
     Answer::now(response)
 }
 
+fn invalid_request(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+    let topics = request.topics.iter().map(|topic| DescribeTopicPartitionsResponseTopic {
+        error_code: ErrorCode::InvalidRequest.code(),
+        name: Some(topic.name.clone()),
+        ..Default::default()
+    });
+    DescribeTopicPartitionsResponse {
+        topics: topics.collect(),
+        ..Default::default()
+    }
+}
+
 fn refuse(name: &Text) -> DescribeTopicPartitionsResponseTopic {
     let code = match TopicName::new(name) {
         Ok(_) => ErrorCode::UnknownTopicOrPartition,
@@ -77,7 +101,7 @@ fn refuse(name: &Text) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic {
         error_code: code.code(),
         name: Some(name.clone()),
-        topic_authorized_operations: i32::MIN,
+        topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()
     }
 }
@@ -101,7 +125,7 @@ fn render(
         topic_id: topic.id,
         is_internal: crate::handlers::is_internal(&topic.name),
         partitions,
-        topic_authorized_operations: crate::handlers::TOPIC_OPERATIONS,
+        topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()
     };
     (rendered, left.next().map(|(index, _)| index.get()))
@@ -120,12 +144,6 @@ fn render_partition(
     let leader = partition.leader.filter(|leader| reachable(leader));
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|broker| broker.get()).collect::<Vec<i32>>();
     DescribeTopicPartitionsResponsePartition {
-        error_code: if leader.is_some() {
-            ErrorCode::None
-        } else {
-            ErrorCode::LeaderNotAvailable
-        }
-        .code(),
         partition_index,
         leader_id: leader.map_or(-1, BrokerId::get),
         leader_epoch: partition.leader_epoch.get(),

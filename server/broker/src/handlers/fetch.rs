@@ -3,8 +3,9 @@
 //!
 //! - Topics go by name up to version 12, by id from 13 on (KIP-516).
 //! - Sessions are not kept: every answer bears session id 0, which tells the client to ask in full (KIP-227).
-//! - A partition in error, or the greatest wait, ends the waiting; a first batch larger than the limits is returned
-//!   whole all the same, so that a consumer always gets on (KIP-74).
+//! - The wait ends at `min_bytes` (at most `max_bytes`), at `max_wait_ms`, when a partition has more committed records
+//!   than the response can take, or when a known partition fails. Unknown partitions end it only if there are no others.
+//! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
 //! - There are no followers yet: a request that bears a replica id is told that it is not an assigned replica.
 
 use std::ops::RangeInclusive;
@@ -20,6 +21,7 @@ use storage::Wait;
 use tokio::time::Instant;
 
 use crate::errors::Refusal;
+use crate::handlers::keep_last_entries;
 use crate::node::Broker;
 use crate::partitions::{FetchWait, Partition, Slice};
 
@@ -49,8 +51,10 @@ struct Fetch {
 struct Found {
     response: FetchResponse,
     bytes: usize,
-    /// Some partition is in error: the client should hear of it at once.
+    /// A known partition has an error, which is reported at once.
     refused: bool,
+    /// A partition has committed records beyond those in the response, so waiting would only slow the consumer down.
+    has_more: bool,
     /// Some bytes are not in memory, and the look was not allowed to wait for the disk.
     on_disk: bool,
 }
@@ -70,12 +74,16 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0);
     let wait_max = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let fetch = Arc::new(Fetch::new(broker, context, replica_id, request));
+    let bytes_min = bytes_min.min(fetch.bytes_max);
     let deadline = Instant::now() + wait_max;
     loop {
         // Registered before the look, so that nothing that comes between look and wait is missed.
         let wait = FetchWait::new(fetch.partitions());
         let found = look(&fetch).await;
-        let enough = found.bytes >= bytes_min || found.refused || fetch.topics.is_empty();
+        let enough = found.bytes >= bytes_min
+            || found.refused
+            || (found.has_more && found.bytes > 0)
+            || fetch.partitions().next().is_none();
         if enough || Instant::now() >= deadline {
             return Answer::now(found.response);
         }
@@ -99,7 +107,12 @@ async fn look(fetch: &Arc<Fetch>) -> Found {
 }
 
 impl Fetch {
-    fn new(broker: &Arc<Broker>, context: &RequestContext, replica_id: i32, request: FetchRequest) -> Self {
+    fn new(broker: &Arc<Broker>, context: &RequestContext, replica_id: i32, mut request: FetchRequest) -> Self {
+        let entries = request
+            .topics
+            .iter_mut()
+            .map(|topic| ((topic.topic_id, &topic.topic), &mut topic.partitions));
+        keep_last_entries(entries, |asked| asked.partition);
         let by_id = context.api_version >= FIRST_WITH_TOPIC_IDS;
         let mut topics = Vec::with_capacity(request.topics.len());
         for mut topic in request.topics {
@@ -134,6 +147,7 @@ impl Fetch {
             response: FetchResponse::default(),
             bytes: 0,
             refused: false,
+            has_more: false,
             on_disk: false,
         };
         for (topic, wanted) in &self.topics {
@@ -165,13 +179,17 @@ impl Fetch {
         let (slice, code) = match slice {
             Ok(slice) => (slice, ErrorCode::None),
             Err(refusal) => {
-                found.refused = true;
+                found.refused |= !matches!(
+                    refusal.code,
+                    ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
+                );
                 let ends = wanted.partition.as_ref().ok().map(|partition| partition.ends());
                 (
                     Slice {
                         records: Bytes::new(),
                         ends,
                         on_disk: false,
+                        has_more: false,
                     },
                     refusal.code,
                 )
@@ -179,6 +197,7 @@ impl Fetch {
         };
         found.bytes += slice.records.len();
         found.on_disk |= slice.on_disk;
+        found.has_more |= slice.has_more;
         PartitionData {
             partition_index: wanted.index,
             error_code: code.code(),

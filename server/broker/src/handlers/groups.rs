@@ -5,8 +5,10 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use coordinator::group::GroupRequest;
+use coordinator::group::{GroupRequest, GroupResponse};
+use model::ErrorCode;
 use network::{Answer, RequestContext};
+use protocol::authorized_operations::GROUP_OPERATIONS;
 use protocol::{ApiKey, Request, Response};
 
 use crate::coordinators::Caller;
@@ -31,6 +33,14 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     };
     let view = broker.view();
     let caller = Caller { context, view: &view };
-    let response = broker.groups().call(caller, request).await;
+    let wants_operations = matches!(&request, GroupRequest::DescribeGroups(it) if it.include_authorized_operations);
+    let mut response = broker.groups().call(caller, request).await;
+    if wants_operations && let GroupResponse::DescribeGroups(described) = &mut response {
+        for group in &mut described.groups {
+            if group.error_code == ErrorCode::None.code() {
+                group.authorized_operations = GROUP_OPERATIONS;
+            }
+        }
+    }
     Answer::Response(Box::new(Response::from(response)))
 }

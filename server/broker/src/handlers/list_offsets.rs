@@ -4,7 +4,7 @@
 //! (8) the earliest that is on this node's disk, −5 (9) the latest that is in tiered storage, −6 (11) the earliest
 //! that is to go there (KIP-405, KIP-1005). Without tiered storage −4 is −2, and −5 and −6 find nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -59,26 +59,33 @@ fn answer(broker: &Arc<Broker>, version: i16, request: &ListOffsetsRequest) -> L
             }
         }
     }
-    let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
-        name: topic.name.clone(),
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|asked| {
-                let found = if twice.contains(&(&*topic.name, asked.partition_index)) {
-                    Err(ErrorCode::InvalidRequest.into())
-                } else {
-                    find(broker, version, topic, asked)
-                };
-                render(version, asked.partition_index, found)
-            })
-            .collect(),
-        ..Default::default()
-    });
-    ListOffsetsResponse {
-        topics: topics.collect(),
-        ..Default::default()
+    // Each topic and each partition is answered once, where the request first names it.
+    let mut response = ListOffsetsResponse::default();
+    let mut positions = BTreeMap::new();
+    for topic in &request.topics {
+        for asked in &topic.partitions {
+            let key = (&*topic.name, asked.partition_index);
+            if !seen.remove(&key) {
+                continue;
+            }
+            let found = if twice.contains(&key) {
+                Err(ErrorCode::InvalidRequest.into())
+            } else {
+                find(broker, version, topic, asked)
+            };
+            let position = *positions.entry(&topic.name).or_insert_with(|| {
+                response.topics.push(ListOffsetsTopicResponse {
+                    name: topic.name.clone(),
+                    ..Default::default()
+                });
+                response.topics.len() - 1
+            });
+            response.topics[position]
+                .partitions
+                .push(render(version, asked.partition_index, found));
+        }
     }
+    response
 }
 
 fn find(

@@ -6,6 +6,7 @@
 //!   the answer is UNKNOWN_TOPIC_OR_PARTITION all the same: the client asks again.
 //! - The controller named is some live broker: requests for the controller are passed on from there (KIP-590).
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use metadata::image::{PartitionImage, TopicImage};
 use model::{BrokerId, ErrorCode, LeaderEpoch, TopicName};
 use network::{Answer, RequestContext};
 use protocol::Text;
+use protocol::authorized_operations::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
 use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -23,12 +25,25 @@ use crate::node::{Broker, View};
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=13;
 const FIRST_WITH_AUTO_CREATION_FLAG: i16 = 4;
+const FIRST_WITH_LISTENER_NOT_FOUND: i16 = 6;
 const FIRST_WITH_NULL_NAMES: i16 = 12;
 /// In a response: the caller did not ask which operations are allowed (KIP-430).
 const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
 
 pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: MetadataRequest) -> Answer {
     let version = context.api_version;
+    let requested = request.topics.as_deref().unwrap_or_default();
+    let by_id = requested.iter().any(|asked| !asked.topic_id.is_zero());
+    // Versions 10 and 11 have the fields for a look-up by id, but Kafka does not allow their use.
+    if version < FIRST_WITH_NULL_NAMES && (by_id || requested.iter().any(|asked| asked.name.is_none())) {
+        let topics = requested
+            .iter()
+            .map(|asked| refuse(version, asked, ErrorCode::InvalidRequest));
+        return Answer::now(MetadataResponse {
+            topics: topics.collect(),
+            ..MetadataResponse::default()
+        });
+    }
     let view = broker.view();
     let all = match &request.topics {
         None => true,
@@ -44,7 +59,12 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
                 .map(|topic| render_topic(&view, context, topic)),
         );
     } else {
-        for asked in request.topics.iter().flatten() {
+        let mut seen = BTreeSet::new();
+        for asked in requested {
+            // As in Kafka, each topic is answered once, and a request with ids is answered for the ids only.
+            if (by_id && asked.topic_id.is_zero()) || !seen.insert((asked.topic_id, &asked.name)) {
+                continue;
+            }
             match find(&view, asked) {
                 Ok(topic) => topics.push(render_topic(&view, context, topic)),
                 Err((refusal, name)) => {
@@ -57,8 +77,8 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
         }
     }
     for topic in &mut topics {
-        if request.include_topic_authorized_operations && topic.error_code == ErrorCode::None.code() {
-            topic.topic_authorized_operations = crate::handlers::TOPIC_OPERATIONS;
+        if request.include_topic_authorized_operations && topic.name.is_some() {
+            topic.topic_authorized_operations = TOPIC_OPERATIONS;
         }
     }
     let may_create = version < FIRST_WITH_AUTO_CREATION_FLAG || request.allow_auto_topic_creation;
@@ -72,7 +92,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
         controller_id: controller.map_or(-1, BrokerId::get),
         topics,
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            crate::handlers::CLUSTER_OPERATIONS
+            CLUSTER_OPERATIONS
         } else {
             OPERATIONS_NOT_ASKED
         },
@@ -112,6 +132,7 @@ fn find<'a>(view: &'a View, asked: &MetadataRequestTopic) -> Result<&'a TopicIma
 }
 
 fn refuse(version: i16, asked: &MetadataRequestTopic, code: ErrorCode) -> MetadataResponseTopic {
+    let name = asked.name.as_deref().and_then(|name| TopicName::new(name).ok());
     let by_id = !asked.topic_id.is_zero();
     MetadataResponseTopic {
         error_code: code.code(),
@@ -121,6 +142,8 @@ fn refuse(version: i16, asked: &MetadataRequestTopic, code: ErrorCode) -> Metada
             asked.name.clone().or(Some(Text::new()))
         },
         topic_id: asked.topic_id,
+        is_internal: code == ErrorCode::UnknownTopicOrPartition
+            && name.is_some_and(|name| crate::handlers::is_internal(&name)),
         topic_authorized_operations: OPERATIONS_NOT_ASKED,
         ..Default::default()
     }
@@ -152,10 +175,14 @@ fn render_partition(
             .is_some_and(|it| it.endpoint(&context.listener).is_some())
     };
     let leader = partition.leader.filter(|leader| reachable(leader));
+    let registration = partition.leader.and_then(|leader| view.image.cluster.broker(leader));
+    let lacks_listener = registration.is_some_and(|it| it.endpoint(&context.listener).is_none());
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|broker| broker.get()).collect::<Vec<i32>>();
     MetadataResponsePartition {
         error_code: if leader.is_some() {
             ErrorCode::None
+        } else if lacks_listener && context.api_version >= FIRST_WITH_LISTENER_NOT_FOUND {
+            ErrorCode::ListenerNotFound
         } else {
             ErrorCode::LeaderNotAvailable
         }

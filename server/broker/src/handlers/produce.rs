@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::record_batch::BatchHeader;
+use model::record_batch::{Batch, BatchError, BatchHeader, Compression, LENGTH_PREFIX_BYTES};
 use model::{ErrorCode, Offset};
 use network::{Answer, RequestContext};
 use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -18,7 +18,7 @@ use protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
 use replication::Produced;
-use storage::Origin;
+use storage::{IncomingBatch, Origin, ValidatedBatch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::errors::Refusal;
@@ -29,7 +29,11 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 3..=13;
 pub(crate) const ADVERTISED: RangeInclusive<i16> = 0..=13;
 /// From here on an unverified transaction is told that it can be aborted (KIP-890).
 const FIRST_WITH_ABORTABLE_ERROR: i16 = 11;
+/// KIP-110.
+const FIRST_WITH_ZSTD: i16 = 7;
 const FIRST_WITH_TOPIC_IDS: i16 = 13;
+/// The length of the smallest message in any format that Kafka has had.
+const STATED_LENGTH_MIN: i32 = 14;
 const ACKS_ALL: i16 = -1;
 
 /// A request that has been started.
@@ -49,6 +53,8 @@ struct Accepted {
     place: Place,
     partition: Arc<Partition>,
     batch: Bytes,
+    /// Set if the batch was validated ahead of the append.
+    validated: Option<ValidatedBatch>,
     wait: bool,
 }
 
@@ -60,11 +66,11 @@ struct Wait {
 }
 
 /// Starts on requests in their order; what they bring for one partition is written together. There is an answer for each.
-pub(crate) fn handle(broker: &Arc<Broker>, requests: Vec<(RequestContext, ProduceRequest)>) -> Vec<Answer> {
+pub(crate) async fn handle(broker: &Arc<Broker>, requests: Vec<(RequestContext, ProduceRequest)>) -> Vec<Answer> {
     let mut started = Vec::with_capacity(requests.len());
     let mut accepted = Vec::with_capacity(requests.len());
     for (context, request) in requests {
-        started.push(accept(broker, &context, request, started.len(), &mut accepted));
+        started.push(accept(broker, &context, request, started.len(), &mut accepted).await);
     }
     // Stable: what a partition gets stays in its order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
@@ -75,7 +81,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, requests: Vec<(RequestContext, Produc
 }
 
 /// Looks at each batch of a request, and refuses those that no log is to see.
-fn accept(
+async fn accept(
     broker: &Arc<Broker>,
     context: &RequestContext,
     request: ProduceRequest,
@@ -90,18 +96,25 @@ fn accept(
         waits: Vec::new(),
         failed: false,
     };
+    let now = broker.clock().now();
     let transactional = request.transactional_id.is_some();
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
-            let response = match check(broker, context, request.acks, transactional, &topic, data) {
-                Ok((partition, batch)) => {
-                    accepted.push(Accepted {
-                        place: (request_at, topic_at, partition_at),
-                        partition,
-                        batch,
-                        wait: request.acks == ACKS_ALL,
-                    });
+            let checked = async {
+                let (partition, batch) = check(broker, context, request.acks, transactional, &topic, data)?;
+                let validated = broker.validator().validate(&batch, &partition.options(), now).await?;
+                Ok(Accepted {
+                    place: (request_at, topic_at, partition_at),
+                    partition,
+                    batch,
+                    validated,
+                    wait: request.acks == ACKS_ALL,
+                })
+            };
+            let response = match checked.await {
+                Ok(batch) => {
+                    accepted.push(batch);
                     PartitionProduceResponse {
                         index: data.index,
                         ..Default::default()
@@ -152,6 +165,7 @@ fn check(
             "the request has no records for this partition",
         ));
     };
+    check_format(context.api_version, &batch)?;
     refuse_transactions(context.api_version, transactional, &batch)?;
     if acks == ACKS_ALL {
         partition.check_in_sync_replicas()?;
@@ -162,7 +176,10 @@ fn check(
 /// Appends what came for one partition.
 fn append(broker: &Arc<Broker>, together: &[Accepted], started: &mut [Started]) {
     let produced = together.iter().map(|accepted| Produced {
-        batch: &accepted.batch,
+        batch: match &accepted.validated {
+            Some(validated) => IncomingBatch::Validated(validated),
+            None => IncomingBatch::Raw(&accepted.batch),
+        },
         wait: accepted.wait,
     });
     let produced: Vec<_> = produced.collect();
@@ -217,6 +234,26 @@ impl Started {
             drop(wait.partition);
         }
         Answer::now(self.response)
+    }
+}
+
+/// Checks what the request format requires of the records. Other faults are found by validation.
+fn check_format(version: i16, records: &[u8]) -> Result<(), Refusal> {
+    let stated_length = records.get(..LENGTH_PREFIX_BYTES).and_then(<[u8]>::last_chunk);
+    if stated_length.is_some_and(|length| i32::from_be_bytes(*length) < STATED_LENGTH_MIN) {
+        return Err(ErrorCode::CorruptMessage.into());
+    }
+    match Batch::split_first(records) {
+        Err(BatchError::Truncated { .. }) => Err(Refusal::new(
+            ErrorCode::InvalidRecord,
+            "the request has no complete record batch for this partition",
+        )),
+        Ok((batch, _))
+            if version < FIRST_WITH_ZSTD && batch.header.attributes.compression() == Ok(Compression::Zstd) =>
+        {
+            Err(ErrorCode::UnsupportedCompressionType.into())
+        }
+        _ => Ok(()),
     }
 }
 

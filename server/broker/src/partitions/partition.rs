@@ -47,6 +47,8 @@ pub(crate) struct Slice {
     pub(crate) ends: Option<Ends>,
     /// Nothing was read, because the disk would have had to be waited for.
     pub(crate) on_disk: bool,
+    /// Committed records follow: the read stopped at a size limit or at the end of a segment.
+    pub(crate) has_more: bool,
 }
 
 /// A place in the log, as ListOffsets tells it.
@@ -109,9 +111,12 @@ pub(crate) struct Partition {
     internal: bool,
     state: Mutex<State>,
     home: ArcSwap<Home>,
+    /// A copy of the log's options, for validation without the lock.
+    options: ArcSwap<LogOptions>,
     high_watermark: AtomicI64,
     leader_epoch: AtomicI64,
     appended_bytes: AtomicU64,
+    replicas: AtomicU64,
     in_sync_replicas: AtomicU64,
     in_sync_replicas_min: AtomicU64,
     /// Deleted, or the node is going down.
@@ -129,6 +134,7 @@ pub(crate) struct PartitionParts {
     pub(crate) topic_id: Uuid,
     pub(crate) index: PartitionIndex,
     pub(crate) replica: Replica<LogDisk>,
+    pub(crate) replicas: usize,
     pub(crate) in_sync_replicas: usize,
     pub(crate) in_sync_replicas_min: usize,
     pub(crate) flusher: Arc<Flusher>,
@@ -141,6 +147,7 @@ impl Partition {
             topic_id,
             index,
             replica,
+            replicas,
             in_sync_replicas,
             in_sync_replicas_min,
             flusher,
@@ -151,9 +158,11 @@ impl Partition {
             topic_id,
             index,
             home: ArcSwap::from_pointee(Home::of(&replica)),
+            options: ArcSwap::from_pointee(replica.log().options().clone()),
             high_watermark: AtomicI64::new(replica.high_watermark().get()),
             leader_epoch: AtomicI64::new(replica.leader_epoch().get().into()),
             appended_bytes: AtomicU64::new(0),
+            replicas: AtomicU64::new(replicas as u64),
             in_sync_replicas: AtomicU64::new(in_sync_replicas as u64),
             in_sync_replicas_min: AtomicU64::new(in_sync_replicas_min as u64),
             closed: AtomicBool::new(false),
@@ -187,6 +196,10 @@ impl Partition {
             topic: self.topic.clone(),
             partition: self.index,
         }
+    }
+
+    pub(crate) fn options(&self) -> Arc<LogOptions> {
+        self.options.load_full()
     }
 
     /// Where the next record will be.
@@ -285,7 +298,7 @@ impl Partition {
             self.check_in_sync_replicas()?;
         }
         let produced = Produced {
-            batch,
+            batch: batch.into(),
             wait: wait_for_all,
         };
         let mut outcomes = self.append_all(&[produced], origin, now);
@@ -313,9 +326,9 @@ impl Partition {
         } = &mut *state;
         let mut size = 0;
         let outcomes = replica.append_all(produced, origin, now, effects);
-        let outcomes = outcomes.into_iter().zip(produced).map(|(outcome, produced)| {
+        let outcomes = outcomes.into_iter().map(|outcome| {
             let (appended, waiter) = outcome?;
-            size += produced.batch.len() as u64;
+            size += appended.size_bytes as u64;
             let committed = waiter.map(|waiter| {
                 let (sender, committed) = oneshot::channel();
                 waiting.insert(waiter, Waiting::Producer(sender));
@@ -337,7 +350,9 @@ impl Partition {
     /// # Errors
     /// NOT_ENOUGH_REPLICAS where fewer are in sync than a producer that waits for all may count on.
     pub(crate) fn check_in_sync_replicas(&self) -> Result<(), Refusal> {
-        let least = self.in_sync_replicas_min.load(Ordering::Acquire);
+        // As in Kafka, `min.insync.replicas` never requires more replicas than the partition has.
+        let configured = self.in_sync_replicas_min.load(Ordering::Acquire);
+        let least = configured.min(self.replicas.load(Ordering::Acquire));
         match self.in_sync_replicas.load(Ordering::Acquire) < least {
             true => Err(ErrorCode::NotEnoughReplicas.into()),
             false => Ok(()),
@@ -362,11 +377,13 @@ impl Partition {
                 records: read.bytes,
                 ends: Some(ends),
                 on_disk: false,
+                has_more: read.next_offset < ends.high_watermark,
             }),
             Err(storage::ReadError::WouldBlock) => Ok(Slice {
                 records: Bytes::new(),
                 ends: Some(ends),
                 on_disk: true,
+                has_more: false,
             }),
             Err(error) => Err(error.into()),
         }
@@ -490,9 +507,10 @@ impl Partition {
     }
 
     /// The controller has elected this node again, or the in-sync replicas have changed.
-    pub(crate) fn set_leadership(&self, leader_epoch: LeaderEpoch, in_sync_replicas: usize) {
+    pub(crate) fn set_leadership(&self, leader_epoch: LeaderEpoch, replicas: usize, in_sync_replicas: usize) {
         self.lock().replica.set_leader_epoch(leader_epoch);
         self.leader_epoch.store(leader_epoch.get().into(), Ordering::Release);
+        self.replicas.store(replicas as u64, Ordering::Release);
         self.in_sync_replicas.store(in_sync_replicas as u64, Ordering::Release);
     }
 
@@ -500,6 +518,7 @@ impl Partition {
     pub(crate) fn reconfigure(self: &Arc<Self>, options: LogOptions) {
         let mut state = self.lock();
         let State { replica, effects, .. } = &mut *state;
+        self.options.store(Arc::new(options.clone()));
         replica.set_options(options, effects);
         self.carry_out(state);
     }

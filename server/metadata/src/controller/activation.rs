@@ -43,6 +43,9 @@ impl Controller {
         }
         if is_empty {
             records.extend(self.founding_records(bootstrap));
+        } else {
+            // A broker starts retention only after it has registered, which comes later in the log.
+            records.extend(self.repair_internal_topics());
         }
         Outcome { records, response: () }
     }

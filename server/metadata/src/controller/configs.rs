@@ -11,6 +11,7 @@ use protocol::messages::incremental_alter_configs_response::{
     AlterConfigsResourceResponse, IncrementalAlterConfigsResponse,
 };
 
+use super::internal_topics::check_cleanup_policy;
 use super::{Controller, Outcome, Refusal, check_batch};
 use crate::config_keys::{Change, Operation, Target, alter};
 use crate::image::{ConfigResource, ConfigResourceType};
@@ -94,6 +95,7 @@ impl Controller {
                 return Err(Refusal::new(ErrorCode::InvalidConfig, message));
             }
             self.check_eligible_leader_replicas(&resource, &name, value.is_some())?;
+            check_cleanup_policy(&resource, &name, value.as_deref())?;
             records.push(config_record(&resource, name, value));
         }
         if self.image().features.has_eligible_leader_replicas() {
@@ -154,7 +156,7 @@ impl Controller {
     }
 }
 
-fn config_record(resource: &ConfigResource, name: String, value: Option<String>) -> MetadataRecord {
+pub(super) fn config_record(resource: &ConfigResource, name: String, value: Option<String>) -> MetadataRecord {
     ConfigRecord {
         resource_type: resource.kind.wire(),
         resource_name: resource.name.clone(),

@@ -17,6 +17,7 @@ mod brokers;
 mod configs;
 mod golden;
 mod in_sync;
+mod internal_topics;
 mod partitions;
 mod reassignment;
 mod replaying;

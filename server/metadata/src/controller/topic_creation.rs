@@ -83,6 +83,8 @@ impl Controller {
 
     fn create_topic(&self, topic: &CreatableTopic, context: &mut OpContext<'_>) -> Result<NewTopic, Refusal> {
         self.check_name(&topic.name)?;
+        let internal = self.complete_internal_topic(topic);
+        let topic = internal.as_ref().unwrap_or(topic);
         let configs = self.check_configs(topic)?;
         let assignments = self.assignments(topic, context)?;
         let topic_id = context.entropy.uuid();

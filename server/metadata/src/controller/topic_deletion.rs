@@ -12,6 +12,8 @@ use super::{Controller, Outcome, Refusal, check_batch};
 
 /// Versions up to this one name topics in a list of their own.
 const LAST_VERSION_OF_NAMES: i16 = 5;
+/// Older clients do not know TOPIC_DELETION_DISABLED (KIP-322).
+const FIRST_WITH_DELETION_DISABLED: i16 = 3;
 
 impl Controller {
     /// # Errors
@@ -22,7 +24,11 @@ impl Controller {
         version: i16,
     ) -> Result<Outcome<DeleteTopicsResponse>, Refusal> {
         if !self.options.topic_deletion_enabled {
-            return Err(Refusal::bare(ErrorCode::TopicDeletionDisabled));
+            return Err(Refusal::bare(if version < FIRST_WITH_DELETION_DISABLED {
+                ErrorCode::InvalidRequest
+            } else {
+                ErrorCode::TopicDeletionDisabled
+            }));
         }
         let by_name = |name: &Text| DeleteTopicState {
             name: Some(name.clone()),

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use metadata::Image;
 use metadata::image::FeaturesImage;
+use model::ErrorCode;
 use network::ApiVersionRange;
 use protocol::messages::api_versions_request::ApiVersionsRequest;
 use protocol::messages::api_versions_response::{
@@ -17,12 +18,19 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
 const FIRST_WITH_ZERO: i16 = 4;
 
 pub(crate) fn answer(
-    _request: &ApiVersionsRequest,
+    request: &ApiVersionsRequest,
     version: i16,
     served: &[ApiVersionRange],
     image: &Image,
     kraft_version: i16,
 ) -> ApiVersionsResponse {
+    // As in Kafka, only brokers compare the cluster id and node id of the request with their own.
+    if !request.is_valid(version) {
+        return ApiVersionsResponse {
+            error_code: ErrorCode::InvalidRequest.code(),
+            ..ApiVersionsResponse::default()
+        };
+    }
     let api_keys = served.iter().map(|range| ApiVersion {
         api_key: range.api_key.code(),
         min_version: *range.advertised.start(),

@@ -79,7 +79,7 @@ async fn each_request_is_told_of_its_own_batches() {
         request(1, &["a"]),
     ];
     let mut found = Vec::new();
-    for answer in handle(&broker, requests) {
+    for answer in handle(&broker, requests).await {
         found.push(outcomes(answer).await);
     }
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
@@ -92,4 +92,22 @@ async fn each_request_is_told_of_its_own_batches() {
     let named = |(topic, code, offset): (&str, i16, i64)| (topic.to_owned(), code, offset);
     let expected = expected.map(|batches| batches.into_iter().map(named).collect::<Vec<_>>());
     assert_eq!(found, expected);
+}
+
+#[tokio::test]
+async fn min_insync_replicas_is_capped_by_the_replica_count_only() {
+    let temporary = tempfile::tempdir().unwrap();
+    let broker = broker(temporary.path());
+    let partition = lead(&broker, "a", LogOptions::default(), |_| {});
+    partition.set_in_sync_replicas_min(3);
+    for (replicas, in_sync, expected) in [
+        (1, 1, ErrorCode::None),
+        (2, 1, ErrorCode::NotEnoughReplicas),
+        (2, 2, ErrorCode::None),
+        (5, 3, ErrorCode::None),
+    ] {
+        partition.set_leadership(model::LeaderEpoch::new(0), replicas, in_sync);
+        let answer = handle(&broker, vec![request(ACKS_ALL, &["a"])]).await.remove(0);
+        assert_eq!(outcomes(answer).await[0].1, expected.code());
+    }
 }

@@ -6,12 +6,12 @@ use protocol::messages::incremental_alter_configs_request::{
 
 use super::*;
 
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
+pub(super) const SET: i8 = 0;
+pub(super) const DELETE: i8 = 1;
+pub(super) const APPEND: i8 = 2;
+pub(super) const SUBTRACT: i8 = 3;
 
-fn alter(
+pub(super) fn alter(
     cluster: &mut Cluster,
     resource: (i8, &str),
     operation: i8,

@@ -1,0 +1,124 @@
+//! Writes that span several batches and fail.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use coordinator::group::{GroupRequest, TopicLookup};
+use model::Uuid;
+use protocol::messages::offset_commit_request::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use protocol::messages::offset_fetch_request::OffsetFetchRequest;
+use storage::{AppendAs, LogOptions};
+
+use super::*;
+use crate::fixture::{broker, lead};
+use crate::settings::group_config;
+
+const LOAD_WAIT_MAX: Duration = Duration::from_mins(1);
+
+struct AnyTopic;
+
+impl TopicLookup for AnyTopic {
+    fn id(&self, _: &str) -> Option<Uuid> {
+        Some(Uuid::from_bytes([1; 16]))
+    }
+
+    fn has_partition(&self, _: &str, _: i32) -> bool {
+        true
+    }
+
+    fn name(&self, _: Uuid) -> Option<String> {
+        Some("t".to_owned())
+    }
+}
+
+/// Waits until the shard is loaded. `None` is what the caller reports as NOT_COORDINATOR.
+async fn call(coordinator: &Arc<GroupCoordinator>, request: GroupRequest) -> Option<GroupResponse> {
+    let deadline = Instant::now() + LOAD_WAIT_MAX;
+    loop {
+        let answer = coordinator.hand_in(GroupCall {
+            request: &request,
+            version: 7,
+            client_id: "",
+            client_address: Ipv4Addr::LOCALHOST.into(),
+            entropy: [0; 16],
+            topics: &AnyTopic,
+        });
+        match answer {
+            Err(ErrorCode::CoordinatorLoadInProgress) if Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            answer => return answer.unwrap().await.ok(),
+        }
+    }
+}
+
+async fn committed_offsets(coordinator: &Arc<GroupCoordinator>) -> usize {
+    let request = OffsetFetchRequest {
+        group_id: "g".into(),
+        topics: None,
+        ..Default::default()
+    };
+    match call(coordinator, request.into()).await {
+        Some(GroupResponse::OffsetFetch(response)) => response.topics.iter().map(|topic| topic.partitions.len()).sum(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn after_a_partial_append_the_shard_answers_as_it_would_after_a_restart() {
+    let temporary = tempfile::tempdir().unwrap();
+    let broker = broker(temporary.path());
+    // The log has offsets left for the first batch of the write, but not for the second.
+    let partition = lead(&broker, "offsets", LogOptions::default(), |log| {
+        let now = broker.clock().now();
+        let mut builder = BatchBuilder::new(BatchOptions {
+            base_offset: Offset::new(i64::MAX - 200),
+            ..BatchOptions::default()
+        });
+        builder.append(now, None, None, &[]).unwrap();
+        log.append(&builder.build().unwrap(), AppendAs::Follower, now).unwrap();
+    });
+    let start = || {
+        GroupCoordinator::start(
+            partition.clone(),
+            group_config(&broker.settings()),
+            broker.clock().clone(),
+        )
+        .0
+    };
+    let partitions = (0..300).map(|partition_index| OffsetCommitRequestPartition {
+        partition_index,
+        committed_metadata: Some("m".repeat(4000).into()),
+        ..Default::default()
+    });
+    let commit = OffsetCommitRequest {
+        group_id: "g".into(),
+        topics: vec![OffsetCommitRequestTopic {
+            name: "t".into(),
+            partitions: partitions.collect(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let coordinator = start();
+    assert_eq!(call(&coordinator, commit.into()).await, None);
+    let served = committed_offsets(&coordinator).await;
+    assert!((1..300).contains(&served), "{served}");
+    assert_eq!(committed_offsets(&start()).await, served);
+}
+
+#[tokio::test]
+async fn a_write_with_an_oversized_record_appends_nothing() {
+    let temporary = tempfile::tempdir().unwrap();
+    let broker = broker(temporary.path());
+    let partition = lead(&broker, "offsets", LogOptions::default(), |_| {});
+    let records = [1, 2 << 20].map(|bytes| Record {
+        key: "k".into(),
+        value: Some(vec![0; bytes].into()),
+    });
+    let outcome = append(&partition, &records, broker.clock().now());
+    assert!(matches!(outcome, Err(WriteError::Refused(ErrorCode::MessageTooLarge))));
+    assert_eq!(partition.log_end_offset(), Offset::ZERO);
+}

@@ -1,0 +1,179 @@
+//! The settings of the topics in which the cluster keeps its own state.
+//!
+//! Every way to create a topic ends at the controller, so the settings are applied here. The `cleanup.policy` of these
+//! topics is fixed: with another one, retention would delete committed offsets, modules and deployments.
+
+use model::ErrorCode;
+use protocol::internal_records::metadata::MetadataRecord;
+use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+
+use super::configs::config_record;
+use super::{Controller, Refusal};
+use crate::config_keys::BrokerConfigs;
+use crate::image::{ConfigResource, ConfigResourceType};
+
+const CLEANUP_POLICY: &str = "cleanup.policy";
+
+/// Where a setting's value comes from.
+#[derive(Clone, Copy)]
+enum Source {
+    Fixed(&'static str),
+    BrokerKey(&'static str),
+}
+
+struct InternalTopic {
+    name: &'static str,
+    partitions: Source,
+    replication_factor: Source,
+    cleanup_policy: &'static str,
+    default_configs: &'static [(&'static str, Source)],
+}
+
+static INTERNAL_TOPICS: [InternalTopic; 5] = [
+    InternalTopic {
+        name: "__consumer_offsets",
+        partitions: Source::BrokerKey("offsets.topic.num.partitions"),
+        replication_factor: Source::BrokerKey("offsets.topic.replication.factor"),
+        cleanup_policy: "compact",
+        default_configs: &[
+            ("compression.type", Source::Fixed("producer")),
+            ("segment.bytes", Source::BrokerKey("offsets.topic.segment.bytes")),
+        ],
+    },
+    InternalTopic {
+        name: "__transaction_state",
+        partitions: Source::BrokerKey("transaction.state.log.num.partitions"),
+        replication_factor: Source::BrokerKey("transaction.state.log.replication.factor"),
+        cleanup_policy: "compact",
+        default_configs: &[
+            ("compression.type", Source::Fixed("uncompressed")),
+            (
+                "min.insync.replicas",
+                Source::BrokerKey("transaction.state.log.min.isr"),
+            ),
+            (
+                "segment.bytes",
+                Source::BrokerKey("transaction.state.log.segment.bytes"),
+            ),
+            ("unclean.leader.election.enable", Source::Fixed("false")),
+        ],
+    },
+    InternalTopic {
+        name: "__share_group_state",
+        partitions: Source::BrokerKey("share.coordinator.state.topic.num.partitions"),
+        replication_factor: Source::BrokerKey("share.coordinator.state.topic.replication.factor"),
+        cleanup_policy: "delete",
+        default_configs: &[
+            ("compression.type", Source::Fixed("producer")),
+            (
+                "min.insync.replicas",
+                Source::BrokerKey("share.coordinator.state.topic.min.isr"),
+            ),
+            ("retention.ms", Source::Fixed("-1")),
+            (
+                "segment.bytes",
+                Source::BrokerKey("share.coordinator.state.topic.segment.bytes"),
+            ),
+        ],
+    },
+    InternalTopic::of_plugins("__millstream_plugins"),
+    InternalTopic::of_plugins("__millstream_deployments"),
+];
+
+impl Controller {
+    /// Fills in what a request to create an internal topic leaves open, and sets its cleanup policy. Returns `None` for
+    /// other topics.
+    pub(super) fn complete_internal_topic(&self, requested: &CreatableTopic) -> Option<CreatableTopic> {
+        let internal = InternalTopic::named(&requested.name)?;
+        let layers = self.own_layers();
+        let mut topic = requested.clone();
+        if topic.assignments.is_empty() {
+            // A value that is not a number becomes 0, which topic creation refuses.
+            if topic.num_partitions == -1 {
+                topic.num_partitions = internal.partitions.value(&layers).parse().unwrap_or(0);
+            }
+            if topic.replication_factor == -1 {
+                topic.replication_factor = internal.replication_factor.value(&layers).parse().unwrap_or(0);
+            }
+        }
+        topic.configs.retain(|config| &*config.name != CLEANUP_POLICY);
+        let is_set = |name: &str| requested.configs.iter().any(|config| &*config.name == name);
+        for (name, value) in internal.configs_to_set(&layers, is_set) {
+            topic.configs.push(CreatableTopicConfig {
+                name: name.into(),
+                value: Some(value.into()),
+                ..CreatableTopicConfig::default()
+            });
+        }
+        Some(topic)
+    }
+
+    /// The records that correct stored internal topics with a wrong cleanup policy. Partition counts stay as they are,
+    /// because another count would move groups away from their committed offsets.
+    pub(super) fn repair_internal_topics(&self) -> Vec<MetadataRecord> {
+        let layers = self.own_layers();
+        let mut records = Vec::new();
+        for internal in &INTERNAL_TOPICS {
+            let resource = ConfigResource::topic(internal.name);
+            let stored = self.configs_of(&resource);
+            let is_right = stored
+                .get(CLEANUP_POLICY)
+                .is_some_and(|policy| policy == internal.cleanup_policy);
+            if is_right || self.image().topics.by_name(internal.name).is_none() {
+                continue;
+            }
+            for (name, value) in internal.configs_to_set(&layers, |name| stored.contains_key(name)) {
+                records.push(config_record(&resource, name.to_owned(), Some(value)));
+            }
+        }
+        records
+    }
+}
+
+/// Refuses a change to the cleanup policy of an internal topic.
+pub(super) fn check_cleanup_policy(resource: &ConfigResource, key: &str, value: Option<&str>) -> Result<(), Refusal> {
+    let is_policy = resource.kind == ConfigResourceType::Topic && key == CLEANUP_POLICY;
+    match InternalTopic::named(&resource.name) {
+        Some(InternalTopic {
+            name, cleanup_policy, ..
+        }) if is_policy && value != Some(cleanup_policy) => {
+            let message = format!("Internal topic {name} requires {CLEANUP_POLICY}={cleanup_policy}.");
+            Err(Refusal::new(ErrorCode::InvalidConfig, message))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl InternalTopic {
+    const fn of_plugins(name: &'static str) -> Self {
+        InternalTopic {
+            name,
+            partitions: Source::Fixed("1"),
+            replication_factor: Source::BrokerKey("offsets.topic.replication.factor"),
+            cleanup_policy: "compact",
+            // 1 MiB + 64 KiB: the pieces of a module must fit whatever `message.max.bytes` is.
+            default_configs: &[("max.message.bytes", Source::Fixed("1114112"))],
+        }
+    }
+
+    fn named(name: &str) -> Option<&'static Self> {
+        INTERNAL_TOPICS.iter().find(|topic| topic.name == name)
+    }
+
+    /// The cleanup policy, and each default that is not set already.
+    fn configs_to_set(&self, layers: &BrokerConfigs, is_set: impl Fn(&str) -> bool) -> Vec<(&'static str, String)> {
+        let mut configs = vec![(CLEANUP_POLICY, self.cleanup_policy.to_owned())];
+        let missing = self.default_configs.iter().filter(|(name, _)| !is_set(name));
+        configs.extend(missing.map(|(name, source)| (*name, source.value(layers))));
+        configs
+    }
+}
+
+impl Source {
+    fn value(self, layers: &BrokerConfigs) -> String {
+        match self {
+            Source::Fixed(value) => value.to_owned(),
+            Source::BrokerKey(key) => layers.broker_value(key).unwrap_or_default().trim().to_owned(),
+        }
+    }
+}
