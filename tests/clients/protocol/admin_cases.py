@@ -1,0 +1,104 @@
+"""ApiVersions, Metadata and administrative requests."""
+
+from batches import batch
+from broker import OPERATIONS_NOT_REQUESTED, TIMEOUT_MS, Error, error_codes
+from suite import Suite, equal, name
+
+CASES = Suite()
+TOPIC_OPERATIONS, GROUP_OPERATIONS = 3576, 3400
+
+
+def check_api_versions(listener, identity, mismatch):
+    cluster, node = identity
+    for cluster_id, node_id, software, expected in (
+        (None, -1, "test", Error.NONE),
+        (cluster, node, "test", Error.NONE),
+        (cluster, node + 1, "test", mismatch),
+        (cluster, -2, "test", mismatch),
+        ("other", node, "test", mismatch),
+        ("", node, "test", mismatch),
+        (cluster, -1, "test", Error.INVALID_REQUEST),
+        (None, node, "test", Error.INVALID_REQUEST),
+        ("other", node, "not valid", Error.INVALID_REQUEST),
+    ):
+        fields = {"ClusterId": cluster_id, "NodeId": node_id, "ClientSoftwareName": software}
+        response = listener.call("api_versions", 5, ClientSoftwareVersion="1", **fields)
+        equal((expected, expected == Error.NONE), (response["ErrorCode"], bool(response["ApiKeys"])), fields)
+
+
+@CASES.case("core")
+def api_versions_asks_for_a_rebootstrap_when_the_client_expects_another_node(broker):
+    check_api_versions(broker, broker.identity, Error.REBOOTSTRAP_REQUIRED)
+
+
+@CASES.case("core")
+def delete_records_is_refused_only_for_compact_without_delete(broker):
+    for policy in ("", "delete", "compact,delete", "compact"):
+        topic = broker.new_topic({"cleanup.policy": policy})
+        broker.append(topic, batch())
+        topics = [{"Name": topic, "Partitions": [{"Offset": 1}]}]
+        (result,) = broker.call("delete_records", 2, Topics=topics, TimeoutMs=TIMEOUT_MS)["Topics"][0]["Partitions"]
+        expected = (Error.POLICY_VIOLATION, -1) if policy == "compact" else (Error.NONE, 1)
+        equal(expected, (result["ErrorCode"], result["LowWatermark"]), f"policy {policy!r}")
+
+
+@CASES.case("groups")
+def describe_groups_reports_authorized_operations_on_request(broker):
+    group = broker.new_group(broker.new_topic())
+
+    def operations(group, version, include):
+        response = broker.call("describe_groups", version, Groups=[group], IncludeAuthorizedOperations=include)
+        return response["Groups"][0]["AuthorizedOperations"]
+
+    for version in range(3, 7):
+        equal(GROUP_OPERATIONS, operations(group, version, True), f"version {version}")
+        equal(OPERATIONS_NOT_REQUESTED, operations(group, version, False), f"version {version}")
+    equal(OPERATIONS_NOT_REQUESTED, operations(name("unknown"), 6, True), "a group with an error")
+
+
+@CASES.case("core")
+def unknown_topics_have_authorized_operations(broker):
+    topics = [{"Name": name("unknown")}, {"Name": "not valid"}]
+    for response in (
+        broker.call("metadata", 12, Topics=topics, AllowAutoTopicCreation=False, IncludeTopicAuthorizedOperations=True),
+        broker.call("describe_topic_partitions", 0, Topics=topics),
+    ):
+        equal([TOPIC_OPERATIONS] * 2, [it["TopicAuthorizedOperations"] for it in response["Topics"]], "operations")
+
+
+@CASES.case("core")
+def metadata_takes_topic_ids_from_version_12(broker):
+    topic, other = broker.new_topic(), {"Name": broker.new_topic()}
+    by_id = {"Name": None, "TopicId": broker.topic_ids[topic]}
+    for version in (10, 11):
+        for asked in (by_id, {**by_id, "Name": topic}, {"Name": None}):
+            response = broker.call("metadata", version, Topics=[asked, other])
+            equal(([Error.INVALID_REQUEST] * 2, []), (error_codes(response["Topics"]), response["Brokers"]), asked)
+    for version in (12, 13):
+        response = broker.call("metadata", version, Topics=[by_id, by_id, other])
+        equal([(topic, Error.NONE)], [(it["Name"], it["ErrorCode"]) for it in response["Topics"]], "by id")
+
+
+@CASES.case("core")
+def metadata_answers_and_creates_a_repeated_topic_once(broker):
+    topic = name("repeated")
+    equal(1, len(broker.call("metadata", 12, Topics=[{"Name": topic}] * 2)["Topics"]), "topics")
+    broker.await_leader(topic)
+
+
+@CASES.case("core")
+def describe_topic_partitions_checks_and_follows_its_cursor(broker):
+    first, second = sorted(broker.new_topic(partitions=2) for _ in range(2))
+
+    def page(topic, partition, limit=10):
+        cursor, topics = {"TopicName": topic, "PartitionIndex": partition}, [{"Name": first}, {"Name": second}]
+        response = broker.call(
+            "describe_topic_partitions", 0, Topics=topics, Cursor=cursor, ResponsePartitionLimit=limit
+        )
+        return [(it["ErrorCode"], len(it["Partitions"])) for it in response["Topics"]], response["NextCursor"]
+
+    for cursor in (("a-foreign-topic", 0), ("z-foreign-topic", 0), (first, -1)):
+        equal(([(Error.INVALID_REQUEST, 0)] * 2, None), page(*cursor), cursor)
+    equal(([(Error.NONE, 0), (Error.NONE, 2)], None), page(first, 5), "beyond the last partition")
+    equal(([(Error.NONE, 1)], {"TopicName": second, "PartitionIndex": 0}), page(first, 1, limit=1), "a full page")
+    equal(([(Error.NONE, 1)], {"TopicName": second, "PartitionIndex": 1}), page(second, 0, limit=1), "a split topic")

@@ -1,0 +1,140 @@
+"""A connection that sends raw requests, with shortcuts for the requests that many cases need."""
+
+import enum
+import functools
+import select
+import socket
+import struct
+
+from messages import Codec
+from suite import equal, eventually, name
+
+TIMEOUT_MS = 60_000
+TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
+TOPIC_OVERRIDE = 1
+LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
+OPERATIONS_NOT_REQUESTED = -(2**31)
+
+
+class Error(enum.IntEnum):
+    UNKNOWN_SERVER_ERROR = -1
+    NONE = 0
+    OFFSET_OUT_OF_RANGE = 1
+    CORRUPT_MESSAGE = 2
+    UNKNOWN_TOPIC_OR_PARTITION = 3
+    LEADER_NOT_AVAILABLE = 5
+    MESSAGE_TOO_LARGE = 10
+    RECORD_LIST_TOO_LARGE = 18
+    NOT_ENOUGH_REPLICAS = 19
+    INVALID_TIMESTAMP = 32
+    INVALID_CONFIG = 40
+    INVALID_REQUEST = 42
+    POLICY_VIOLATION = 44
+    LISTENER_NOT_FOUND = 72
+    TOPIC_DELETION_DISABLED = 73
+    UNSUPPORTED_COMPRESSION_TYPE = 76
+    INVALID_RECORD = 87
+    UNKNOWN_TOPIC_ID = 100
+    REBOOTSTRAP_REQUIRED = 129
+
+
+def error_codes(results):
+    return [result["ErrorCode"] for result in results]
+
+
+class Broker:
+    def __init__(self, address):
+        self.address = address
+        host, port = address.rsplit(":", 1)
+        self._socket = socket.create_connection((host, int(port)), timeout=TIMEOUT_MS / 1000)
+        self._stream = self._socket.makefile("rb")
+        self._codec = None
+        self.topic_ids = {}
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self._stream.close()
+        self._socket.close()
+
+    def send(self, api, version, **fields):
+        self._codec = Codec(api, version)
+        frame = self._codec.encode_request(fields)
+        self._socket.sendall(struct.pack(">i", len(frame)) + frame)
+
+    def receive(self):
+        (size,) = struct.unpack(">i", self._stream.read(4))
+        return self._codec.decode_response(self._stream.read(size))
+
+    def call(self, api, version, **fields):
+        self.send(api, version, **fields)
+        return self.receive()
+
+    def responds_within(self, seconds):
+        return bool(select.select([self._socket], [], [], seconds)[0])
+
+    @functools.cached_property
+    def identity(self):
+        """The cluster id and the node id."""
+        response = self.call("metadata", 12)
+        return response["ClusterId"], response["Brokers"][0]["NodeId"]
+
+    @functools.cached_property
+    def is_millstream(self):
+        return any(it["Name"].startswith("millstream.") for it in self._configs(BROKER_RESOURCE, str(self.identity[1])))
+
+    def overrides(self, topic):
+        configs = self._configs(TOPIC_RESOURCE, topic)
+        return {config["Name"]: config["Value"] for config in configs if config["ConfigSource"] == TOPIC_OVERRIDE}
+
+    def _configs(self, kind, resource):
+        resources = [{"ResourceType": kind, "ResourceName": resource, "ConfigurationKeys": None}]
+        return self.call("describe_configs", 4, Resources=resources)["Results"][0]["Configs"]
+
+    def create(self, topic, configs=None, **fields):
+        """Creates a topic without waiting for its leaders."""
+        configs = [{"Name": key, "Value": value} for key, value in (configs or {}).items()]
+        request = {"Name": topic, "NumPartitions": -1, "ReplicationFactor": -1, "Configs": configs, **fields}
+        (result,) = self.call("create_topics", 7, Topics=[request])["Topics"]
+        equal(Error.NONE, result["ErrorCode"], f"creating {topic}: {result['ErrorMessage']}")
+        self.topic_ids[topic] = result["TopicId"]
+
+    def new_topic(self, configs=None, partitions=1):
+        """Returns the name of a new topic once its partition 0 takes requests."""
+        topic = name("protocol")
+        self.create(topic, configs, NumPartitions=partitions, ReplicationFactor=1)
+        self.await_leader(topic)
+        return topic
+
+    def await_leader(self, topic):
+        eventually(f"{topic} is led", lambda: self.partitions(topic) and self.offset(topic, LATEST) >= 0)
+
+    def partitions(self, topic, version=12):
+        response = self.call("metadata", version, Topics=[{"Name": topic}], AllowAutoTopicCreation=False)
+        return response["Topics"][0]["Partitions"]
+
+    def offset(self, topic, timestamp):
+        topics = [{"Name": topic, "Partitions": [{"Timestamp": timestamp}]}]
+        return self.call("list_offsets", 7, ReplicaId=-1, Topics=topics)["Topics"][0]["Partitions"][0]["Offset"]
+
+    def produce(self, topic, records, version=9):
+        """Returns the result of partition 0."""
+        data = [{"Name": topic, "TopicId": self.topic_ids[topic], "PartitionData": [{"Records": records}]}]
+        response = self.call("produce", version, Acks=-1, TimeoutMs=TIMEOUT_MS, TopicData=data)
+        return response["Responses"][0]["PartitionResponses"][0]
+
+    def append(self, topic, records):
+        equal(Error.NONE, self.produce(topic, records)["ErrorCode"], f"producing to {topic}")
+
+    def new_group(self, topic):
+        """Returns the name of a new group that has committed an offset."""
+        group = name("group")
+
+        def commits():
+            self.call("find_coordinator", 3, Key=group)
+            response = self.call("offset_commit", 8, GroupId=group, Topics=[{"Name": topic, "Partitions": [{}]}])
+            return error_codes(response["Topics"][0]["Partitions"]) == [Error.NONE]
+
+        eventually(f"{group} commits", commits)
+        return group
