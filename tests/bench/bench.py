@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Millstream beside Apache Kafka 4.4.0 on this machine, in one run: `cargo xtask bench`.
 
-    bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,log] [--slow-sync MS] [--quick] [--json FILE]
-             [--check]
+    bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,validation,log] [--slow-sync MS] [--quick]
+             [--json FILE] [--check]
 
 In each round the sides run one after the other, never at once, in an order that changes from round to round, each in a
 fresh directory, warmed up, with the same clients and the same data. A figure is the median of the rounds. The exit code
@@ -29,7 +29,7 @@ import sides
 from sides import harness
 
 harness.use_venv()
-from confluent_kafka import KafkaException  # noqa: E402
+from confluent_kafka import KafkaException, libversion  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 
 import cells  # noqa: E402
@@ -43,6 +43,7 @@ PAYLOADS_PER_FILE = 1000
 LOG_BYTES_PER_VALUE_BYTE = 1.2
 LOOK_AGAIN_SECONDS = 0.005
 WARM_UP_RECORDS_PER_REQUEST = 10
+SIDE_ERRORS = (clients.ClientError, harness.ServerError, KafkaException, OSError, subprocess.CalledProcessError)
 
 
 class Bench:
@@ -133,6 +134,15 @@ class Bench:
             )
             clients.java_consumed(self.run(clients.java_consume(self.bootstrap, topic, records)).output, records)
 
+    def warm_up_codecs(self):
+        """Sends many small requests in each codec, so that Kafka's JIT compiler has seen every validation path."""
+        topic, size = "warm-up", cells.RECORD_BYTES[0]
+        self.create_topic(topic)
+        batch_bytes = size * WARM_UP_RECORDS_PER_REQUEST
+        records = self.scale.warm_up_requests * WARM_UP_RECORDS_PER_REQUEST // len(cells.VALIDATION_CODECS)
+        for codec in cells.VALIDATION_CODECS:
+            self.run(clients.json_produce(self.bootstrap, topic, codec, size, batch_bytes, records))
+
 
 def measure_side(side, options, turn, results):
     """One side's part of a round."""
@@ -152,9 +162,26 @@ def measure_side(side, options, turn, results):
         if slow.section in options.only and side in slow.measured_on:
             with running(side, options, cells.SLOW_SYNC_MS) as bench:
                 measure_cell(slow, side, bench, results)
-    except (clients.ClientError, harness.ServerError, KafkaException, OSError, subprocess.CalledProcessError) as error:
+    except SIDE_ERRORS as error:
         note(f"FAILED {side.title}: {error}")
         results.fail(cells.Start(), side, str(error))
+
+
+def measure_validation(side, options, turn, results):
+    try:
+        with running(side, options, options.slow_sync) as bench:
+            bench.warm_up_codecs()
+            for cell in rotated(cells.VALIDATION, turn * len(cells.VALIDATION) // options.rounds):
+                measure_cell(cell, side, bench, results)
+    except SIDE_ERRORS as error:
+        note(f"FAILED {side.title}: {error}")
+        for cell in cells.VALIDATION:
+            results.fail(cell, side, str(error))
+
+
+def rotated(items, steps):
+    first = steps % len(items)
+    return (*items[first:], *items[:first])
 
 
 @contextlib.contextmanager
@@ -194,7 +221,7 @@ def measure_log(options, results):
     """The log without a broker."""
     with tempfile.TemporaryDirectory(prefix="millstream-bench-log-", dir=options.directory) as directory:
         command = [log_program(), "--json", "--directory", directory, *(["--quick"] if options.quick else [])]
-        ended = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        ended = subprocess.run(command, capture_output=True, text=True)
         for line in ended.stdout.splitlines():
             measured = json.loads(line)
             results.add(cells.Log(measured["name"]), sides.LOG, cells.of_log(measured))
@@ -218,16 +245,25 @@ def versions(options):
         return {}
     ours = subprocess.run([harness.binary(), "--version"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     java = subprocess.run(["java", "-version"], check=True, stderr=subprocess.PIPE, text=True).stderr.splitlines()[0]
-    lock = (clients.LIBRDKAFKA / "Cargo.lock").read_text()
-    crate = lock.split('name = "rdkafka-sys"\nversion = "', 1)[1].split('"', 1)[0]
-    return {"millstream": ours, "kafka": "Apache Kafka 4.4.0", "librdkafka": crate.split("+")[1], "java": java}
+    found = {"millstream": ours, "kafka": "Apache Kafka 4.4.0", "java": java}
+    if options.uses_tools:
+        lock = (clients.LIBRDKAFKA / "Cargo.lock").read_text()
+        crate = lock.split('name = "rdkafka-sys"\nversion = "', 1)[1].split('"', 1)[0]
+        found["librdkafka"] = crate.split("+")[1]
+    if cells.Validation.section in options.only:
+        found["python_librdkafka"] = libversion()[0]
+    return found
 
 
 def named_versions(versions):
     if not versions:
         return []
-    clients_text = f"librdkafka {versions['librdkafka']}, Kafka 4.4.0's Java tools on {versions['java']}"
-    return [f"{versions['millstream']}; {versions['kafka']}; clients: {clients_text}"]
+    used = []
+    if "librdkafka" in versions:
+        used.append(f"librdkafka {versions['librdkafka']}, Kafka 4.4.0's Java tools")
+    if "python_librdkafka" in versions:
+        used.append(f"confluent-kafka with librdkafka {versions['python_librdkafka']}")
+    return [f"{versions['millstream']}; {versions['kafka']} on {versions['java']}; clients: {', '.join(used)}"]
 
 
 def conditions(machine, versions, options):
@@ -292,6 +328,7 @@ def arguments():
     parser.add_argument("--directory", help="where the brokers' data goes (default: the system's temporary folder)")
     options = parser.parse_args()
     options.only = options.only.split(",")
+    options.uses_tools = not cells.TOOL_SECTIONS.isdisjoint(options.only)
     options.rounds = options.rounds or (1 if options.quick else 3)
     options.directory = options.directory or tempfile.gettempdir()
     options.scale = cells.Scale(options.quick, options.slow_sync > 0)
@@ -308,13 +345,15 @@ def set_up(options):
         subprocess.run(build, check=True, cwd=harness.ROOT)
     if options.only == [cells.Log.section]:
         return
-    subprocess.run([clients.TESTS / "setup", "packages", "kafka", "librdkafka"], check=True)
+    subprocess.run([clients.TESTS / "setup", "packages", "kafka"], check=True)
     if "MILLSTREAM" not in os.environ:
         build = ["cargo", "build", "--release", "--package", "millstream"]
         subprocess.run(build, check=True, cwd=harness.ROOT)
     if not harness.binary().exists():
         raise SystemExit(f"there is no {harness.binary()}")
-    sides.build_floor()
+    if options.uses_tools:
+        subprocess.run([clients.TESTS / "setup", "librdkafka"], check=True)
+        sides.build_floor()
 
 
 def main():
@@ -324,11 +363,12 @@ def main():
     begin = time.monotonic()
     machine, named, results = measure.machine(options.directory), versions(options), report.Results()
     for turn in range(options.rounds):
-        compared = (*sides.SIDES, *sides.FLOORS)
-        first = turn % len(compared)
-        for side in (*compared[first:], *compared[:first]) if options.only != [cells.Log.section] else ():
+        for side in rotated((*sides.SIDES, *sides.FLOORS), turn) if options.uses_tools else ():
             note(f"round {turn + 1} of {options.rounds}: {side.title}")
             measure_side(side, options, turn, results)
+        for side in rotated(cells.Validation.measured_on, turn) if cells.Validation.section in options.only else ():
+            note(f"round {turn + 1} of {options.rounds}: validation, {side.title}")
+            measure_validation(side, options, turn, results)
         if cells.Log.section in options.only:
             note(f"round {turn + 1} of {options.rounds}: {sides.LOG.title}")
             measure_log(options, results)

@@ -8,7 +8,9 @@ import measure
 import sides
 
 KIB = 1024
-SECTIONS = ("produce", "consume", "latency", "start", "slow-sync", "log")
+SECTIONS = ("produce", "consume", "latency", "start", "slow-sync", "validation", "log")
+# These sections use librdkafka built from source, the Java tools and the floors.
+TOOL_SECTIONS = {"produce", "consume", "latency", "start", "slow-sync"}
 JAVA, LIBRDKAFKA = "Java", "librdkafka"
 RECORD_BYTES = (100, KIB)
 # Records a cell: a second or two of a client's work, so that what a connection costs does not count.
@@ -22,6 +24,8 @@ PRODUCE_RECORDS = {
     (JAVA, KIB, 128): 200_000,
     (JAVA, KIB, 16): 60_000,
 }
+VALIDATION_RECORDS = {100: 600_000, KIB: 150_000}
+VALIDATION_CODECS = ("none", "lz4", "zstd")
 CONSUME_RECORDS = {100: 3_000_000, KIB: 500_000}
 # Requests after which Kafka's CPU time for one hardly falls any more: its compiler is through with the hot paths.
 WARM_UP_REQUESTS = 60_000
@@ -87,6 +91,28 @@ class Produce:
             rate_of = clients.librdkafka_produced
         load = bench.run_producer(command, topic, records * self.record_bytes)
         return throughput(load, rate_of(load.output, records), records, self.record_bytes)
+
+
+@dataclasses.dataclass(frozen=True)
+class Validation:
+    codec: str
+    record_bytes: int
+    batch_kib: int
+
+    section = "validation"
+    measured_on = (*sides.VALIDATING, sides.KAFKA)
+
+    def labels(self):
+        return self.codec, bytes_text(self.record_bytes), f"{self.batch_kib} KiB"
+
+    def measure(self, bench):
+        topic = f"validation-{self.codec}-{self.record_bytes}"
+        bench.create_topic(topic)
+        size, records = self.record_bytes, bench.scale.records(VALIDATION_RECORDS[self.record_bytes])
+        command = clients.json_produce(bench.bootstrap, topic, self.codec, size, self.batch_kib * KIB, records)
+        load = bench.run_producer(command, topic, records * size)
+        stored = sum(path.stat().st_size for path in (bench.server.log_directory / f"{topic}-0").glob("*.log"))
+        return {**throughput(load, float(load.output), records, size), "compression_ratio": records * size / stored}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -230,6 +256,7 @@ PRODUCE = [
     for acks in ("1", "all")
     for batch_kib in (128, 16)
 ]
+VALIDATION = [Validation(codec, *sizes) for sizes in ((100, 16), (KIB, 128)) for codec in VALIDATION_CODECS]
 CONSUME = [Consume(client, record_bytes) for client in (LIBRDKAFKA, JAVA) for record_bytes in RECORD_BYTES]
 LATENCY = [Latency(rate, linger) for linger in LATENCY_LINGERS_MS for rate in LATENCY_RATES]
 

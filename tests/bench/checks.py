@@ -194,13 +194,20 @@ class Verdicts(unittest.TestCase):
 
 
 class Tables(unittest.TestCase):
+    def test_both_validation_modes_are_compared_with_kafka(self):
+        results = report.Results()
+        for side, seconds in zip(cells.Validation.measured_on, (2.0, 1.0, 4.0)):
+            results.add(cells.VALIDATION[0], side, {**throughput(seconds), "compression_ratio": 3.0})
+        self.assertEqual(["0.50×", "0.25×"], report.validation_table(results)[2].split()[-2:])
+
     def test_every_cell_is_shown_under_its_mode(self):
         lines = report.tables(produced(1.0, 4.0), cells.SECTIONS)
         text = "\n".join(lines)
         for cell in (*cells.PRODUCE, *cells.CONSUME, *cells.LATENCY):
             self.assertTrue(any(all(label in line for label in cell.labels()) for line in lines), cell)
         for side in sides.SIDES:
-            self.assertEqual(4 + (side in cells.SlowSync.measured_on), text.count(side.title))
+            further_tables = sum(side in cell.measured_on for cell in (cells.SlowSync, cells.Validation))
+            self.assertEqual(4 + further_tables, text.count(side.title))
         self.assertEqual(3 * len(cells.PRODUCE), text.count("0.25×"))
 
     def test_a_log_bench_without_bytes_shows_only_its_calls(self):

@@ -8,6 +8,7 @@ import pathlib
 import re
 import resource
 import subprocess
+import sys
 import time
 
 import measure
@@ -88,6 +89,11 @@ def librdkafka_produced(output, records):
     if not found or int(found[-1][0]) != records or int(found[-1][1]) != 0:
         raise ClientError(f"librdkafka did not deliver {records} records: {output[-600:].strip()}")
     return float(found[-1][2])
+
+
+def json_produce(bootstrap, topic, codec, record_bytes, batch_bytes, records):
+    script = TESTS / "bench" / "json_producer.py"
+    return [sys.executable, script, bootstrap, topic, codec, record_bytes, batch_bytes, records]
 
 
 def java_produce(bootstrap, topic, payload_file, records, acks, batch_bytes):

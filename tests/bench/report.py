@@ -146,6 +146,19 @@ def throughput_table(results, rows):
     return table(len(rows[0].labels()), groups, lines)
 
 
+def validation_table(results):
+    metrics = ("cpu_seconds_per_gib", "cpu_seconds_per_million")
+    compared = cells.Validation.measured_on
+    groups = [Group("compression", ["ratio"]), *(Group(side.title, ["s/GiB", "s/M"]) for side in compared)]
+    groups.append(Group("CPU to Kafka's", [side.key for side in sides.VALIDATING]))
+    lines = []
+    for row in cells.VALIDATION:
+        figures = [results.text(row, side, metric) for side in compared for metric in metrics]
+        ratios = [ratio_text(results.ratio(row, side, metrics[0])) for side in sides.VALIDATING]
+        lines.append([*row.labels(), results.text(row, sides.KAFKA, "compression_ratio"), *figures, *ratios])
+    return table(3, groups, lines)
+
+
 def latency_table(results):
     metrics = ("p50_ms", "p99_ms", "broker_cores")
     groups = [*side_groups(["p50", "p99", "cores"]), ratio_group("p50 to Kafka's"), ratio_group("p99 to Kafka's")]
@@ -230,6 +243,9 @@ def tables(results, sections):
         more = f"where each sync takes {cells.SLOW_SYNC_MS} ms more"
         lines += ["", f"acks=all, ms, {more}; a record under way for each partition"]
         lines += slow_sync_table(results)
+    if "validation" in sections:
+        lines += ["", "Validation: broker CPU per GiB of uncompressed JSON values and per million records; acks=1"]
+        lines += validation_table(results)
     if "log" in sections:
         lines += ["", "The log alone: no broker, one thread; a call is a batch, a fetch, a look-up, a record, an open"]
         lines += log_table(results)

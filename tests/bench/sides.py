@@ -40,6 +40,11 @@ REPLICATED = Side("replicated", "Millstream, replicated", (("millstream.acks.dur
 KAFKA_FSYNC = Side("kafka-fsync", "Kafka, fsync", (("log.flush.interval.messages", "1"),), kind="kafka")
 KAFKA = Side("kafka", "Kafka, page cache", kind="kafka")
 SIDES = (FSYNC, REPLICATED, KAFKA_FSYNC, KAFKA)
+# Like Kafka's defaults, these two leave records in the page cache, so that syncs do not hide the cost of validation.
+VALIDATING = tuple(
+    Side(mode, f"Millstream, {mode}", (*REPLICATED.settings, ("millstream.produce.validation", mode)))
+    for mode in ("records", "batch")
+)
 # No brokers: floor/floor.rs receives and writes, reads and sends, and does nothing else.
 FLOOR_FSYNC = Side("floor-fsync", "floor, fsync", (("mode", "fsync"),), kind="floor")
 FLOOR = Side("floor", "floor", (("mode", "none"),), kind="floor")
