@@ -91,7 +91,9 @@ const SNAPPY_RATIO_MAX: usize = 22;
 /// The levels that Kafka's producer uses unless told.
 const ZSTD_LEVEL_DEFAULT: i32 = 3;
 /// What is read at a time where everything is wanted.
-const CHUNK_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
+/// Buffers grow by a copy of this. `Vec::resize` writes byte by byte in unoptimized builds, which dominates test time.
+pub(super) static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
 
 /// Compresses `input`; `level` is the codec's own (gzip 1–9, zstd up to 22; the other codecs have none).
 ///
@@ -147,7 +149,7 @@ pub fn decompress(compression: Compression, input: &[u8], limit: DecompressionLi
     let mut output = Vec::new();
     loop {
         let filled = output.len();
-        output.resize(filled + CHUNK_BYTES, 0);
+        output.extend_from_slice(&ZEROS);
         let read = decompressor.read_some(&mut output[filled..])?;
         output.truncate(filled + read);
         if read == 0 {

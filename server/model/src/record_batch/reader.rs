@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
+use super::compression::ZEROS;
 use super::short_record::ShortRecord;
 use super::varint::{VARINT_BYTES_MAX, take_varint, take_varlong};
 use super::{Batch, BatchError, BatchHeader, Compression, DecompressionLimit, Decompressor, TimestampType, decompress};
@@ -14,8 +15,6 @@ use crate::{Offset, Timestamp};
 
 /// The least a record can take: its length, attributes, two deltas, two null lengths, no headers.
 const RECORD_BYTES_MIN: usize = 7;
-/// What the streaming reader asks of a codec at a time.
-const FILL_BYTES: usize = 16 << 10;
 
 /// One record, borrowed from the bytes of its batch (or from the buffer of a [`RecordReader`]).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -332,7 +331,7 @@ fn fill(decompressor: &mut Decompressor<'_>, buffer: &mut Vec<u8>, start: &mut u
     buffer.drain(..*start);
     *start = 0;
     let filled = buffer.len();
-    buffer.resize(filled + FILL_BYTES, 0);
+    buffer.extend_from_slice(&ZEROS);
     let read = decompressor.read_some(&mut buffer[filled..]);
     buffer.truncate(filled + *read.as_ref().unwrap_or(&0));
     read
