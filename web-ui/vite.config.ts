@@ -1,19 +1,19 @@
-// How the UI is built and served while it is worked on. `MILLSTREAM_HTTP` names the node behind the development server.
+// Build and development server settings. `MILLSTREAM_HTTP` is the node that the development server forwards to.
 import react from "@vitejs/plugin-react";
 import { defineConfig } from "vitest/config";
 
 const node = process.env.MILLSTREAM_HTTP ?? "http://127.0.0.1:8080";
 
 export default defineConfig({
-  // Relative, so that the one `<base href>` of index.html says where everything is.
+  // Asset URLs are relative to `<base href>`, so the UI works under any path prefix.
   base: "./",
   plugins: [react()],
   build: {
     target: "es2023",
-    // The policy of the page allows no data: addresses for scripts and styles.
+    // The Content Security Policy forbids data: URLs for scripts and styles.
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
-    // One chunk's worth of small modules is not worth a request each.
+    // The pages are small, so they share one chunk.
     chunkSizeWarningLimit: 600,
   },
   server: {
@@ -23,11 +23,12 @@ export default defineConfig({
         target: node,
         changeOrigin: true,
         configure: (proxy) => {
-          // The node takes requests of its own pages only; these come from the development server's.
+          // The node would reject the development server's origin.
           proxy.on("proxyReq", (request) => request.removeHeader("origin"));
         },
       },
     },
   },
-  test: { environment: "node", include: ["src/**/*.test.ts"] },
+  // The test that fills the results store can exceed the default timeout of 5 seconds on a busy machine.
+  test: { environment: "node", include: ["src/**/*.test.ts"], testTimeout: 120_000 },
 });

@@ -1,10 +1,10 @@
-// What the page of a processor's results shows, page by page: page-results.mjs BASE_URL PROCESSOR RECORDS
+// Prints every row of a processor's Results tab as a line of JSON: page-results.mjs BASE_URL PROCESSOR RECORDS
 //
-// Waits until the page has read so many records, then prints each row as a line of JSON.
+// Waits until the tab has read RECORDS records.
 import { Browser, WAIT_MS } from "../clients/browser/browser.js";
 
 const CAUGHT_UP_MS = 300_000;
-/** How many pages are turned before what they showed is handed over. */
+/** The number of table pages read per call into the browser. */
 const PAGES_PER_CALL = 50;
 
 const [base, processor, records] = process.argv.slice(2);
@@ -14,11 +14,10 @@ try {
   await page.locator(`[data-results="caught-up"][data-records="${records}"]`).waitFor({ timeout: CAUGHT_UP_MS });
   const pages = Number(await page.locator("[data-pages]").getAttribute("data-pages"));
   for (let from = 1; from <= pages; from += PAGES_PER_CALL) {
-    // The first page of each turn is turned to as a person does it. A hand takes a tenth of a second for that, so the
-    // others are turned from within, one after the other all the same.
+    // A real click takes about 100 ms, so only the first page of each batch uses one. The rest are clicked by script.
     if (from > 1) await page.getByRole("button", { name: "Next page" }).click();
     const until = Math.min(from + PAGES_PER_CALL - 1, pages);
-    const rows = await page.evaluate(shown, { from, until, pages, waitMs: WAIT_MS });
+    const rows = await page.evaluate(readPages, { from, until, pages, waitMs: WAIT_MS });
     process.stdout.write(rows.map((row) => `${JSON.stringify(row)}\n`).join(""));
   }
   const findings = browser.findings();
@@ -27,11 +26,11 @@ try {
   await browser.close();
 }
 
-/** Runs in the page: the rows of these pages, each read when it is shown. */
-async function shown({ from, until, pages, waitMs }) {
+/** Runs in the browser. Steps through the given pages and returns their rows. */
+async function readPages({ from, until, pages, waitMs }) {
   const rows = [];
   for (let number = from; number <= until; number += 1) {
-    await isShown(`[data-page="${number}"][data-pages="${pages}"]`);
+    await waitFor(`[data-page="${number}"][data-pages="${pages}"]`);
     for (const { dataset } of document.querySelectorAll("tr[data-result]")) {
       rows.push({
         key: dataset.key,
@@ -49,7 +48,7 @@ async function shown({ from, until, pages, waitMs }) {
     return [...document.querySelectorAll("button")].find((button) => button.textContent === "Next page");
   }
 
-  function isShown(selector) {
+  function waitFor(selector) {
     if (document.querySelector(selector) !== null) return Promise.resolve();
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => reject(new Error(`${selector} does not appear`)), waitMs);

@@ -1,3 +1,4 @@
+// Entry point: sets up the query cache and the router.
 import { QueryClient, QueryClientProvider } from "@tanstack/react-query";
 import { RouterProvider } from "@tanstack/react-router";
 import { StrictMode } from "react";
@@ -12,15 +13,18 @@ pinBase();
 const queries = new QueryClient({
   defaultOptions: {
     queries: {
-      // What the node refuses it refuses again.
+      // Retry only requests that got no error response from the server.
       retry: (failures, error) => failures < 2 && !(error instanceof ProblemError),
       staleTime: 2000,
+      // A local or port-forwarded server is reachable even when the browser reports being offline.
+      networkMode: "always",
     },
+    mutations: { networkMode: "always" },
   },
 });
 
 const root = document.getElementById("root");
-if (root === null) throw new Error("the page has no place for the UI");
+if (root === null) throw new Error("index.html has no #root element");
 createRoot(root).render(
   <StrictMode>
     <QueryClientProvider client={queries}>

@@ -1,6 +1,6 @@
-// The newest rows of a stream: a bounded ring outside of React, which is told at most once a frame.
+// A bounded ring of a stream's newest rows. It lives outside React and notifies subscribers at most once per frame.
 //
-// While it is paused what is shown stands still; rows go on coming in behind it and are counted.
+// While it is paused, the view is frozen. New rows are still stored and counted.
 
 export const RING_ROWS_MAX = 2000;
 const RATE_SECONDS = 5;
@@ -9,9 +9,9 @@ export interface RingView<Row> {
   /** Newest first. */
   rows: Row[];
   isPaused: boolean;
-  /** Rows that came while it is paused. */
+  /** Rows received while paused. */
   waiting: number;
-  /** Rows that came since the stream began. */
+  /** Rows received since the stream started. */
   total: number;
 }
 
@@ -23,7 +23,7 @@ export class Ring<Row> {
   private view: RingView<Row> = { rows: [], isPaused: false, waiting: 0, total: 0 };
   private listeners = new Set<() => void>();
   private isDirty = false;
-  /** Rows by the second they came in. */
+  /** Row counts by second of arrival. */
   private seconds = new Map<number, number>();
   private readonly schedule: (change: () => void) => void;
 
@@ -45,7 +45,7 @@ export class Ring<Row> {
     this.changed();
   }
 
-  /** Rows a second, over the last whole seconds. */
+  /** Rows per second, averaged over the last complete seconds. */
   rate(now: number): number {
     const current = Math.trunc(now / 1000);
     let count = 0;

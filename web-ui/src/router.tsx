@@ -1,4 +1,4 @@
-// Every page and what its address may say.
+// The routes and their query parameters.
 import { createRootRoute, createRoute, createRouter, Link, redirect } from "@tanstack/react-router";
 import { uiRoot } from "./base";
 import { MessagesPage } from "./messages/MessagesPage";
@@ -8,10 +8,11 @@ import { Empty, ProblemNotice } from "./parts/Notice";
 import { Shell } from "./parts/Shell";
 import { LogsPage } from "./processors/LogsPage";
 import { logsSearch } from "./processors/logs";
-import { ProcessorPage, ProcessorStatus } from "./processors/ProcessorPage";
+import { ProcessorPage } from "./processors/ProcessorPage";
 import { ProcessorsPage, processorsSearch } from "./processors/ProcessorsPage";
 import { ResultsPage } from "./processors/ResultsPage";
 import { resultsSearch } from "./processors/results";
+import { StatusPage } from "./processors/StatusPage";
 import { parseSearch, stringifySearch, textOf, zoneOf } from "./search";
 import { ConfigsPage } from "./topics/ConfigsPage";
 import { PartitionsPage } from "./topics/PartitionsPage";
@@ -23,7 +24,7 @@ const root = createRootRoute({
   validateSearch: zoneOf,
   notFoundComponent: () => (
     <Empty>
-      <h1>There is no such page</h1>
+      <h1>Page not found</h1>
       <Link to="/">Overview</Link>
     </Empty>
   ),
@@ -67,7 +68,7 @@ export const processor = createRoute({
   path: "/processors/$processor",
   component: ProcessorPage,
 });
-const status = createRoute({ getParentRoute: () => processor, path: "/", component: ProcessorStatus });
+const status = createRoute({ getParentRoute: () => processor, path: "/", component: StatusPage });
 const logs = createRoute({
   getParentRoute: () => processor,
   path: "/logs",
@@ -92,7 +93,7 @@ export const router = createRouter({
   basepath: uiRoot.pathname,
   parseSearch,
   stringifySearch,
-  defaultErrorComponent: ({ error }) => <ProblemNotice error={error} what="This page broke" />,
+  defaultErrorComponent: ({ error }) => <ProblemNotice error={error} title="Could not display this page" />,
 });
 
 declare module "@tanstack/react-router" {

@@ -1,5 +1,5 @@
-// What stands behind the question mark of an address: names and texts, read by each page into what it understands.
-// Anything else is left out, so that an old or mistyped address still opens its page.
+// Parses and writes query strings. Each page picks the parameters it knows and ignores the rest, so an old or mistyped
+// URL still opens.
 import type { Zone } from "./time";
 
 type Raw = Record<string, unknown>;
@@ -13,7 +13,8 @@ export function stringifySearch(search: Raw): string {
   for (const [name, value] of Object.entries(search)) {
     if (value !== undefined && value !== null && value !== "") parameters.set(name, String(value));
   }
-  const text = parameters.toString();
+  // A cursor has one comma per partition. Escaping them could push the URL past a proxy's length limit.
+  const text = parameters.toString().replaceAll("%2C", ",");
   return text === "" ? "" : `?${text}`;
 }
 
@@ -30,10 +31,10 @@ export function textOf(raw: Raw, name: string): string | undefined {
   return typeof value === "string" && value !== "" ? value : undefined;
 }
 
-export function countOf(raw: Raw, name: string, most = Number.MAX_SAFE_INTEGER): number | undefined {
+export function countOf(raw: Raw, name: string, max = Number.MAX_SAFE_INTEGER): number | undefined {
   const text = String(raw[name] ?? "");
   const count = /^\d+$/.test(text) ? Number(text) : Number.NaN;
-  return Number.isSafeInteger(count) && count <= most ? count : undefined;
+  return Number.isSafeInteger(count) && count <= max ? count : undefined;
 }
 
 export function oneOf<Value extends string>(raw: Raw, name: string, values: readonly Value[]): Value | undefined {

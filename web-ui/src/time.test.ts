@@ -12,7 +12,7 @@ describe("times", () => {
     expect(formatTime(0, "utc")).toBe("1970-01-01 00:00:00.000Z");
   });
 
-  it("are local with the offset of their day", () => {
+  it("use the zone offset in effect on that day", () => {
     process.env.TZ = "Europe/Berlin";
     expect(formatTime(Date.UTC(2001, 0, 14, 23, 15), "local")).toBe("2001-01-15 00:15:00.000+01:00");
     expect(formatTime(Date.UTC(2001, 6, 14, 23, 15), "local")).toBe("2001-07-15 01:15:00.000+02:00");
@@ -20,22 +20,26 @@ describe("times", () => {
     expect(formatTime(0, "local")).toBe("1969-12-31 20:30:00.000-03:30");
   });
 
-  it("survive their field in both zones", () => {
+  it("round-trip through an input in both zones", () => {
     process.env.TZ = "Asia/Kathmandu";
     for (const zone of ["utc", "local"] as const) {
       const millis = Date.UTC(2026, 10, 29, 21, 17, 3, 42);
       expect(timeOfField(fieldOfTime(millis, zone), zone)).toBe(millis);
     }
     expect(timeOfField("2026-11-29T21:17", "utc")).toBe(Date.UTC(2026, 10, 29, 21, 17));
-    for (const text of ["", "soon", "2026-13-01T00:00", "5"]) expect(timeOfField(text, "utc"), text).toBeNull();
+    for (const text of ["", "soon", "2026-13-01T00:00", "5.5"]) expect(timeOfField(text, "utc"), text).toBeNull();
   });
 
-  it("past what a date holds stay numbers", () => {
+  it("that are not dates keep every digit", () => {
+    for (const millis of [-1, 1_700_000_000_123_456, 1_700_000_000_123_456_789n, 2n ** 63n - 1n, -(2n ** 63n)]) {
+      expect(formatTime(millis, "local")).toBe(`${millis} ms`);
+      expect(timeOfField(fieldOfTime(millis, "utc"), "utc")).toBe(millis);
+    }
     expect(formatTime(9_007_199_254_740_991, "utc")).toBe("9007199254740991 ms");
   });
 });
 
-it("durations take the largest unit in which they are whole", () => {
+it("durations use the largest unit that divides them", () => {
   expect([3_600_000, 900_000, 7_776_000_000, 1500, 5_400_000, 0].map(formatDuration)).toEqual([
     "1 h",
     "15 min",

@@ -1,44 +1,64 @@
-// Times as people read them: always with milliseconds, hours from 00 to 23, and the zone said.
+// Formats times, durations and sizes. Times always have milliseconds, a 24-hour clock and a zone.
 
 export type Zone = "utc" | "local";
+
+/** Milliseconds since 1970. Producers can set any 64-bit value; one that a number would round is a bigint. */
+export type Millis = number | bigint;
+
+/** Returns null if the text is not an integer of at most 19 digits. */
+export function parseMillis(text: string | null | undefined): Millis | null {
+  if (typeof text !== "string" || !/^-?\d{1,19}$/.test(text)) return null;
+  const number = Number(text);
+  return Number.isSafeInteger(number) ? number : BigInt(text);
+}
+
+export function compareMillis(a: Millis, b: Millis): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
 
 const two = (number: number) => String(number).padStart(2, "0");
 const three = (number: number) => String(number).padStart(3, "0");
 
-/** What is past what a date can hold is shown as its number. */
-const MILLIS_MAX = 8_640_000_000_000_000;
+const DATE_MS_MIN = Date.UTC(1900, 0, 1);
+const DATE_MS_MAX = Date.UTC(10_000, 0, 1) - 1;
+/** Kafka's value for a record without a timestamp. */
+export const NO_TIMESTAMP = -1;
+
+/** False for values such as microsecond and nanosecond timestamps, which are shown as numbers. */
+export function isDate(millis: Millis): boolean {
+  return millis >= DATE_MS_MIN && millis <= DATE_MS_MAX && millis !== NO_TIMESTAMP;
+}
 
 function parts(millis: number, zone: Zone): [date: string, time: string, offset: string] {
-  // The local time is the UTC time of a moment that lies the zone's offset later.
+  // Shift by the zone's offset, then read the UTC fields.
   const offsetMinutes = zone === "utc" ? 0 : -new Date(millis).getTimezoneOffset();
   const date = new Date(millis + offsetMinutes * 60_000);
-  const year = date.getUTCFullYear();
-  const shownYear = year >= 0 && year <= 9999 ? String(year).padStart(4, "0") : String(year);
   const minutes = Math.abs(offsetMinutes);
   return [
-    `${shownYear}-${two(date.getUTCMonth() + 1)}-${two(date.getUTCDate())}`,
+    `${date.getUTCFullYear()}-${two(date.getUTCMonth() + 1)}-${two(date.getUTCDate())}`,
     `${two(date.getUTCHours())}:${two(date.getUTCMinutes())}:${two(date.getUTCSeconds())}.${three(date.getUTCMilliseconds())}`,
     zone === "utc" ? "Z" : `${offsetMinutes < 0 ? "-" : "+"}${two(Math.trunc(minutes / 60))}:${two(minutes % 60)}`,
   ];
 }
 
-/** As in `2001-01-14 21:55:00.250Z` or `2001-01-14 22:55:00.250+01:00`. */
-export function formatTime(millis: number, zone: Zone): string {
-  if (!(Math.abs(millis) < MILLIS_MAX)) return `${millis} ms`;
-  const [date, time, offset] = parts(millis, zone);
+/** For example `2001-01-14 21:55:00.250Z` or `2001-01-14 22:55:00.250+01:00`. */
+export function formatTime(millis: Millis, zone: Zone): string {
+  if (!isDate(millis)) return `${millis} ms`;
+  const [date, time, offset] = parts(Number(millis), zone);
   return `${date} ${time}${offset}`;
 }
 
-/** What a date and time field holds, as in `2001-01-14T21:55:00.250`. */
-export function fieldOfTime(millis: number, zone: Zone): string {
-  const [date, time] = parts(millis, zone);
+/** The value for a time input: `2001-01-14T21:55:00.250`, or the number if it is not a date. */
+export function fieldOfTime(millis: Millis, zone: Zone): string {
+  if (!isDate(millis)) return String(millis);
+  const [date, time] = parts(Number(millis), zone);
   return `${date}T${time}`;
 }
 
-/** Milliseconds since 1970 of what a date and time field holds, read in the zone; null if it is no time. */
-export function timeOfField(text: string, zone: Zone): number | null {
+/** The inverse of `fieldOfTime`. Returns null if the text is invalid. */
+export function timeOfField(text: string, zone: Zone): Millis | null {
   const millis = Date.parse(zone === "utc" ? `${text}Z` : text);
-  return /^\d{4}-\d\d-\d\dT/.test(text) && Number.isFinite(millis) ? millis : null;
+  return /^\d{4}-\d\d-\d\dT/.test(text) && Number.isFinite(millis) ? millis : parseMillis(text);
 }
 
 const UNITS: [name: string, millis: number][] = [
@@ -49,8 +69,9 @@ const UNITS: [name: string, millis: number][] = [
   ["ms", 1],
 ];
 
-/** As in `1 h` or `90 min`: the largest unit in which it is whole. */
+/** Uses the largest unit that divides the duration, for example `1 h` or `90 min`. */
 export function formatDuration(millis: number): string {
+  if (!Number.isSafeInteger(millis)) return `about ${millis} ms`;
   const unit = UNITS.find(([, size]) => millis >= size && millis % size === 0);
   return unit === undefined ? `${millis} ms` : `${millis / unit[1]} ${unit[0]}`;
 }
@@ -59,6 +80,11 @@ const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 
 export function formatCount(number: number | null): string {
   return number === null ? "–" : NUMBER.format(number);
+}
+
+/** For example `1 topic` or `1,000 topics`. */
+export function formatQuantity(count: number, singular: string, plural = `${singular}s`): string {
+  return `${formatCount(count)} ${count === 1 ? singular : plural}`;
 }
 
 export function formatBytes(bytes: number): string {

@@ -1,11 +1,11 @@
-// A headless browser whose pages are watched: what they ask of whom, what breaks in them, what their policy forbids.
+// Headless Chromium. Records page errors, Content Security Policy violations and requests outside the base URL.
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { chromium } from "playwright-core";
 
-/** How long a page may take for anything that is waited for: ample, so that only a hang reaches it. */
+/** The timeout of every wait. It is long enough that only a hang reaches it. */
 export const WAIT_MS = 30_000;
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const FLAGS = [
@@ -24,7 +24,7 @@ export class Browser {
     const context = await chromium.launchPersistentContext(directory, {
       executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
       headless: true,
-      // The sandbox needs namespaces that root in a container has not.
+      // The sandbox needs namespaces that are unavailable to root in a container.
       chromiumSandbox: process.getuid?.() !== 0,
       args: FLAGS,
       viewport: { width: 1400, height: 900 },
@@ -40,20 +40,20 @@ export class Browser {
     this.directory = directory;
     this.context = context;
     this.found = [];
-    const origin = new URL(base).origin;
     context.on("request", (request) => {
       const url = request.url();
-      if (!url.startsWith(`${origin}/`) && !url.startsWith("data:") && !url.startsWith("blob:")) {
-        this.found.push(`a request to somebody else: ${url}`);
+      if (!url.startsWith(`${base}/`) && !url.startsWith("data:") && !url.startsWith("blob:")) {
+        this.found.push(`request outside ${base}: ${url}`);
       }
     });
   }
 
-  /** A page of the UI; what happens to it is found by `findings`. */
-  async page(path) {
+  /** Opens a path below /ui/. */
+  async page(path, viewport) {
     const page = await this.context.newPage();
-    page.on("pageerror", (error) => this.found.push(`an error in the page: ${error.message}`));
-    await page.exposeBinding("reportViolation", (_, text) => this.found.push(`the policy forbids: ${text}`));
+    if (viewport !== undefined) await page.setViewportSize(viewport);
+    page.on("pageerror", (error) => this.found.push(`page error: ${error.message}`));
+    await page.exposeBinding("reportViolation", (_, text) => this.found.push(`policy violation: ${text}`));
     await page.addInitScript(() => {
       document.addEventListener("securitypolicyviolation", (event) => {
         window.reportViolation(`${event.violatedDirective} ${event.blockedURI} ${event.sourceFile ?? ""}`);
@@ -63,7 +63,7 @@ export class Browser {
     return page;
   }
 
-  /** What was wrong since it was last asked. */
+  /** The problems recorded since the last call. */
   findings() {
     return this.found.splice(0);
   }
@@ -74,9 +74,9 @@ export class Browser {
   }
 }
 
-/** What axe finds on the page, in lines. */
-export async function barriers(page) {
-  // Injected past the page's policy, which lets no such script in.
+/** Runs axe and returns one line per violation. */
+export async function accessibilityViolations(page) {
+  // The Content Security Policy would block a script element.
   await page.evaluate(AXE);
   const { violations } = await page.evaluate(() =>
     window.axe.run(document, { resultTypes: ["violations"], runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"] }),

@@ -1,4 +1,4 @@
-// Typed calls of the node's API; what they answer goes through JSON.parse, so payloads of records are not read by it.
+// The typed API client. It uses JSON.parse, which rounds large numbers, so records are read by records.ts instead.
 import createClient from "openapi-fetch";
 import { uiRoot } from "../base";
 import { problemOf } from "./problem";
@@ -15,22 +15,22 @@ export function serverUrl(path: string): string {
 
 export const api = createClient<paths>({ baseUrl: serverRoot.href.replace(/\/$/, "") });
 
-interface Answer<Data> {
+interface CallResult<Data> {
   data?: Data;
   error?: unknown;
   response: Response;
 }
 
-/** What a call answers, or its problem thrown. */
-export async function answered<Data>(call: Promise<Answer<Data>>): Promise<Data> {
+/** Returns the response body, or throws a `ProblemError`. */
+export async function responseBody<Data>(call: Promise<CallResult<Data>>): Promise<Data> {
   const { data, error, response } = await call;
   if (!response.ok) throw problemOf(response.status, error);
   return data as Data;
 }
 
-/** An offset or time as JSON.parse made it: it must not have lost digits. */
-export function exact(number: number | null | undefined): number | null {
+/** Throws if JSON.parse may have rounded this offset. */
+export function assertExact(number: number | null | undefined): number | null {
   if (number === null || number === undefined) return null;
-  if (!Number.isSafeInteger(number)) throw new RangeError(`${number} is past what can be held exactly`);
+  if (!Number.isSafeInteger(number)) throw new RangeError(`${number} is too large to display exactly`);
   return number;
 }

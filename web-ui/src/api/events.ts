@@ -1,5 +1,4 @@
-// Server-sent events over fetch: comes back by itself where it was cut off, and misses nothing, for it says which event it
-// saw last.
+// Server-sent events over fetch. Reconnects with Last-Event-ID, so no event is missed.
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { ProblemError, problemOf, problemOfResponse } from "./problem";
 
@@ -12,12 +11,12 @@ export type StreamState =
   | { phase: "waiting"; error: unknown; milliseconds: number }
   | { phase: "ended"; error: unknown };
 
-export interface Follow {
+export interface FollowOptions {
   url: string;
   signal: AbortSignal;
   onEvent: (event: EventSourceMessage) => void;
   onState: (state: StreamState) => void;
-  /** Taken from the platform unless a test brings its own. */
+  /** Replaced in tests. */
   fetch?: typeof fetch;
   wait?: (milliseconds: number, signal: AbortSignal) => Promise<void>;
 }
@@ -29,15 +28,15 @@ function pause(milliseconds: number, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** Whether coming again can help. */
-function mayPass(error: unknown): boolean {
+/** Whether reconnecting can help. */
+function isRetryable(error: unknown): boolean {
   if (error instanceof ProblemError) return error.problem.status >= 500 || error.problem.retryable === true;
-  // This is how fetch says that a connection failed; anything else is an event that cannot be understood.
+  // fetch throws TypeError when a connection fails. Any other error comes from an invalid event.
   return error instanceof TypeError;
 }
 
-/** Follows a stream until the signal says so, or the node says that it is over. */
-export async function follow(options: Follow): Promise<void> {
+/** Follows a stream until the signal aborts or a permanent error occurs. */
+export async function follow(options: FollowOptions): Promise<void> {
   const { url, signal, onEvent, onState } = options;
   const wait = options.wait ?? pause;
   let lastEventId: string | undefined;
@@ -46,7 +45,7 @@ export async function follow(options: Follow): Promise<void> {
     onState({ phase: "connecting" });
     let failure: unknown = null;
     try {
-      await once(url, lastEventId, options.fetch ?? fetch, signal, () => onState({ phase: "open" }), (event) => {
+      await readStream(url, lastEventId, options.fetch ?? fetch, signal, () => onState({ phase: "open" }), (event) => {
         if (event.event === "error") throw problemOf(500, JSON.parse(event.data) as unknown);
         onEvent(event);
         if (event.id !== undefined) lastEventId = event.id;
@@ -56,7 +55,7 @@ export async function follow(options: Follow): Promise<void> {
       failure = error;
     }
     if (signal.aborted) return;
-    if (failure !== null && !mayPass(failure)) {
+    if (failure !== null && !isRetryable(failure)) {
       onState({ phase: "ended", error: failure });
       return;
     }
@@ -66,7 +65,7 @@ export async function follow(options: Follow): Promise<void> {
   }
 }
 
-async function once(
+async function readStream(
   url: string,
   lastEventId: string | undefined,
   call: typeof fetch,
@@ -90,7 +89,7 @@ async function once(
       parser.feed(decoder.decode(value, { stream: true }));
     }
   } finally {
-    // Whatever ended this, the connection must not stay open for nobody.
+    // Close the connection even if an event handler threw.
     await reader.cancel().catch(() => undefined);
   }
 }

@@ -1,4 +1,4 @@
-// What went wrong, as the node tells it (RFC 9457), as an error that can be thrown and shown.
+// Wraps the server's problem documents (RFC 9457) as errors.
 import type { components } from "./schema";
 
 export type Problem = components["schemas"]["Problem"];
@@ -17,14 +17,14 @@ function isProblem(value: unknown): value is Problem {
   return typeof value === "object" && value !== null && "code" in value && "detail" in value;
 }
 
-/** What an answer of 400 and up says; an answer that some proxy has made instead is told as what it is. */
+/** Converts an error response. The body may come from a proxy and not be a problem document. */
 export function problemOf(status: number, body: unknown): ProblemError {
   if (isProblem(body)) return new ProblemError(body);
   return new ProblemError({
     type: "about:blank",
     title: `HTTP ${status}`,
     status,
-    detail: `the answer has status ${status} and is no problem document; something between here and the node made it`,
+    detail: `unexpected response with status ${status}, probably from a proxy`,
     code: "no_problem_document",
     request_id: "",
   } as Problem);
@@ -39,9 +39,9 @@ export async function problemOfResponse(response: Response): Promise<ProblemErro
   }
 }
 
-/** One sentence for anything that was thrown. */
-export function sentence(error: unknown): string {
+/** The message to display for any thrown value. */
+export function errorMessage(error: unknown): string {
   if (error instanceof ProblemError) return error.message;
-  if (error instanceof TypeError) return `the node cannot be reached (${error.message})`;
+  if (error instanceof TypeError) return `cannot reach the server (${error.message})`;
   return error instanceof Error ? error.message : String(error);
 }

@@ -11,11 +11,11 @@ describe("a record", () => {
     expect(value).toEqual({ kind: "json", text: '{"n":9223372036854775807,"x":1.10}' });
   });
 
-  it("is not shown with an offset that lost digits", () => {
+  it("is rejected if its offset would be rounded", () => {
     expect(() => readRecord('{"partition":0,"offset":9007199254740993,"timestamp":0}', "auto")).toThrow(RangeError);
   });
 
-  it("tells null, empty text and what the key is", () => {
+  it("distinguishes null, empty text and JSON keys", () => {
     const both = readRecord(record('"key":null,"value":null'), "auto");
     expect([both.key.kind, both.value.kind]).toEqual(["null", "null"]);
     expect(readRecord(record('"key":"","value":""'), "auto")).toMatchObject({
@@ -28,7 +28,7 @@ describe("a record", () => {
     });
   });
 
-  it("is text or base64 if that was asked for", () => {
+  it("is text or base64 on request", () => {
     expect(readRecord(record('"key":"a","value":"{\\"a\\": 1}"'), "text").value).toEqual({ kind: "text", text: '{"a": 1}' });
     expect(readRecord(record('"key":"YQ==","value":"AA=="'), "base64")).toMatchObject({
       key: { kind: "base64", text: "YQ==" },
@@ -36,14 +36,14 @@ describe("a record", () => {
     });
   });
 
-  it("whose bytes are not JSON is text where it can be, with the reason", () => {
+  it("that is not JSON falls back to text or base64, with the reason", () => {
     const text = readRecord(record('"key":null,"value":null,"value_error":"no JSON","value_base64":"w6Q="'), "auto");
-    expect(text.value).toEqual({ kind: "text", text: "ä", why: "no JSON" });
+    expect(text.value).toEqual({ kind: "text", text: "ä", decodeError: "no JSON" });
     const bytes = readRecord(record('"key":null,"value":null,"value_error":"no JSON","value_base64":"/w=="'), "auto");
-    expect(bytes.value).toEqual({ kind: "base64", text: "/w==", why: "no JSON" });
+    expect(bytes.value).toEqual({ kind: "base64", text: "/w==", decodeError: "no JSON" });
   });
 
-  it("has headers of text, of bytes and of nothing", () => {
+  it("has text, binary and null headers", () => {
     const text = '{"partition":0,"offset":0,"timestamp":0,"key":null,"value":1,"headers":[' +
       '{"name":"a","value":"1"},{"name":"b","value":null,"value_base64":"/w=="},{"name":"c","value":null}]}';
     expect(readRecord(text, "auto").headers).toEqual([
@@ -54,13 +54,13 @@ describe("a record", () => {
   });
 });
 
-it("a page has records and the way on", () => {
+it("a page has records and a cursor", () => {
   const page = readRecordsPage(`{"records":[${record('"key":null,"value":1')}],"next":"*1,2"}`, "auto");
   expect(page.rows.map((row) => row.id)).toEqual(["2:9007199254740991"]);
   expect(page.next).toBe("*1,2");
 });
 
-it("what is asked for stands in the address", () => {
+it("the URL contains the query", () => {
   expect(recordsUrl({ topic: "a b", partition: 0, from: "offset:5", limit: 10, format: "auto" })).toBe(
     "http://node.test/api/v1/topics/a%20b/records?partition=0&from=offset%3A5&limit=10",
   );

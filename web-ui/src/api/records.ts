@@ -1,19 +1,20 @@
-// Records as rows. Keys and values stay text from the wire to the page: the envelope is taken apart by its text, and a
-// number in a payload is never made a number.
+// Reads and writes records. Keys and values stay text from the response to the page, so no number is rounded.
 import { elements, integerOf, members, stringOf } from "../json/text";
+import { stringifySearch } from "../search";
+import { type Millis, NO_TIMESTAMP, parseMillis } from "../time";
 import { serverUrl } from "./client";
 import { problemOfResponse } from "./problem";
 
-/** How keys and values are asked for: as the topic's serdes or the default formats give them, or raw. */
+/** The requested format. `auto` uses the topic's serdes, or the API's defaults if it has none. */
 export type PayloadFormat = "auto" | "text" | "base64";
 
 /** A key or a value. */
 export interface Payload {
-  /** `null`: there is none, which for a value is a tombstone. */
+  /** A value of kind `null` is a tombstone. */
   kind: "null" | "json" | "text" | "base64";
   text: string;
-  /** Why it is not shown in the form that was asked for. */
-  why?: string;
+  /** Why the payload could not be decoded in the requested format. */
+  decodeError?: string;
 }
 
 export interface RecordHeader {
@@ -28,7 +29,7 @@ export interface RecordRow {
   id: string;
   partition: number;
   offset: number;
-  timestamp: number;
+  timestamp: Millis;
   key: Payload;
   value: Payload;
   headers: RecordHeader[];
@@ -39,29 +40,29 @@ export interface RecordsPage {
   next: string;
 }
 
-const NOTHING: Payload = { kind: "null", text: "" };
+const NULL_PAYLOAD: Payload = { kind: "null", text: "" };
 
 function payload(found: Map<string, string>, name: "key" | "value", format: PayloadFormat): Payload {
-  const why = stringOf(found.get(`${name}_error`));
+  const decodeError = stringOf(found.get(`${name}_error`));
   const base64 = stringOf(found.get(`${name}_base64`));
-  if (base64 !== null) return raw(base64, why ?? undefined);
+  if (base64 !== null) return raw(base64, decodeError ?? undefined);
   const text = found.get(name);
-  if (text === undefined || text === "null") return NOTHING;
+  if (text === undefined || text === "null") return NULL_PAYLOAD;
   const string = stringOf(text);
   if (format === "base64" && string !== null) return { kind: "base64", text: string };
   if (format === "text" && string !== null) return { kind: "text", text: string };
-  // A key without a serde comes as a string: it is text, not a JSON string with quotes around it.
+  // A key without a serde arrives as a JSON string. Show it without the quotes.
   if (name === "key" && string !== null) return { kind: "text", text: string };
   return { kind: "json", text };
 }
 
-/** Bytes without the form that was asked for: as text where they are some. */
-function raw(base64: string, why: string | undefined): Payload {
+/** Bytes that failed to decode: text if they are valid UTF-8, otherwise base64. */
+function raw(base64: string, decodeError: string | undefined): Payload {
   const bytes = Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
   try {
-    return { kind: "text", text: new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes), why };
+    return { kind: "text", text: new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes), decodeError };
   } catch {
-    return { kind: "base64", text: base64, why };
+    return { kind: "base64", text: base64, decodeError };
   }
 }
 
@@ -83,7 +84,7 @@ export function readRecord(text: string, format: PayloadFormat): RecordRow {
     id: `${partition}:${offset}`,
     partition,
     offset,
-    timestamp: integerOf(found.get("timestamp"), "the timestamp"),
+    timestamp: parseMillis(found.get("timestamp")) ?? NO_TIMESTAMP,
     key: payload(found, "key", format),
     value: payload(found, "value", format),
     headers: elements(found.get("headers") ?? "[]").map(header),
@@ -108,50 +109,14 @@ export interface RecordsQuery {
 }
 
 export function recordsUrl({ topic, format, ...query }: RecordsQuery): string {
-  const parameters = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) {
-    if (value !== undefined) parameters.set(name, String(value));
-  }
-  if (format !== "auto") {
-    parameters.set("key_format", format);
-    parameters.set("value_format", format);
-  }
-  return serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records?${parameters.toString()}`);
+  const formats = format === "auto" ? {} : { key_format: format, value_format: format };
+  return serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records${stringifySearch({ ...query, ...formats })}`);
 }
 
 export async function fetchRecords(query: RecordsQuery, signal?: AbortSignal): Promise<RecordsPage> {
   const response = await fetch(recordsUrl(query), { signal, headers: { accept: "application/json" } });
   if (!response.ok) throw await problemOfResponse(response);
   return readRecordsPage(await response.text(), query.format);
-}
-
-/** How many partitions are asked at once for their last records. */
-const PARTITIONS_AT_ONCE = 6;
-/** How many partitions a view of the last records may have. */
-export const LAST_PARTITIONS_MAX = 128;
-
-/** The last records before `ends`, by time; a record's place in its partition is kept. */
-export async function fetchLast(
-  query: RecordsQuery,
-  bounds: { partition: number; start: number; end: number }[],
-  count: number,
-  signal?: AbortSignal,
-): Promise<RecordRow[]> {
-  if (bounds.length > LAST_PARTITIONS_MAX) {
-    throw new RangeError(`the topic has ${bounds.length} partitions; choose one to see its last records`);
-  }
-  const waiting = bounds.filter(({ start, end }) => end > start);
-  const found: RecordRow[] = [];
-  const ask = async () => {
-    for (let bound = waiting.shift(); bound !== undefined; bound = waiting.shift()) {
-      const from = `offset:${Math.max(bound.start, bound.end - count)}`;
-      const page = await fetchRecords({ ...query, partition: bound.partition, from, limit: count }, signal);
-      found.push(...page.rows);
-    }
-  };
-  await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, ask));
-  found.sort((a, b) => a.timestamp - b.timestamp || a.partition - b.partition || a.offset - b.offset);
-  return found.slice(-count);
 }
 
 export interface NewRecord {
@@ -165,7 +130,7 @@ export interface NewRecord {
   headers: { name: string; value: string }[];
 }
 
-/** The request's body; JSON goes into it as the text that was typed. */
+/** Builds the request body. JSON is inserted exactly as typed. */
 export function produceBody(record: NewRecord): string {
   const written = (format: string, text: string | null) => {
     if (text === null) return "null";
@@ -180,7 +145,7 @@ export function produceBody(record: NewRecord): string {
   return `{"records":[{${parts.join(",")}}]}`;
 }
 
-/** Writes one record; where it is. */
+/** Writes one record and returns its partition and offset. */
 export async function produce(topic: string, record: NewRecord): Promise<{ partition: number; offset: number }> {
   const formats = new URLSearchParams({ key_format: record.keyFormat, value_format: record.valueFormat });
   const url = serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records?${formats.toString()}`);
@@ -191,9 +156,9 @@ export async function produce(topic: string, record: NewRecord): Promise<{ parti
   });
   if (!response.ok) throw await problemOfResponse(response);
   const [written] = elements(members(await response.text()).get("offsets") ?? "[]");
-  const place = members(written ?? "{}");
+  const position = members(written ?? "{}");
   return {
-    partition: integerOf(place.get("partition"), "the partition"),
-    offset: integerOf(place.get("offset"), "the offset"),
+    partition: integerOf(position.get("partition"), "the partition"),
+    offset: integerOf(position.get("offset"), "the offset"),
   };
 }

@@ -415,7 +415,11 @@ export interface paths {
         put?: never;
         post?: never;
         delete?: never;
-        options?: never;
+        /**
+         * Check liveness with OPTIONS
+         * @description The same as GET. HAProxy's health checks use OPTIONS by default.
+         */
+        options: operations["health_live_options"];
         head?: never;
         patch?: never;
         trace?: never;
@@ -432,7 +436,11 @@ export interface paths {
         put?: never;
         post?: never;
         delete?: never;
-        options?: never;
+        /**
+         * Check readiness with OPTIONS
+         * @description The same as GET. HAProxy's health checks use OPTIONS by default.
+         */
+        options: operations["health_ready_options"];
         head?: never;
         patch?: never;
         trace?: never;
@@ -463,6 +471,23 @@ export interface paths {
         };
         /** This document */
         get: operations["openapi"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/ui": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Redirect to the web UI */
+        get: operations["ui_without_slash"];
         put?: never;
         post?: never;
         delete?: never;
@@ -816,9 +841,9 @@ export interface components {
             partition?: number | null;
             /**
              * Format: int64
-             * @description Milliseconds since 1970; without it, now.
+             * @description Milliseconds since 1970, or an RFC 3339 time. Defaults to the current time.
              */
-            timestamp?: number | null;
+            timestamp?: number | string | null;
             /** @description In the value format. A JSON value is stored as its text exactly as it was sent; null is a tombstone. */
             value: unknown;
         };
@@ -906,7 +931,19 @@ export interface components {
             dead_letter_topic: string;
             emit: components["schemas"]["Emit"];
             from: string;
+            /**
+             * Format: int64
+             * @description Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             */
+            future_rows: number;
             input: string;
+            /** @description The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none. */
+            last_rejection: string | null;
+            /**
+             * Format: int64
+             * @description How far a row's event time may be ahead of the node's clock; null for no limit.
+             */
+            max_future_ms: number | null;
             /** @description The SHA-256 of its module. */
             module: string;
             name: string;
@@ -948,10 +985,20 @@ export interface components {
             } | null;
             /** @description `update`: a result after each row; `final`: one when the window has closed. */
             emit: components["schemas"]["Emit"];
-            /** @description Where a new processor begins to read: `earliest`, `latest`, `offset:N` or `time:MS`. */
+            /**
+             * @description Where a new processor begins to read: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+             *     or an RFC 3339 time.
+             */
             from: string;
             /** @description The topic that is read. */
             input: string;
+            /**
+             * Format: int64
+             * @description How far a row's event time may be ahead of the node's clock; null for no limit. A row beyond the limit goes to the
+             *     dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` + 60000 and an
+             *     existing one keeps its value.
+             */
+            max_future_ms?: number | null;
             /** @description The SHA-256 of a module that aggregates windows. */
             module: string;
             /** @description The topic of the results; created with as many partitions as the input, unless it is there. */
@@ -959,12 +1006,19 @@ export interface components {
             window: components["schemas"]["ProcessorWindow"];
         };
         /**
-         * @description Whether it is meant to run; `failed`: some task has stopped.
+         * @description The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent rows.
          * @enum {string}
          */
-        ProcessorState: "running" | "paused" | "failed";
+        ProcessorState: "running" | "paused" | "failed" | "rejecting";
         /** @description How a processor is doing on this node. */
         ProcessorStatus: {
+            /**
+             * Format: int64
+             * @description Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             */
+            future_rows: number;
+            /** @description The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none. */
+            last_rejection: string | null;
             state: components["schemas"]["ProcessorState"];
             /** @description By partition of the input. */
             tasks: components["schemas"]["ProcessorTask"][];
@@ -985,6 +1039,11 @@ export interface components {
             end_offset: number | null;
             /**
              * Format: int64
+             * @description Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             */
+            future_rows: number;
+            /**
+             * Format: int64
              * @description Calls into the module since the task started.
              */
             guest_calls: number;
@@ -993,6 +1052,8 @@ export interface components {
              * @description How far the position is behind the end.
              */
             lag: number | null;
+            /** @description The reason for the most recent rejection; null if there was none. */
+            last_rejection: string | null;
             /**
              * Format: int64
              * @description How often a window refused a row because it had closed.
@@ -1116,10 +1177,11 @@ export interface components {
             records: components["schemas"]["ReadRecord"][];
         };
         /**
-         * @description `backing_off`: it tries again by itself; `stopped`: it goes on when the processor is deployed or resumed anew.
+         * @description The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
+         *     or resumed. `rejecting`: it is running, but its last 5 rows or results, or all rows so far, were rejected or had no key.
          * @enum {string}
          */
-        TaskState: "restoring" | "running" | "paused" | "backing_off" | "stopped";
+        TaskState: "restoring" | "running" | "paused" | "backing_off" | "stopped" | "rejecting";
         /** @description A topic that was created. */
         TopicCreated: {
             id: string;
@@ -2163,7 +2225,10 @@ export interface operations {
             query?: {
                 /** @description The partition to read; without it, all, merged by time. */
                 partition?: number;
-                /** @description Where to begin: `earliest` (if nothing is said), `latest`, `offset:N` or `time:MS`. */
+                /**
+                 * @description Where to begin: `earliest` (if nothing is said), `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+                 *     or an RFC 3339 time.
+                 */
                 from?: string;
                 /** @description How many records to bring at most. Not for streams. */
                 limit?: number;
@@ -2392,6 +2457,26 @@ export interface operations {
             };
         };
     };
+    health_live_options: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The process is running */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Health"];
+                };
+            };
+        };
+    };
     health_ready: {
         parameters: {
             query?: never;
@@ -2411,6 +2496,35 @@ export interface operations {
                 };
             };
             /** @description It does not serve yet, or no longer */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    health_ready_options: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The node is ready */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Health"];
+                };
+            };
+            /** @description The node is starting or stopping */
             503: {
                 headers: {
                     [name: string]: unknown;
@@ -2458,6 +2572,24 @@ export interface operations {
                 content: {
                     "application/json": unknown;
                 };
+            };
+        };
+    };
+    ui_without_slash: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The UI is at `/ui/` */
+            307: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
         };
     };

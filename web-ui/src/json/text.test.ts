@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { compact, elements, integerOf, members, numbersOf, pretty, stringOf, whyNotJson } from "./text";
+import { compact, elements, integerOf, members, numbersOf, pretty, stringOf, jsonError } from "./text";
 
 const EXACT = [
   "9223372036854775807",
@@ -13,13 +13,13 @@ const EXACT = [
 ];
 
 describe("members and elements", () => {
-  it("give every value as the text that it is", () => {
+  it("return the exact text of each value", () => {
     const text = `{ ${EXACT.map((value, index) => `"m${index}" :\n${value}`).join(" , ")} }`;
     expect([...members(text).values()]).toEqual(EXACT);
     expect(elements(` [${EXACT.join(" ,\t")}]`)).toEqual(EXACT);
   });
 
-  it("do not look into what is nested", () => {
+  it("keep nested values intact", () => {
     const found = members('{"a":{"b":[1,{"c":"}"}]},"d":[[]],"e":{}}');
     expect([...found]).toEqual([
       ["a", '{"b":[1,{"c":"}"}]}'],
@@ -34,7 +34,7 @@ describe("members and elements", () => {
     expect(elements("[ ]")).toEqual([]);
   });
 
-  it("refuse what is not JSON", () => {
+  it("reject invalid JSON", () => {
     for (const text of ["", "1", "{", '{"a"}', '{"a":}', '{"a":1 "b":2}', '{"a":"x', "{a:1}"]) {
       expect(() => members(text), text).toThrow(SyntaxError);
     }
@@ -59,22 +59,22 @@ describe("pretty and compact", () => {
 });
 
 describe("single values", () => {
-  it("are integers only where they can be held exactly", () => {
+  it("are integers only within the safe range", () => {
     expect(integerOf("9007199254740991", "offset")).toBe(Number.MAX_SAFE_INTEGER);
     for (const text of ["9007199254740993", "1.5", "1e3", '"1"', "", undefined]) {
       expect(() => integerOf(text, "offset"), text).toThrow(RangeError);
     }
   });
 
-  it("are strings only where they are written so", () => {
+  it("are strings only when quoted", () => {
     expect(stringOf('"a\\n"')).toBe("a\n");
     expect(stringOf("1")).toBeNull();
     expect(stringOf(undefined)).toBeNull();
   });
 
-  it("that are not JSON say why", () => {
-    expect(whyNotJson("{")).toMatch(/JSON/);
-    expect(whyNotJson("9223372036854775807")).toBeNull();
+  it("that are not JSON give the parser's error", () => {
+    expect(jsonError("{")).toMatch(/JSON/);
+    expect(jsonError("9223372036854775807")).toBeNull();
   });
 
   it("for a chart are an object's numbers", () => {

@@ -1,7 +1,7 @@
-// JSON as text: takes it apart and lays it out anew without ever making a number of a number, so that 2^63-1 and 0.10
-// stay what they are. What comes in is JSON that a parser has accepted already; text that is not is an error here, too.
+// Splits and formats JSON without converting numbers, so 2^63-1 and 0.10 keep their digits. The input is expected to be
+// valid JSON; a broken structure throws SyntaxError.
 
-/** Where the value that begins at `from` ends. */
+/** The index just after the value that starts at `from`. */
 function endOfValue(text: string, from: number): number {
   const first = text[from];
   if (first === '"') return endOfString(text, from);
@@ -31,40 +31,40 @@ const LITERAL = /[-+.0-9A-Za-z]+/y;
 
 function endOfLiteral(text: string, from: number): number {
   LITERAL.lastIndex = from;
-  if (!LITERAL.test(text)) throw new SyntaxError(`there is no JSON value at ${from}`);
+  if (!LITERAL.test(text)) throw new SyntaxError(`expected a JSON value at ${from}`);
   return LITERAL.lastIndex;
 }
 
-function skipBlanks(text: string, from: number): number {
+function skipWhitespace(text: string, from: number): number {
   let at = from;
   while (at < text.length && " \n\r\t".includes(text.charAt(at))) at += 1;
   return at;
 }
 
-/** The text of each item between brackets, `open` being the first; `take` is told where each begins and says where it ends. */
+/** Visits each item of an object or array. `take` receives the item's start index and returns its end index. */
 function items(text: string, open: "{" | "[", take: (from: number) => number): void {
-  let at = skipBlanks(text, 0);
+  let at = skipWhitespace(text, 0);
   const close = open === "{" ? "}" : "]";
   if (text[at] !== open) throw new SyntaxError(`the JSON does not begin with ${open}`);
-  at = skipBlanks(text, at + 1);
+  at = skipWhitespace(text, at + 1);
   if (text[at] === close) return;
   for (;;) {
-    at = skipBlanks(text, take(at));
+    at = skipWhitespace(text, take(at));
     if (text[at] === close) return;
-    if (text[at] !== ",") throw new SyntaxError(`there is no comma at ${at}`);
-    at = skipBlanks(text, at + 1);
+    if (text[at] !== ",") throw new SyntaxError(`expected a comma at ${at}`);
+    at = skipWhitespace(text, at + 1);
   }
 }
 
-/** An object's members: the text of each value by name; of members with one name, the last. */
+/** The text of each member by name. For duplicate names, the last one wins. */
 export function members(text: string): Map<string, string> {
   const found = new Map<string, string>();
   items(text, "{", (from) => {
-    if (text[from] !== '"') throw new SyntaxError(`there is no name at ${from}`);
+    if (text[from] !== '"') throw new SyntaxError(`expected a name at ${from}`);
     const nameEnd = endOfString(text, from);
-    const colon = skipBlanks(text, nameEnd);
-    if (text[colon] !== ":") throw new SyntaxError(`there is no colon at ${colon}`);
-    const begin = skipBlanks(text, colon + 1);
+    const colon = skipWhitespace(text, nameEnd);
+    if (text[colon] !== ":") throw new SyntaxError(`expected a colon at ${colon}`);
+    const begin = skipWhitespace(text, colon + 1);
     const end = endOfValue(text, begin);
     found.set(stringOf(text.slice(from, nameEnd)) ?? "", text.slice(begin, end));
     return end;
@@ -83,21 +83,21 @@ export function elements(text: string): string[] {
   return found;
 }
 
-/** What a JSON string says; null if the text is not one. */
+/** Decodes a JSON string. Returns null for any other value. */
 export function stringOf(text: string | undefined): string | null {
   if (!text?.startsWith('"')) return null;
   return JSON.parse(text) as string;
 }
 
-/** A whole number that the language can hold exactly, as offsets and times are. */
+/** Parses a safe integer, such as an offset. Throws RangeError otherwise. */
 export function integerOf(text: string | undefined, what: string): number {
   const number = text !== undefined && /^-?\d+$/.test(text) ? Number(text) : Number.NaN;
-  if (!Number.isSafeInteger(number)) throw new RangeError(`${what} is ${text ?? "absent"}, which cannot be held exactly`);
+  if (!Number.isSafeInteger(number)) throw new RangeError(`${what} is ${text ?? "absent"}, which is not an integer below 2^53`);
   return number;
 }
 
-/** Whether the text is JSON; says what is wrong with it if not. */
-export function whyNotJson(text: string): string | null {
+/** The parser's error message, or null if the text is valid JSON. */
+export function jsonError(text: string): string | null {
   try {
     JSON.parse(text);
     return null;
@@ -106,10 +106,10 @@ export function whyNotJson(text: string): string | null {
   }
 }
 
-/** The tokens of the text, strings and numbers as they stand. */
+/** Matches one JSON token. */
 const TOKEN = /"(?:[^"\\]|\\.)*"|[-+.0-9A-Za-z]+|[{}[\],:]/gs;
 
-/** The same tokens with line breaks and blanks laid out for reading. */
+/** Adds line breaks and indentation. */
 export function pretty(text: string): string {
   let out = "";
   let depth = 0;
@@ -127,12 +127,12 @@ export function pretty(text: string): string {
   return out;
 }
 
-/** The same tokens without blanks: one line. */
+/** Removes the whitespace between tokens. */
 export function compact(text: string): string {
   return Array.from(text.matchAll(TOKEN), ([token]) => token).join("");
 }
 
-/** The names of an object's members that are numbers, and what they are about; for charts, not for showing. */
+/** An object's numeric members. The values may be rounded, so use them only for charts. */
 export function numbersOf(text: string | null): Map<string, number> {
   const found = new Map<string, number>();
   if (!text?.trimStart().startsWith("{")) return found;

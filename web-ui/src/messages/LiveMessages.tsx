@@ -1,11 +1,11 @@
-// The live end of a topic: what comes in from now on. Another topic, partition or form is another component.
+// The live view of a topic. The parent remounts it when the topic, partition or format changes.
 import { useEffect, useState, useSyncExternalStore } from "react";
 import { follow, type StreamState } from "../api/events";
-import { sentence } from "../api/problem";
+import { errorMessage } from "../api/problem";
 import { readRecord, type RecordRow, recordsUrl } from "../api/records";
 import { Empty, ProblemNotice } from "../parts/Notice";
 import { Ring } from "../ring";
-import { formatCount, type Zone } from "../time";
+import { formatCount, formatQuantity, type Zone } from "../time";
 import { MessageGrid } from "./MessageGrid";
 import styles from "./Messages.module.css";
 import type { MessagesSearch } from "./search";
@@ -51,11 +51,11 @@ export function LiveMessages({ topic, search, zone, onOpen }: LiveMessagesProps)
         </button>
         <StreamBadge state={state} />
         <span role="status">
-          {view.isPaused ? `Paused: ${formatCount(view.waiting)} wait` : `${formatCount(view.total)} messages`}
+          {view.isPaused ? `Paused: ${formatCount(view.waiting)} new` : formatQuantity(view.total, "message")}
         </span>
-        <span className="quiet">{formatCount(rate)} a second</span>
+        <span className="quiet">{formatCount(rate)} per second</span>
       </div>
-      {state.phase === "ended" && <ProblemNotice error={state.error} what="The stream ended" />}
+      {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream ended" />}
       {view.rows.length === 0 ? (
         <Empty>Waiting for the next message.</Empty>
       ) : (
@@ -81,7 +81,7 @@ export function StreamBadge({ state }: { state: StreamState }) {
       );
     case "waiting":
       return (
-        <span className="badge warn" data-stream="waiting" title={state.error === null ? undefined : sentence(state.error)}>
+        <span className="badge warn" data-stream="waiting" title={state.error === null ? undefined : errorMessage(state.error)}>
           reconnecting
         </span>
       );

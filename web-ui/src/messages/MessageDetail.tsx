@@ -1,12 +1,13 @@
-// One message in full. It is read by its place, so that its address opens it whatever page it was found on.
+// The details of one message. It is fetched by partition and offset, so a link to it works from any page of the list.
 import { useQuery } from "@tanstack/react-query";
 import { useEffect } from "react";
 import { fetchRecords, type PayloadFormat, recordsUrl } from "../api/records";
+import { copyText } from "../parts/clipboard";
 import { Loading, ProblemNotice } from "../parts/Notice";
-import { formatTime, type Zone } from "../time";
+import { formatTime, isDate, type Zone } from "../time";
 import styles from "./Messages.module.css";
 import { PayloadBlock } from "./PayloadText";
-import { placeOf } from "./search";
+import { parseMessageId } from "./search";
 
 interface MessageDetailProps {
   topic: string;
@@ -18,12 +19,12 @@ interface MessageDetailProps {
 }
 
 export function MessageDetail({ topic, open, format, zone, onFormat, onClose }: MessageDetailProps) {
-  const { partition, offset } = placeOf(open);
+  const { partition, offset } = parseMessageId(open);
   const query = { topic, partition, from: `offset:${offset}`, limit: 1, format };
   const { data, error } = useQuery({
     queryKey: ["record", topic, open, format],
     queryFn: ({ signal }) => fetchRecords(query, signal),
-    // What is in the log does not change.
+    // Stored records never change.
     staleTime: Number.POSITIVE_INFINITY,
   });
   useEffect(() => {
@@ -54,27 +55,24 @@ export function MessageDetail({ topic, open, format, zone, onFormat, onClose }: 
             <option value="base64">base64</option>
           </select>
         </label>
-        <button type="button" onClick={() => void navigator.clipboard.writeText(window.location.href)}>
+        <button type="button" onClick={() => copyText(window.location.href)}>
           Copy link
         </button>
-        <button type="button" onClick={() => void navigator.clipboard.writeText(`curl '${recordsUrl(query)}'`)}>
+        <button type="button" onClick={() => copyText(`curl '${recordsUrl(query)}'`)}>
           Copy as curl
         </button>
       </div>
-      {error !== null && <ProblemNotice error={error} what="The message cannot be read" />}
+      {error !== null && <ProblemNotice error={error} title="Could not load the message" />}
       {error === null && data === undefined && <Loading what="the message" />}
       {data !== undefined && row === undefined && (
-        <p>
-          There is no record at this offset any more, or never was: compaction takes records away, and markers of
-          transactions have offsets, too.
-        </p>
+        <p>No message at this offset. It may have been removed by compaction, or not be written yet.</p>
       )}
       {row !== undefined && (
         <>
           <dl className="facts">
             <dt>Time</dt>
             <dd className="mono">
-              {formatTime(row.timestamp, zone)} ({row.timestamp} ms)
+              {formatTime(row.timestamp, zone)} ({isDate(row.timestamp) ? `${row.timestamp} ms` : "not a plausible date"})
             </dd>
           </dl>
           <h3>Key</h3>
@@ -83,7 +81,7 @@ export function MessageDetail({ topic, open, format, zone, onFormat, onClose }: 
           <PayloadBlock payload={row.value} name="Value" />
           <h3>Headers</h3>
           {row.headers.length === 0 ? (
-            <p className="quiet">There are none.</p>
+            <p className="quiet">No headers.</p>
           ) : (
             <table>
               <thead>
@@ -94,7 +92,7 @@ export function MessageDetail({ topic, open, format, zone, onFormat, onClose }: 
               </thead>
               <tbody>
                 {row.headers.map((header, index) => (
-                  // Two headers of a record may have one name.
+                  // Header names are not unique.
                   // oxlint-disable-next-line react/no-array-index-key
                   <tr key={index}>
                     <td className="mono">{header.name}</td>

@@ -1,12 +1,13 @@
-// Messages as rows, of which only those in sight are in the page.
+// The message list. Only visible rows are rendered.
 import { useVirtualizer } from "@tanstack/react-virtual";
-import { type KeyboardEvent, useEffect, useRef, useState } from "react";
+import { type KeyboardEvent, useEffect, useLayoutEffect, useRef, useState } from "react";
 import type { RecordRow } from "../api/records";
 import { formatTime, type Zone } from "../time";
 import styles from "./Messages.module.css";
 import { PayloadLine } from "./PayloadText";
 
 const COLUMNS = ["Partition", "Offset", "Time", "Key", "Value", "Headers"];
+const ROW_HEIGHT_ESTIMATE = 32;
 
 interface MessageGridProps {
   rows: RecordRow[];
@@ -17,18 +18,34 @@ interface MessageGridProps {
 
 export function MessageGrid({ rows, zone, open, onOpen }: MessageGridProps) {
   const body = useRef<HTMLDivElement>(null);
+  const head = useRef<HTMLDivElement>(null);
+  const rowHeight = useRef(ROW_HEIGHT_ESTIMATE);
   const [focused, setFocused] = useState<string | null>(null);
-  // The row that has the focus keeps it while others come in above it.
+  // Set by keyboard navigation: the target row takes the focus once it is rendered.
   const wantsFocus = useRef(false);
   const virtual = useVirtualizer({
     count: rows.length,
     getScrollElement: () => body.current,
-    estimateSize: () => 32,
+    estimateSize: () => rowHeight.current,
     overscan: 12,
     getItemKey: (index) => rows[index]?.id ?? index,
   });
   const at = Math.max(0, rows.findIndex((row) => row.id === (focused ?? open)));
-  const inSight = virtual.getVirtualItems();
+  const visible = virtual.getVirtualItems();
+
+  // Rows are taller in the narrow layout. The header always has the height of a row, so only it is measured.
+  useLayoutEffect(() => {
+    const element = head.current;
+    if (element === null) return;
+    const measure = () => {
+      rowHeight.current = element.offsetHeight || ROW_HEIGHT_ESTIMATE;
+      virtual.measure();
+    };
+    measure();
+    const observer = new ResizeObserver(measure);
+    observer.observe(element);
+    return () => observer.disconnect();
+  }, [virtual]);
 
   useEffect(() => {
     if (!wantsFocus.current) return;
@@ -37,7 +54,7 @@ export function MessageGrid({ rows, zone, open, onOpen }: MessageGridProps) {
       wantsFocus.current = false;
       line.focus();
     }
-  }, [focused, inSight]);
+  }, [focused, visible]);
 
   const moveTo = (index: number) => {
     const row = rows[Math.min(Math.max(index, 0), rows.length - 1)];
@@ -47,7 +64,7 @@ export function MessageGrid({ rows, zone, open, onOpen }: MessageGridProps) {
     virtual.scrollToIndex(rows.indexOf(row));
   };
   const onKey = (event: KeyboardEvent) => {
-    const page = Math.max(1, inSight.length - 12);
+    const page = Math.max(1, visible.length - 12);
     const moves: Record<string, number> = {
       j: at + 1,
       ArrowDown: at + 1,
@@ -69,7 +86,7 @@ export function MessageGrid({ rows, zone, open, onOpen }: MessageGridProps) {
   return (
     <div className={styles.grid} role="grid" aria-label="Messages" aria-rowcount={rows.length + 1} onKeyDown={onKey}>
       <div role="rowgroup">
-        <div className={styles.head} role="row" aria-rowindex={1}>
+        <div className={styles.head} role="row" aria-rowindex={1} ref={head}>
           {COLUMNS.map((name) => (
             <div key={name} role="columnheader" className={name === "Offset" || name === "Partition" ? styles.number : ""}>
               {name}
@@ -78,8 +95,8 @@ export function MessageGrid({ rows, zone, open, onOpen }: MessageGridProps) {
         </div>
       </div>
       <div className={styles.body} role="rowgroup" ref={body}>
-        <div className={styles.room} role="presentation" style={{ height: virtual.getTotalSize() }}>
-          {inSight.map((item) => {
+        <div className={styles.rows} role="presentation" style={{ height: virtual.getTotalSize() }}>
+          {visible.map((item) => {
             const row = rows[item.index];
             if (row === undefined) return null;
             return (

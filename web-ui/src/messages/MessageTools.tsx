@@ -1,9 +1,10 @@
-// Which messages: partition, beginning, page size, form. What is chosen goes into the address at once; an offset and a
-// time go there when they are whole.
+// The controls above the message list: partition, start position, page size and format. A selection updates the URL
+// immediately. A typed offset or time updates it on submit.
 import { type FormEvent, useState } from "react";
 import type { PayloadFormat } from "../api/records";
 import { Field } from "../parts/Field";
-import { fieldOfTime, timeOfField, type Zone } from "../time";
+import { TimeInput } from "../parts/TimeInput";
+import { fieldOfTime, parseMillis, timeOfField, type Zone } from "../time";
 import styles from "./Messages.module.css";
 import { type MessagesSearch, PAGE_SIZE_DEFAULT, PAGE_SIZES } from "./search";
 
@@ -28,7 +29,7 @@ export function MessageTools({ search, partitions, zone, onChange }: MessageTool
   const [kind, argument] = (search.from ?? "last").split(":") as [Start, string?];
   const [start, setStart] = useState<Start>(kind);
   const [offset, setOffset] = useState(kind === "offset" ? (argument ?? "") : "");
-  const [time, setTime] = useState(kind === "time" ? fieldOfTime(Number(argument), zone) : "");
+  const [time, setTime] = useState(kind === "time" ? fieldOfTime(parseMillis(argument) ?? 0, zone) : "");
   const [error, setError] = useState<string | null>(null);
 
   const begin = (change: Partial<MessagesSearch>) => {
@@ -44,11 +45,11 @@ export function MessageTools({ search, partitions, zone, onChange }: MessageTool
     event.preventDefault();
     if (start === "offset") {
       const wanted = offset.trim();
-      if (!/^\d+$/.test(wanted) || !Number.isSafeInteger(Number(wanted))) setError("An offset is a whole number");
-      else begin({ from: `offset:${wanted}`, partition: search.partition ?? partitions[0] ?? 0 });
+      if (!/^\d+$/.test(wanted) || !Number.isSafeInteger(Number(wanted))) setError("Enter a whole number, 0 or greater");
+      else begin({ from: `offset:${wanted}` });
     } else if (start === "time") {
       const millis = timeOfField(time, zone);
-      if (millis === null || millis < 0) setError("A date and a time of day, from 1970 on");
+      if (millis === null || millis < 0) setError("Enter a date and time in 1970 or later");
       else begin({ from: `time:${millis}` });
     } else begin({});
   };
@@ -56,18 +57,16 @@ export function MessageTools({ search, partitions, zone, onChange }: MessageTool
   return (
     <form className={styles.tools} onSubmit={submit}>
       <Field label="Partition">
-        {(wiring) => (
+        {(control) => (
           <select
-            {...wiring}
+            {...control}
             data-filter
             value={search.partition ?? "all"}
             onChange={(event) =>
               begin({ partition: event.target.value === "all" ? undefined : Number(event.target.value) })
             }
           >
-            <option value="all" disabled={start === "offset" && partitions.length > 1}>
-              All
-            </option>
+            <option value="all">All</option>
             {partitions.map((partition) => (
               <option key={partition} value={partition}>
                 {partition}
@@ -77,8 +76,8 @@ export function MessageTools({ search, partitions, zone, onChange }: MessageTool
         )}
       </Field>
       <Field label="From">
-        {(wiring) => (
-          <select {...wiring} value={start} onChange={(event) => choose(event.target.value as Start)}>
+        {(control) => (
+          <select {...control} value={start} onChange={(event) => choose(event.target.value as Start)}>
             {STARTS.map(([value, name]) => (
               <option key={value} value={value}>
                 {name}
@@ -89,22 +88,14 @@ export function MessageTools({ search, partitions, zone, onChange }: MessageTool
       </Field>
       {start === "offset" && (
         <Field label="Offset" error={error}>
-          {(wiring) => (
-            <input {...wiring} inputMode="numeric" value={offset} onChange={(event) => setOffset(event.target.value)} />
+          {(control) => (
+            <input {...control} inputMode="numeric" value={offset} onChange={(event) => setOffset(event.target.value)} />
           )}
         </Field>
       )}
       {start === "time" && (
         <Field label={zone === "utc" ? "Time (UTC)" : "Time (local)"} error={error}>
-          {(wiring) => (
-            <input
-              {...wiring}
-              type="datetime-local"
-              step="0.001"
-              value={time}
-              onChange={(event) => setTime(event.target.value)}
-            />
-          )}
+          {(control) => <TimeInput {...control} value={time} onChange={(event) => setTime(event.target.value)} />}
         </Field>
       )}
       {(start === "offset" || start === "time") && (
@@ -114,9 +105,9 @@ export function MessageTools({ search, partitions, zone, onChange }: MessageTool
       )}
       {start !== "live" && (
         <Field label="Page size">
-          {(wiring) => (
+          {(control) => (
             <select
-              {...wiring}
+              {...control}
               value={search.limit ?? PAGE_SIZE_DEFAULT}
               onChange={(event) => onChange({ limit: Number(event.target.value) })}
             >
@@ -128,9 +119,9 @@ export function MessageTools({ search, partitions, zone, onChange }: MessageTool
         </Field>
       )}
       <Field label="Show as">
-        {(wiring) => (
+        {(control) => (
           <select
-            {...wiring}
+            {...control}
             value={search.format ?? "auto"}
             onChange={(event) => {
               const format = event.target.value as PayloadFormat;

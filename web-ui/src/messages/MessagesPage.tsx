@@ -1,4 +1,4 @@
-// The messages of a topic: a page of them, or the live end. The address holds all that is chosen.
+// The Messages tab of a topic: a paged list or the live view. All selections are stored in the URL.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { useCallback, useState } from "react";
@@ -13,18 +13,19 @@ import { PagedMessages } from "./PagedMessages";
 import { ProduceForm } from "./ProduceForm";
 import type { MessagesSearch } from "./search";
 
-const here = getRouteApi("/topics/$topic/messages");
+const route = getRouteApi("/topics/$topic/messages");
 
 export function MessagesPage() {
-  const { topic } = here.useParams();
-  const search = here.useSearch();
-  const navigate = here.useNavigate();
+  const { topic } = route.useParams();
+  const search = route.useSearch();
+  const navigate = route.useNavigate();
   const [zone] = useZone();
-  const [produces, setProduces] = useState(false);
+  const [isProducing, setProducing] = useState(false);
   const { data: detail } = useQuery(topicQuery(topic));
 
   const change = useCallback(
-    (part: Partial<MessagesSearch>) => void navigate({ search: (before) => ({ ...before, ...part }) }),
+    (part: Partial<MessagesSearch>) =>
+      void navigate({ search: (before) => ({ ...before, ...part }), resetScroll: false }),
     [navigate],
   );
   const open = useCallback((id: string) => change({ open: id }), [change]);
@@ -36,14 +37,14 @@ export function MessagesPage() {
     <>
       <div className="row">
         <MessageTools
-          // A new beginning that came with the address shows in the fields, too.
+          // Reset the inputs when the URL's start position changes.
           key={`${topic} ${search.from} ${zone}`}
           search={search}
           partitions={detail.partitions.map(({ partition }) => partition)}
           zone={zone}
           onChange={change}
         />
-        <button type="button" className="push" onClick={() => setProduces(true)}>
+        <button type="button" className="push" onClick={() => setProducing(true)}>
           Produce
         </button>
       </div>
@@ -62,11 +63,11 @@ export function MessagesPage() {
           />
         )}
       </div>
-      {produces && (
+      {isProducing && (
         <ProduceForm
           topic={topic}
           partitions={detail.partitions.map(({ partition }) => partition)}
-          onClose={() => setProduces(false)}
+          onClose={() => setProducing(false)}
         />
       )}
     </>

@@ -1,15 +1,20 @@
-// A page of messages. The way on is the node's cursor; the way back is what was passed, kept in the browser's history.
+// One page of messages. The next page uses the server's cursor. Earlier cursors are kept in the browser's history.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { getRouteApi, useRouterState } from "@tanstack/react-router";
-import { fetchLast, fetchRecords, type RecordRow } from "../api/records";
+import { cursorAt, type OffsetRange, trimRanges, unreadRanges } from "../api/cursor";
+import { fetchLatest } from "../api/latest";
+import { fetchRecords, type RecordRow, type RecordsQuery } from "../api/records";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
-import { formatCount, type Zone } from "../time";
+import { formatQuantity, type Zone } from "../time";
 import type { TopicDetail } from "../topics/queries";
 import { MessageGrid } from "./MessageGrid";
 import styles from "./Messages.module.css";
 import { type MessagesSearch, PAGE_SIZE_DEFAULT } from "./search";
 
-const here = getRouteApi("/topics/$topic/messages");
+const route = getRouteApi("/topics/$topic/messages");
+
+const REFRESH_DELAY_MS = 200;
+const RETRY_DELAY_MS = 5000;
 
 interface PagedMessagesProps {
   topic: string;
@@ -21,36 +26,42 @@ interface PagedMessagesProps {
 
 interface Page {
   rows: RecordRow[];
-  /** null: these are the last ones. */
+  /** Null if the page has no cursor to continue from. */
   next: string | null;
 }
 
 declare module "@tanstack/react-router" {
   interface HistoryState {
-    /** The cursors of the pages before this one; an empty text is the first page. */
+    /** The cursors of the pages before this one; an empty string is the first page. */
     trail?: string[];
   }
 }
 
 export function PagedMessages({ topic, search, detail, zone, onOpen }: PagedMessagesProps) {
-  const navigate = here.useNavigate();
+  const navigate = route.useNavigate();
   const trail = useRouterState({ select: ({ location }) => location.state.trail }) ?? [];
   const limit = search.limit ?? PAGE_SIZE_DEFAULT;
   const format = search.format ?? "auto";
   const { partition, cursor } = search;
   const from = search.from ?? "last";
-  const isLast = from === "last" && cursor === undefined;
   const bounds = detail.partitions
     .filter((row) => partition === undefined || row.partition === partition)
     .map((row) => ({ partition: row.partition, start: row.start ?? 0, end: row.end ?? 0 }));
 
-  const { data, error, isFetching, isPlaceholderData, refetch } = useQuery<Page>({
-    queryKey: ["records", topic, { partition, from, cursor, limit, format }, isLast ? bounds : null],
-    queryFn: async ({ signal }) => {
-      if (isLast) return { rows: await fetchLast({ topic, format }, bounds, limit, signal), next: null };
-      // A cursor names its partitions itself.
-      const place = cursor === undefined ? { from, partition } : { cursor, partition };
-      return fetchRecords({ topic, ...place, limit, format }, signal);
+  // A page computed from the log's offsets is out of date when they change.
+  const followsLog = cursor === undefined && (from === "last" || (partition === undefined && offsetOf(from) !== null));
+  const logVersion = bounds.map(({ start, end }) => `${start}-${end}`).join();
+
+  const { data, error, isFetching, isPlaceholderData, refetch } = useQuery<Page & { logVersion: string }>({
+    // The offsets are not in the key: on a busy topic, each change would cancel a slow read before it finishes.
+    queryKey: ["records", topic, { partition, from, cursor, limit, format }],
+    queryFn: async ({ signal }) => ({
+      ...(await fetchPage({ topic, partition, from, cursor, limit, format }, bounds, signal)),
+      logVersion,
+    }),
+    refetchInterval: ({ state }) => {
+      if (!followsLog || state.data?.logVersion === logVersion) return false;
+      return state.error === null ? REFRESH_DELAY_MS : RETRY_DELAY_MS;
     },
     placeholderData: keepPreviousData,
   });
@@ -62,19 +73,17 @@ export function PagedMessages({ topic, search, detail, zone, onOpen }: PagedMess
     });
   const previous = trail.at(-1);
   const next = data?.next ?? null;
-  // A page that is not full has come to the end; what comes later is found by asking again.
-  const isEnd = next === null || (data?.rows.length ?? 0) < limit;
+  // A short page is not always the last one, because responses are also limited in bytes.
+  const isEnd = next === null || ((data?.rows.length ?? 0) < limit && unreadRanges(bounds, next).length === 0);
 
   return (
     <>
-      {error !== null && <ProblemNotice error={error} what="The messages cannot be read" />}
+      {error !== null && <ProblemNotice error={error} title="Could not load messages" />}
       {data === undefined && error === null && <Loading what="messages" />}
       {data !== undefined && error === null && (
         <>
           {data.rows.length === 0 ? (
-            <Empty>
-              {cursor === undefined ? "There are no messages here." : "There are no more messages yet."}
-            </Empty>
+            <Empty>{emptyText(from, cursor)}</Empty>
           ) : (
             <MessageGrid rows={data.rows} zone={zone} open={search.open} onOpen={onOpen} />
           )}
@@ -100,12 +109,35 @@ export function PagedMessages({ topic, search, detail, zone, onOpen }: PagedMess
               Reload
             </button>
             <span className="quiet" role="status">
-              {isFetching ? "Reading…" : `${formatCount(data.rows.length)} messages`}
-              {isEnd && !isFetching && ", up to the end"}
+              {isFetching ? "Loading…" : formatQuantity(data.rows.length, "message")}
+              {isEnd && !isFetching && ", end reached"}
             </span>
           </div>
         </>
       )}
     </>
   );
+}
+
+type PageQuery = RecordsQuery & { from: string; limit: number };
+
+async function fetchPage({ from, ...query }: PageQuery, logs: OffsetRange[], signal: AbortSignal): Promise<Page> {
+  const read = (cursor: string, limit: number) => fetchRecords({ ...query, cursor, limit }, signal);
+  if (query.cursor !== undefined) return read(query.cursor, query.limit);
+  if (from === "last") return { rows: await fetchLatest(read, logs, query.limit), next: null };
+  const offset = offsetOf(from);
+  if (offset === null || query.partition !== undefined) return fetchRecords({ ...query, from }, signal);
+  // The API takes an offset for one partition only. For all partitions, read those that have reached it.
+  const ranges = trimRanges(logs, () => offset);
+  return ranges.length === 0 ? { rows: [], next: null } : read(cursorAt(ranges), query.limit);
+}
+
+function offsetOf(from: string): number | null {
+  return from.startsWith("offset:") ? Number(from.slice("offset:".length)) : null;
+}
+
+function emptyText(from: string, cursor: string | undefined): string {
+  if (cursor !== undefined) return "No more messages yet.";
+  const offset = offsetOf(from);
+  return offset === null ? "No messages." : `No messages at offset ${offset} or later.`;
 }

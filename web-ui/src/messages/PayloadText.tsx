@@ -1,14 +1,14 @@
-// A key or a value on one line, and in full.
+// Displays a key or value, either on one line or in full.
 import { useState } from "react";
 import type { Payload } from "../api/records";
 import { compact, pretty } from "../json/text";
+import { copyText } from "../parts/clipboard";
 import { formatCount } from "../time";
 import styles from "./Messages.module.css";
 
-/** What one line shows at most. */
 const LINE_CHARS_MAX = 300;
-/** What is laid out before a person asks for all of it. */
-const CHARS_AT_FIRST = 20 * 1024;
+/** Longer payloads are truncated until the user expands them. */
+const PREVIEW_CHARS_MAX = 20 * 1024;
 
 export function PayloadLine({ payload, isValue = false }: { payload: Payload; isValue?: boolean }) {
   if (payload.kind === "null") return <span className={styles.none}>{isValue ? "tombstone" : "no key"}</span>;
@@ -18,31 +18,31 @@ export function PayloadLine({ payload, isValue = false }: { payload: Payload; is
 }
 
 export function PayloadBlock({ payload, name }: { payload: Payload; name: string }) {
-  const [isWhole, setWhole] = useState(false);
+  const [isExpanded, setExpanded] = useState(false);
   if (payload.kind === "null") {
-    return <p className={styles.none}>{name === "Value" ? "null: a tombstone, which deletes the key" : "null: no key"}</p>;
+    return <p className={styles.none}>{name === "Value" ? "null (tombstone: deletes the key in a compacted topic)" : "null (no key)"}</p>;
   }
-  const isCut = !isWhole && payload.text.length > CHARS_AT_FIRST;
-  const text = isCut ? payload.text.slice(0, CHARS_AT_FIRST) : payload.text;
+  const isTruncated = !isExpanded && payload.text.length > PREVIEW_CHARS_MAX;
+  const text = isTruncated ? payload.text.slice(0, PREVIEW_CHARS_MAX) : payload.text;
   return (
     <>
       <p className="row center">
         <span className="badge">{payload.kind}</span>
-        {payload.why !== undefined && <span className="quiet">{payload.why}</span>}
+        {payload.decodeError !== undefined && <span className="quiet">{payload.decodeError}</span>}
         <button
           type="button"
           className="push"
           aria-label={`Copy ${name.toLowerCase()}`}
-          onClick={() => void navigator.clipboard.writeText(payload.text)}
+          onClick={() => copyText(payload.text)}
         >
           Copy
         </button>
       </p>
       <pre data-payload={name.toLowerCase()} tabIndex={0} aria-label={name}>
-        {payload.kind === "json" && !isCut ? pretty(text) : text}
+        {payload.kind === "json" && !isTruncated ? pretty(text) : text}
       </pre>
-      {isCut && (
-        <button type="button" onClick={() => setWhole(true)}>
+      {isTruncated && (
+        <button type="button" onClick={() => setExpanded(true)}>
           Show all {formatCount(payload.text.length)} characters
         </button>
       )}

@@ -1,20 +1,20 @@
-// Writes one message. What is typed as JSON is sent as it is typed.
+// The form that produces one message. JSON is sent exactly as typed.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { type FormEvent, useState } from "react";
 import { type NewRecord, produce } from "../api/records";
-import { whyNotJson } from "../json/text";
+import { jsonError } from "../json/text";
 import { Dialog } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { ProblemNotice } from "../parts/Notice";
 
 type Format = NewRecord["keyFormat"];
 
-/** `name: value` lines as headers; throws what is wrong with one. */
+/** Parses `name: value` lines. Throws on an invalid line. */
 export function readHeaders(text: string): { name: string; value: string }[] {
   const lines = text.split("\n").filter((line) => line.trim() !== "");
   return lines.map((line) => {
     const colon = line.indexOf(":");
-    if (colon < 1) throw new Error(`the header “${line}” is not of the form name: value`);
+    if (colon < 1) throw new Error(`invalid header “${line}”: expected name: value`);
     return { name: line.slice(0, colon).trim(), value: line.slice(colon + 1).trim() };
   });
 }
@@ -47,8 +47,8 @@ export function ProduceForm({
   const [headers, setHeaders] = useState("");
   const [partition, setPartition] = useState("");
   const queries = useQueryClient();
-  const keyError = hasKey && keyFormat === "json" && key !== "" ? whyNotJson(key) : null;
-  const valueError = !isTombstone && valueFormat === "json" && value !== "" ? whyNotJson(value) : null;
+  const keyError = hasKey && keyFormat === "json" && key !== "" ? jsonError(key) : null;
+  const valueError = !isTombstone && valueFormat === "json" && value !== "" ? jsonError(value) : null;
 
   const writing = useMutation({
     mutationFn: async () =>
@@ -66,7 +66,7 @@ export function ProduceForm({
     event.preventDefault();
     writing.mutate();
   };
-  // Nothing is no JSON value.
+  // Empty text is not valid JSON.
   const lacksJson =
     (hasKey && keyFormat === "json" && key.trim() === "") || (!isTombstone && valueFormat === "json" && value.trim() === "");
   return (
@@ -75,13 +75,13 @@ export function ProduceForm({
         <div className="row center">
           <label className="check">
             <input type="checkbox" checked={hasKey} onChange={(event) => setHasKey(event.target.checked)} />
-            with a key
+            Include a key
           </label>
           <FormatChoice label="Key format" value={keyFormat} onChange={setKeyFormat} />
           <Field label="Partition">
-            {(wiring) => (
-              <select {...wiring} value={partition} onChange={(event) => setPartition(event.target.value)}>
-                <option value="">chosen by the key</option>
+            {(control) => (
+              <select {...control} value={partition} onChange={(event) => setPartition(event.target.value)}>
+                <option value="">Automatic (by key)</option>
                 {partitions.map((number) => (
                   <option key={number}>{number}</option>
                 ))}
@@ -91,31 +91,31 @@ export function ProduceForm({
         </div>
         {hasKey && (
           <Field label="Key" error={keyError}>
-            {(wiring) => (
-              <textarea {...wiring} rows={1} value={key} onChange={(event) => setKey(event.target.value)} />
+            {(control) => (
+              <textarea {...control} rows={1} value={key} onChange={(event) => setKey(event.target.value)} />
             )}
           </Field>
         )}
         <div className="row center">
           <label className="check">
             <input type="checkbox" checked={isTombstone} onChange={(event) => setTombstone(event.target.checked)} />
-            tombstone (null value)
+            Tombstone (null value)
           </label>
           {!isTombstone && <FormatChoice label="Value format" value={valueFormat} onChange={setValueFormat} />}
         </div>
         {!isTombstone && (
-          <Field label="Value" error={valueError} hint="JSON is sent as it is typed, every digit of it">
-            {(wiring) => (
-              <textarea {...wiring} rows={6} value={value} onChange={(event) => setValue(event.target.value)} />
+          <Field label="Value" error={valueError} hint="JSON is sent exactly as typed">
+            {(control) => (
+              <textarea {...control} rows={6} value={value} onChange={(event) => setValue(event.target.value)} />
             )}
           </Field>
         )}
-        <Field label="Headers" hint="A line each, as in trace: 7">
-          {(wiring) => (
-            <textarea {...wiring} rows={2} value={headers} onChange={(event) => setHeaders(event.target.value)} />
+        <Field label="Headers" hint="One per line, for example trace: 7">
+          {(control) => (
+            <textarea {...control} rows={2} value={headers} onChange={(event) => setHeaders(event.target.value)} />
           )}
         </Field>
-        {writing.isError && <ProblemNotice error={writing.error} what="The message was not written" />}
+        {writing.isError && <ProblemNotice error={writing.error} title="Could not write the message" />}
         <div className="row center">
           <button
             type="submit"

@@ -1,4 +1,4 @@
-// The state of the page of messages, as it stands in its address.
+// The query parameters of the Messages tab.
 import type { PayloadFormat } from "../api/records";
 import { countOf, oneOf, textOf, type ZoneSearch, zoneOf } from "../search";
 
@@ -6,11 +6,11 @@ export const PAGE_SIZES = [20, 50, 100, 500] as const;
 export const PAGE_SIZE_DEFAULT = 50;
 
 export interface MessagesSearch extends ZoneSearch {
-  /** All of them if absent. */
+  /** All partitions if absent. */
   partition?: number;
   /** `last` (if absent), `earliest`, `offset:N`, `time:MS` or `live`. */
   from?: string;
-  /** Where the page begins; in place of `from`. */
+  /** The start of the page. Overrides `from`. */
   cursor?: string;
   limit?: number;
   format?: PayloadFormat;
@@ -18,7 +18,7 @@ export interface MessagesSearch extends ZoneSearch {
   open?: string;
 }
 
-const FROM = /^(last|earliest|live|offset:\d{1,16}|time:\d{1,16})$/;
+const FROM = /^(last|earliest|live|offset:\d{1,16}|time:\d{1,19})$/;
 
 export function messagesSearch(raw: Record<string, unknown>): MessagesSearch {
   const from = textOf(raw, "from");
@@ -34,8 +34,8 @@ export function messagesSearch(raw: Record<string, unknown>): MessagesSearch {
   };
 }
 
-/** The message that is open: its partition and offset. */
-export function placeOf(open: string): { partition: number; offset: number } {
+/** Parses `partition:offset`. */
+export function parseMessageId(open: string): { partition: number; offset: number } {
   const [partition, offset] = open.split(":").map(Number);
   return { partition: partition ?? 0, offset: offset ?? 0 };
 }

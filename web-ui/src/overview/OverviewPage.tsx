@@ -1,7 +1,7 @@
-// The cluster at a glance, from three requests.
+// The cluster overview: counts and brokers.
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { answered, api } from "../api/client";
+import { responseBody, api } from "../api/client";
 import { Loading, ProblemNotice } from "../parts/Notice";
 import { formatCount } from "../time";
 import { topicsQuery } from "../topics/queries";
@@ -10,23 +10,23 @@ import { processorsQuery } from "../processors/queries";
 export function OverviewPage() {
   const cluster = useQuery({
     queryKey: ["cluster"],
-    queryFn: ({ signal }) => answered(api.GET("/api/v1/cluster", { signal })),
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/cluster", { signal })),
     refetchInterval: 10_000,
   });
   const topics = useQuery(topicsQuery());
   const processors = useQuery(processorsQuery);
-  const own = topics.data?.topics.filter(({ internal }) => !internal) ?? [];
+  const userTopics = topics.data?.topics.filter(({ internal }) => !internal) ?? [];
   return (
     <>
       <h1>Overview</h1>
-      {cluster.isError && <ProblemNotice error={cluster.error} what="The cluster cannot be described" />}
+      {cluster.isError && <ProblemNotice error={cluster.error} title="Could not load the cluster" />}
       {cluster.isPending && <Loading what="the cluster" />}
       {cluster.data !== undefined && (
         <>
           <dl className="facts">
             <dt>Cluster</dt>
             <dd className="mono">{cluster.data.id}</dd>
-            <dt>Version of this node</dt>
+            <dt>Server version</dt>
             <dd>{cluster.data.version}</dd>
             <dt>Topics</dt>
             <dd>
@@ -34,13 +34,13 @@ export function OverviewPage() {
                 "…"
               ) : (
                 <Link to="/topics">
-                  {formatCount(own.length)}
-                  {topics.data.next !== null && " and more"}
+                  {formatCount(userTopics.length)}
+                  {topics.data.next !== null && "+"}
                 </Link>
               )}
             </dd>
             <dt>Partitions</dt>
-            <dd>{topics.data === undefined ? "…" : formatCount(own.reduce((sum, { partitions }) => sum + partitions, 0))}</dd>
+            <dd>{topics.data === undefined ? "…" : formatCount(userTopics.reduce((sum, { partitions }) => sum + partitions, 0))}</dd>
             <dt>Processors</dt>
             <dd>
               {processors.data === undefined ? (
@@ -51,12 +51,12 @@ export function OverviewPage() {
             </dd>
           </dl>
           <h2>Brokers</h2>
-          <div className="scroll">
+          <div className="scroll" tabIndex={0} role="region" aria-label="Brokers">
             <table>
               <thead>
                 <tr>
                   <th scope="col" className="number">
-                    Id
+                    ID
                   </th>
                   <th scope="col">Address</th>
                   <th scope="col">Rack</th>
@@ -79,8 +79,8 @@ export function OverviewPage() {
           </div>
         </>
       )}
-      {topics.isError && <ProblemNotice error={topics.error} what="The topics could not be listed" />}
-      {processors.isError && <ProblemNotice error={processors.error} what="The processors could not be listed" />}
+      {topics.isError && <ProblemNotice error={topics.error} title="Could not load topics" />}
+      {processors.isError && <ProblemNotice error={processors.error} title="Could not load processors" />}
     </>
   );
 }

@@ -1,4 +1,4 @@
-// A modal dialog on the platform's own element, which keeps the focus and closes on Esc.
+// A modal dialog. The native element traps the focus and closes on Esc.
 import { type ReactNode, useEffect, useId, useRef } from "react";
 
 export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }) {
@@ -8,7 +8,7 @@ export function Dialog({ title, onClose, children }: { title: string; onClose: (
     const dialog = element.current;
     if (dialog === null || dialog.open) return;
     dialog.showModal();
-    // The first field is what one came for, not the button that closes.
+    // Focus the first field instead of the close button.
     dialog.querySelector<HTMLElement>("input, select, textarea")?.focus();
   }, []);
   return (

@@ -1,7 +1,7 @@
-// A labelled control with its hint and its error, tied together for those who hear the page.
+// A form control with its label, hint and error, linked for screen readers.
 import { type ReactNode, useId } from "react";
 
-interface Wiring {
+interface ControlProps {
   id: string;
   "aria-describedby"?: string;
   "aria-invalid"?: boolean;
@@ -11,27 +11,27 @@ interface FieldProps {
   label: string;
   hint?: ReactNode;
   error?: string | null;
-  children: (wiring: Wiring) => ReactNode;
+  children: (control: ControlProps) => ReactNode;
 }
 
 export function Field({ label, hint, error, children }: FieldProps) {
   const id = useId();
-  const says = error !== null && error !== undefined;
-  const described = [hint !== undefined && `${id}-hint`, says && `${id}-error`].filter(Boolean).join(" ");
+  const hasError = error !== null && error !== undefined;
+  const described = [hint !== undefined && `${id}-hint`, hasError && `${id}-error`].filter(Boolean).join(" ");
   return (
     <div className="field">
       <label htmlFor={id}>{label}</label>
       {children({
         id,
         ...(described === "" ? {} : { "aria-describedby": described }),
-        ...(says ? { "aria-invalid": true } : {}),
+        ...(hasError ? { "aria-invalid": true } : {}),
       })}
       {hint !== undefined && (
         <span className="hint" id={`${id}-hint`}>
           {hint}
         </span>
       )}
-      {says && (
+      {hasError && (
         <span className="error" id={`${id}-error`} role="alert">
           {error}
         </span>

@@ -1,20 +1,21 @@
-// What a page says when there is nothing to show: not yet, nothing at all, or what went wrong.
+// Error, empty and loading states.
 import type { ReactNode } from "react";
-import { ProblemError, sentence } from "../api/problem";
+import { ProblemError, errorMessage } from "../api/problem";
 import styles from "./Notice.module.css";
 
-export function ProblemNotice({ error, what }: { error: unknown; what: string }) {
+export function ProblemNotice({ error, title, children }: { error: unknown; title: string; children?: ReactNode }) {
   const problem = error instanceof ProblemError ? error.problem : null;
   return (
     <div className={styles.problem} role="alert">
-      <strong>{what}</strong>
-      <p>{sentence(error)}</p>
+      <strong>{title}</strong>
+      <p>{errorMessage(error)}</p>
       {problem !== null && (
         <p className="quiet">
           <code>{problem.code}</code>
           {problem.request_id !== "" && ` · request ${problem.request_id}`}
         </p>
       )}
+      {children}
     </div>
   );
 }

@@ -1,4 +1,4 @@
-// What is around every page: the way to the others, the zone and theme, the keys.
+// The frame around every page: navigation, time zone, theme and keyboard shortcuts.
 import { Link, Outlet } from "@tanstack/react-router";
 import { useCallback, useState } from "react";
 import { serverUrl } from "../api/client";
@@ -10,14 +10,14 @@ import { changeSettings, type Theme, useSettings } from "./settings";
 import { useZone } from "./zone";
 
 export function Shell() {
-  const [helps, setHelps] = useState(false);
+  const [showsHelp, setShowsHelp] = useState(false);
   const { theme } = useSettings();
   const [zone, setZone] = useZone();
-  useKeyboard(useCallback(() => setHelps(true), []));
+  useKeyboard(useCallback(() => setShowsHelp(true), []));
   return (
     <>
       <a className={styles.skip} href="#main" onClick={skip}>
-        To the content
+        Skip to content
       </a>
       <header className={styles.bar}>
         <Link to="/" className={styles.name}>
@@ -36,7 +36,7 @@ export function Shell() {
           <a href={serverUrl("/docs")}>API</a>
         </nav>
         <div className={styles.end}>
-          <select aria-label="Times in" value={zone} onChange={(event) => setZone(event.target.value as Zone)}>
+          <select aria-label="Time zone" value={zone} onChange={(event) => setZone(event.target.value as Zone)}>
             <option value="local">Local time</option>
             <option value="utc">UTC</option>
           </select>
@@ -49,7 +49,7 @@ export function Shell() {
             <option value="light">Light</option>
             <option value="dark">Dark</option>
           </select>
-          <button type="button" aria-label="Keys" onClick={() => setHelps(true)}>
+          <button type="button" aria-label="Keyboard shortcuts" onClick={() => setShowsHelp(true)}>
             ?
           </button>
         </div>
@@ -57,8 +57,8 @@ export function Shell() {
       <main id="main" className={styles.main} tabIndex={-1}>
         <Outlet />
       </main>
-      {helps && (
-        <Dialog title="Keys" onClose={() => setHelps(false)}>
+      {showsHelp && (
+        <Dialog title="Keyboard shortcuts" onClose={() => setShowsHelp(false)}>
           <dl className="facts">
             {KEYS.map(([keys, what]) => (
               <div key={keys} style={{ display: "contents" }}>
@@ -75,7 +75,7 @@ export function Shell() {
   );
 }
 
-/** The page has a base address, so a bare fragment would lead away from it. */
+/** A plain fragment link would resolve against `<base href>` and leave the current page. */
 function skip(event: React.MouseEvent) {
   event.preventDefault();
   document.getElementById("main")?.focus();

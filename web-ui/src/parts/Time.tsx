@@ -1,7 +1,8 @@
-import { formatTime } from "../time";
+// A timestamp in the selected time zone.
+import { formatTime, type Millis } from "../time";
 import { useZone } from "./zone";
 
-export function Time({ millis }: { millis: number }) {
+export function Time({ millis }: { millis: Millis }) {
   const [zone] = useZone();
-  return <span className="mono">{formatTime(millis, zone)}</span>;
+  return <span className="mono nowrap">{formatTime(millis, zone)}</span>;
 }

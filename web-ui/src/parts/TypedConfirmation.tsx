@@ -1,4 +1,4 @@
-// Asks for a name to be typed before something is gone for good.
+// Confirms a permanent deletion by asking the user to type the name.
 import { type FormEvent, type ReactNode, useState } from "react";
 import { Dialog } from "./Dialog";
 import { Field } from "./Field";
@@ -28,11 +28,11 @@ export function TypedConfirmation(properties: TypedConfirmationProps) {
       <form onSubmit={submit}>
         <p>{children}</p>
         <Field label={`Type ${name} to confirm`}>
-          {(wiring) => (
-            <input {...wiring} autoComplete="off" value={typed} onChange={(event) => setTyped(event.target.value)} />
+          {(control) => (
+            <input {...control} autoComplete="off" value={typed} onChange={(event) => setTyped(event.target.value)} />
           )}
         </Field>
-        {error !== null && error !== undefined && <ProblemNotice error={error} what={failure} />}
+        {error !== null && error !== undefined && <ProblemNotice error={error} title={failure} />}
         <div className="row">
           <button type="submit" className="danger" disabled={typed !== name || isPending}>
             {action}

@@ -1,22 +1,22 @@
-// Keys that work on every page. Where text is typed, and while a dialog is open, they are text and the dialog's.
+// Global keyboard shortcuts. They are disabled in form controls and while a dialog is open.
 import { useRouter } from "@tanstack/react-router";
 import { useEffect } from "react";
 
-/** How long the second key of a pair may take. */
+/** The longest delay between the keys of a two-key shortcut. */
 const PAIR_MS_MAX = 1500;
 
 export const KEYS: [keys: string, what: string][] = [
-  ["/", "to the filter of the page"],
+  ["/", "Focus the filter"],
   ["g o", "Overview"],
   ["g t", "Topics"],
   ["g p", "Processors"],
-  ["j, k", "next and previous message"],
-  ["Enter", "open the message"],
-  ["Esc", "close what is open"],
-  ["?", "this list"],
+  ["j, k", "Next or previous message"],
+  ["Enter", "Open the message"],
+  ["Esc", "Close the message or dialog"],
+  ["?", "Show this list"],
 ];
 
-const PLACES: Record<string, "/" | "/topics" | "/processors"> = { o: "/", t: "/topics", p: "/processors" };
+const DESTINATIONS: Record<string, "/" | "/topics" | "/processors"> = { o: "/", t: "/topics", p: "/processors" };
 
 function isTyping(target: EventTarget | null): boolean {
   return target instanceof HTMLElement && target.closest("input, select, textarea, [contenteditable]") !== null;
@@ -30,11 +30,11 @@ export function useKeyboard(onHelp: () => void): void {
       const { key, ctrlKey, metaKey, altKey } = event;
       if (ctrlKey || metaKey || altKey || isTyping(event.target)) return;
       if (document.querySelector("dialog[open]") !== null) return;
-      const place = event.timeStamp - pairBegan < PAIR_MS_MAX ? PLACES[key] : undefined;
+      const destination = event.timeStamp - pairBegan < PAIR_MS_MAX ? DESTINATIONS[key] : undefined;
       pairBegan = key === "g" ? event.timeStamp : Number.NEGATIVE_INFINITY;
-      if (place !== undefined) {
+      if (destination !== undefined) {
         event.preventDefault();
-        void router.navigate({ to: place });
+        void router.navigate({ to: destination });
       } else if (key === "/") {
         event.preventDefault();
         document.querySelector<HTMLElement>("[data-filter]")?.focus();

@@ -1,4 +1,4 @@
-// What a person has chosen for all pages: theme, and the zone of times where an address does not say one.
+// User preferences, kept in local storage: the theme and the default time zone.
 import { useSyncExternalStore } from "react";
 import type { Zone } from "../time";
 
@@ -9,44 +9,57 @@ interface Settings {
   zone: Zone;
 }
 
-const PLACE = "millstream.ui";
+const STORAGE_KEY = "millstream.ui";
 const listeners = new Set<() => void>();
 
 function load(): Settings {
-  let kept: Partial<Settings> = {};
+  let stored: Partial<Settings> = {};
   try {
-    kept = JSON.parse(localStorage.getItem(PLACE) ?? "{}") as Partial<Settings>;
+    stored = JSON.parse(localStorage.getItem(STORAGE_KEY) ?? "{}") as Partial<Settings>;
   } catch {
-    // Not ours, or not allowed to be read: what is there by default will do.
+    // Storage is unavailable or holds invalid JSON. Use the defaults.
   }
   return {
-    theme: kept.theme === "light" || kept.theme === "dark" ? kept.theme : "system",
-    zone: kept.zone === "utc" ? "utc" : "local",
+    theme: stored.theme === "light" || stored.theme === "dark" ? stored.theme : "system",
+    zone: stored.zone === "utc" ? "utc" : "local",
   };
 }
 
 let settings = load();
 
-function show(): void {
+function applyTheme(): void {
   if (settings.theme === "system") delete document.documentElement.dataset.theme;
   else document.documentElement.dataset.theme = settings.theme;
 }
-show();
+applyTheme();
 
 export function changeSettings(change: Partial<Settings>): void {
   settings = { ...settings, ...change };
   try {
-    localStorage.setItem(PLACE, JSON.stringify(settings));
+    localStorage.setItem(STORAGE_KEY, JSON.stringify(settings));
   } catch {
-    // It then holds for this visit only.
+    // Storage is unavailable. The change lasts until the page is reloaded.
   }
-  show();
+  applyTheme();
   for (const listener of listeners) listener();
 }
 
 function subscribe(listener: () => void): () => void {
   listeners.add(listener);
   return () => listeners.delete(listener);
+}
+
+const systemDark = matchMedia("(prefers-color-scheme: dark)");
+systemDark.addEventListener("change", () => {
+  for (const listener of listeners) listener();
+});
+
+/** The theme in effect, for canvas drawings, which CSS does not recolor. */
+export function useColorScheme(): "light" | "dark" {
+  return useSyncExternalStore(subscribe, () => {
+    if (settings.theme !== "system") return settings.theme;
+    return systemDark.matches ? "dark" : "light";
+  });
 }
 
 export function useSettings(): Settings {

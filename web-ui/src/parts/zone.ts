@@ -1,11 +1,11 @@
-// The zone in which a page shows times: the address's, else the one that was chosen before.
+// The time zone of a page: the URL's `zone` parameter, or else the saved preference.
 import { useNavigate, useSearch } from "@tanstack/react-router";
 import { useCallback } from "react";
 import type { Zone } from "../time";
 import { changeSettings, useSettings } from "./settings";
 
 export function useZone(): [Zone, (zone: Zone) => void] {
-  const { zone: inAddress } = useSearch({ strict: false });
+  const { zone: fromUrl } = useSearch({ strict: false });
   const { zone: chosen } = useSettings();
   const navigate = useNavigate();
   const choose = useCallback(
@@ -15,5 +15,5 @@ export function useZone(): [Zone, (zone: Zone) => void] {
     },
     [navigate],
   );
-  return [inAddress ?? chosen, choose];
+  return [fromUrl ?? chosen, choose];
 }

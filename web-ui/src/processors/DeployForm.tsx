@@ -1,19 +1,20 @@
-// Deploys a module as a processor, or changes one that is deployed.
+// The form that deploys a module as a processor, or edits a deployed processor.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type FormEvent, type ReactNode, useId, useState } from "react";
-import { answered, api } from "../api/client";
+import { responseBody, api } from "../api/client";
 import { ProblemError } from "../api/problem";
 import { Dialog } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { ProblemNotice } from "../parts/Notice";
+import { TimeInput } from "../parts/TimeInput";
 import { topicsQuery } from "../topics/queries";
 import { type Module, type Processor } from "./queries";
-import { type Draft, draftOf, durationHint, newDraft, obvious, specOf } from "./spec";
+import { type Draft, draftOf, durationHint, newDraft, specOf, validate } from "./spec";
 
 interface DeployFormProps {
   module: Module;
-  /** What is there already and is to be changed. */
+  /** The processor to edit. Absent for a new deployment. */
   current?: Processor;
   onClose: () => void;
 }
@@ -28,7 +29,7 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
   const deploying = useMutation({
     mutationFn: () => {
       const path = { name: draft.name };
-      return answered(api.PUT("/api/v1/processors/{name}", { params: { path }, body: specOf(module.sha256, draft) }));
+      return responseBody(api.PUT("/api/v1/processors/{name}", { params: { path }, body: specOf(module.sha256, draft) }));
     },
     onSuccess: async (deployed) => {
       await queries.invalidateQueries();
@@ -43,21 +44,21 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
   const set = (part: Partial<Draft>) => setDraft((before) => ({ ...before, ...part }));
   const submit = (event: FormEvent) => {
     event.preventDefault();
-    const found = obvious(draft, module);
+    const found = validate(draft, module);
     setErrors(found);
     if (found.size === 0) deploying.mutate();
   };
   /** A text field of the draft. */
   const text = (
-    field: "name" | "input" | "output" | "sizeMs" | "advanceMs" | "graceMs",
+    field: "name" | "input" | "output" | "sizeMs" | "advanceMs" | "graceMs" | "maxFutureMs",
     label: string,
     path: string,
     extra: { hint?: ReactNode; list?: string; isFixed?: boolean; inputMode?: "numeric" } = {},
   ) => (
     <Field label={label} hint={extra.hint} error={errors.get(path)}>
-      {(wiring) => (
+      {(control) => (
         <input
-          {...wiring}
+          {...control}
           autoComplete="off"
           list={extra.list}
           inputMode={extra.inputMode}
@@ -68,10 +69,11 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
       )}
     </Field>
   );
-  const shownAtField = [...errors.keys()].some((path) => KNOWN.has(path) || path.startsWith("config."));
+  const FromInput = draft.from === "time" ? TimeInput : "input";
+  const shownAtField = [...errors.keys()].some((path) => INLINE_ERROR_FIELDS.has(path) || path.startsWith("config."));
 
   return (
-    <Dialog title={`${current === undefined ? "Deploy" : "Change"} ${current?.name ?? module.name}`} onClose={onClose}>
+    <Dialog title={`${current === undefined ? "Deploy" : "Edit"} ${current?.name ?? module.name}`} onClose={onClose}>
       <form onSubmit={submit} noValidate>
         <datalist id={topicList}>
           {topics.data?.topics.filter(({ internal }) => !internal).map(({ name }) => <option key={name} value={name} />)}
@@ -79,9 +81,9 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
         {text("name", "Processor name", "name", { isFixed: current !== undefined })}
         <div className="row top">
           {text("input", "Input topic", "input", { list: topicList })}
-          <Field label="Begin at" error={errors.get("from")}>
-            {(wiring) => (
-              <select {...wiring} value={draft.from} onChange={(event) => set({ from: event.target.value as Draft["from"] })}>
+          <Field label="Start from" error={errors.get("from")}>
+            {(control) => (
+              <select {...control} value={draft.from} onChange={(event) => set({ from: event.target.value as Draft["from"], fromValue: "" })}>
                 <option value="earliest">earliest</option>
                 <option value="latest">latest</option>
                 <option value="offset">offset</option>
@@ -91,24 +93,18 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
           </Field>
           {(draft.from === "offset" || draft.from === "time") && (
             <Field label={draft.from === "offset" ? "Offset" : "Time (UTC)"}>
-              {(wiring) => (
-                <input
-                  {...wiring}
-                  type={draft.from === "time" ? "datetime-local" : "text"}
-                  step="0.001"
-                  value={draft.fromValue}
-                  onChange={(event) => set({ fromValue: event.target.value })}
-                />
+              {(control) => (
+                <FromInput {...control} value={draft.fromValue} onChange={(event) => set({ fromValue: event.target.value })} />
               )}
             </Field>
           )}
-          {text("output", "Output topic", "output", { list: topicList, hint: "created if it is not there" })}
+          {text("output", "Output topic", "output", { list: topicList, hint: "Created if it does not exist" })}
         </div>
         <div className="row top">
           <Field label="Window" error={errors.get("window.type") ?? errors.get("window")}>
-            {(wiring) => (
+            {(control) => (
               <select
-                {...wiring}
+                {...control}
                 value={draft.windowType}
                 onChange={(event) => set({ windowType: event.target.value as Draft["windowType"] })}
               >
@@ -125,14 +121,27 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
             })}
           {text("graceMs", "Grace (ms)", "window.grace_ms", { inputMode: "numeric", hint: durationHint(draft.graceMs) })}
           <Field label="Emit" error={errors.get("emit")}>
-            {(wiring) => (
-              <select {...wiring} value={draft.emit} onChange={(event) => set({ emit: event.target.value as Draft["emit"] })}>
+            {(control) => (
+              <select {...control} value={draft.emit} onChange={(event) => set({ emit: event.target.value as Draft["emit"] })}>
                 <option value="update">an update after each row</option>
                 <option value="final">one final result</option>
               </select>
             )}
           </Field>
         </div>
+        <label className="check">
+          <input
+            type="checkbox"
+            checked={!draft.allowsAnyFuture}
+            onChange={(event) => set({ allowsAnyFuture: !event.target.checked })}
+          />
+          Reject rows whose event time is too far ahead of the server's clock
+        </label>
+        {!draft.allowsAnyFuture &&
+          text("maxFutureMs", "Future limit (ms)", "max_future_ms", {
+            inputMode: "numeric",
+            hint: draft.maxFutureMs === "" ? "Leave empty for the grace plus 1 min" : durationHint(draft.maxFutureMs),
+          })}
         {module.parameters.length > 0 && <h3>Parameters of {module.name}</h3>}
         {module.parameters.map((parameter) => (
           <Field
@@ -141,9 +150,9 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
             hint={parameter.doc}
             error={errors.get(`config.${parameter.name}`)}
           >
-            {(wiring) => (
+            {(control) => (
               <input
-                {...wiring}
+                {...control}
                 autoComplete="off"
                 type={parameter.secret ? "password" : "text"}
                 placeholder={parameter.default ?? undefined}
@@ -153,10 +162,10 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
             )}
           </Field>
         ))}
-        {deploying.isError && !shownAtField && <ProblemNotice error={deploying.error} what="It was not deployed" />}
+        {deploying.isError && !shownAtField && <ProblemNotice error={deploying.error} title="Could not deploy the processor" />}
         <div className="row">
           <button type="submit" className="primary" disabled={deploying.isPending}>
-            {current === undefined ? "Deploy processor" : "Change processor"}
+            {current === undefined ? "Deploy processor" : "Save changes"}
           </button>
         </div>
       </form>
@@ -165,7 +174,7 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
 }
 
 /** Fields whose errors are shown beside them. */
-const KNOWN = new Set([
+const INLINE_ERROR_FIELDS = new Set([
   "name",
   "input",
   "from",
@@ -175,5 +184,6 @@ const KNOWN = new Set([
   "window.size_ms",
   "window.advance_ms",
   "window.grace_ms",
+  "max_future_ms",
   "emit",
 ]);

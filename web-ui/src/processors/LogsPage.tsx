@@ -1,4 +1,4 @@
-// What a processor's module logs, as it does.
+// The Logs tab of a processor: a live stream of its module's log entries.
 import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useState, useSyncExternalStore } from "react";
 import { serverUrl } from "../api/client";
@@ -7,20 +7,20 @@ import { StreamBadge } from "../messages/LiveMessages";
 import { Empty, ProblemNotice } from "../parts/Notice";
 import { Time } from "../parts/Time";
 import { Ring } from "../ring";
-import { formatCount } from "../time";
+import { formatCount, formatQuantity } from "../time";
 import { isShown, type Level, LEVELS, type LogEntry } from "./logs";
 
-const here = getRouteApi("/processors/$processor/logs");
+const route = getRouteApi("/processors/$processor/logs");
 const KINDS: Partial<Record<Level, string>> = { warn: "warn", error: "bad" };
 
 export function LogsPage() {
-  const { processor } = here.useParams();
+  const { processor } = route.useParams();
   return <Logs key={processor} processor={processor} />;
 }
 
 function Logs({ processor }: { processor: string }) {
-  const { level } = here.useSearch();
-  const navigate = here.useNavigate();
+  const { level } = route.useSearch();
+  const navigate = route.useNavigate();
   const [ring] = useState(() => new Ring<LogEntry>());
   const [state, setState] = useState<StreamState>({ phase: "connecting" });
   const view = useSyncExternalStore(ring.subscribe, ring.snapshot);
@@ -52,7 +52,7 @@ function Logs({ processor }: { processor: string }) {
           >
             {LEVELS.map((name) => (
               <option key={name} value={name}>
-                {name === "trace" ? "all" : name === "error" ? "error" : `${name} and worse`}
+                {name === "trace" ? "all" : name === "error" ? "error" : `${name} and above`}
               </option>
             ))}
           </select>
@@ -62,15 +62,15 @@ function Logs({ processor }: { processor: string }) {
         </button>
         <StreamBadge state={state} />
         <span role="status">
-          {view.isPaused ? `Paused: ${formatCount(view.waiting)} wait` : `${formatCount(view.total)} entries`}
+          {view.isPaused ? `Paused: ${formatCount(view.waiting)} new` : formatQuantity(view.total, "entry", "entries")}
         </span>
       </div>
-      {state.phase === "ended" && <ProblemNotice error={state.error} what="The stream ended" />}
+      {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream ended" />}
       {shown.length === 0 ? (
-        <Empty>Nothing is logged yet.</Empty>
+        <Empty>No log entries yet.</Empty>
       ) : (
-        <div className="scroll" tabIndex={0} role="region" aria-label="Log entries, the newest first">
-          <table>
+        <div className="scroll" tabIndex={0} role="region" aria-label="Log entries, newest first">
+          <table className="stacked">
             <thead>
               <tr>
                 <th scope="col">Time</th>
@@ -92,8 +92,8 @@ function Logs({ processor }: { processor: string }) {
                     <span className={`badge ${KINDS[entry.level] ?? ""}`}>{entry.level}</span>
                   </td>
                   <td className="number">{entry.partition}</td>
-                  <td className="mono">{entry.message}</td>
-                  <td className="mono">{entry.fields.map(({ name, value }) => `${name}=${value}`).join(" ")}</td>
+                  <td className="mono wrap">{entry.message}</td>
+                  <td className="mono wrap">{entry.fields.map(({ name, value }) => `${name}=${value}`).join(" ")}</td>
                 </tr>
               ))}
             </tbody>

@@ -1,13 +1,13 @@
-// Modules: drop one, and see what it says of itself.
+// Uploads modules and lists them with their parameters.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { type DragEvent, useId, useState } from "react";
-import { answered, api } from "../api/client";
+import { responseBody, api } from "../api/client";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
 import { formatBytes } from "../time";
 import styles from "./Modules.module.css";
 import { type Module, modulesQuery, uploadModule } from "./queries";
 
-/** Worlds whose modules make windowed processors. */
+/** WIT worlds whose modules can be deployed as windowed processors. */
 const DEPLOYABLE = /aggregator$/;
 
 export function Modules({ onDeploy }: { onDeploy: (module: Module) => void }) {
@@ -57,10 +57,10 @@ export function Modules({ onDeploy }: { onDeploy: (module: Module) => void }) {
           {uploading.isSuccess && `Uploaded ${uploading.data.name} ${uploading.data.version}`}
         </p>
       </div>
-      {uploading.isError && <ProblemNotice error={uploading.error} what="The module was not taken" />}
-      {error !== null && <ProblemNotice error={error} what="The modules could not be listed" />}
+      {uploading.isError && <ProblemNotice error={uploading.error} title="Could not upload the module" />}
+      {error !== null && <ProblemNotice error={error} title="Could not load modules" />}
       {error === null && data === undefined && <Loading what="modules" />}
-      {data !== undefined && data.modules.length === 0 && <Empty>There are no modules yet.</Empty>}
+      {data !== undefined && data.modules.length === 0 && <Empty>No modules yet.</Empty>}
       {data?.modules.map((module) => (
         <ModuleCard key={module.sha256} module={module} onDeploy={onDeploy} />
       ))}
@@ -72,7 +72,7 @@ function ModuleCard({ module, onDeploy }: { module: Module; onDeploy: (module: M
   const queries = useQueryClient();
   const deleting = useMutation({
     mutationFn: () =>
-      answered(api.DELETE("/api/v1/modules/{sha256}", { params: { path: { sha256: module.sha256 } } })),
+      responseBody(api.DELETE("/api/v1/modules/{sha256}", { params: { path: { sha256: module.sha256 } } })),
     onSuccess: () => queries.invalidateQueries({ queryKey: modulesQuery.queryKey }),
   });
   return (
@@ -102,7 +102,7 @@ function ModuleCard({ module, onDeploy }: { module: Module; onDeploy: (module: M
         </button>
       </div>
       <p>{module.doc}</p>
-      {deleting.isError && <ProblemNotice error={deleting.error} what="The module was not deleted" />}
+      {deleting.isError && <ProblemNotice error={deleting.error} title="Could not delete the module" />}
       {module.parameters.length > 0 && (
         <dl className={`facts ${styles.parameters}`}>
           {module.parameters.map((parameter) => (

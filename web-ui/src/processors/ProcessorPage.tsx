@@ -1,23 +1,20 @@
-// A processor: what it is, what its tasks do, and what can be done with it.
+// The heading, actions and tabs of a processor.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet, useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
-import { answered, api } from "../api/client";
-import { Empty, Loading, ProblemNotice } from "../parts/Notice";
+import { responseBody, api } from "../api/client";
+import { ProblemNotice } from "../parts/Notice";
 import tabs from "../parts/Tabs.module.css";
-import { Time } from "../parts/Time";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
-import { formatCount } from "../time";
 import { DeployForm } from "./DeployForm";
-import { windowText } from "./ProcessorsPage";
-import { lagOf, modulesQuery, processorQuery, statusQuery } from "./queries";
+import { modulesQuery, processorQuery, statusQuery } from "./queries";
 import { StateBadge } from "./StateBadge";
 
-const here = getRouteApi("/processors/$processor");
+const route = getRouteApi("/processors/$processor");
 
 export function ProcessorPage() {
-  const { processor: name } = here.useParams();
-  const [does, setDoes] = useState<"change" | "delete" | null>(null);
+  const { processor: name } = route.useParams();
+  const [dialog, setDialog] = useState<"edit" | "delete" | null>(null);
   const queries = useQueryClient();
   const { data, error } = useQuery(processorQuery(name));
   const status = useQuery(statusQuery(name));
@@ -27,8 +24,8 @@ export function ProcessorPage() {
     mutationFn: (action: "pause" | "resume") => {
       const call = { params: { path: { name } }, body: {} };
       return action === "pause"
-        ? answered(api.POST("/api/v1/processors/{name}/pause", call))
-        : answered(api.POST("/api/v1/processors/{name}/resume", call));
+        ? responseBody(api.POST("/api/v1/processors/{name}/pause", call))
+        : responseBody(api.POST("/api/v1/processors/{name}/resume", call));
     },
     onSettled: () => queries.invalidateQueries(),
   });
@@ -43,27 +40,34 @@ export function ProcessorPage() {
         {data !== undefined && <span className="quiet">version {data.version}</span>}
         {data !== undefined && (
           <div className="row push">
-            {data.state === "running" && (
+            {(state === "running" || state === "rejecting") && (
               <button type="button" disabled={pausing.isPending} onClick={() => pausing.mutate("pause")}>
                 Pause
               </button>
             )}
-            {(data.state === "paused" || state === "failed") && (
+            {(state === "paused" || state === "failed") && (
               <button type="button" disabled={pausing.isPending} onClick={() => pausing.mutate("resume")}>
                 Resume
               </button>
             )}
-            <button type="button" disabled={module === undefined} onClick={() => setDoes("change")}>
-              Change
+            <button type="button" disabled={module === undefined} onClick={() => setDialog("edit")}>
+              Edit
             </button>
-            <button type="button" className="danger" onClick={() => setDoes("delete")}>
+            <button type="button" className="danger" onClick={() => setDialog("delete")}>
               Delete processor
             </button>
           </div>
         )}
       </div>
-      {pausing.isError && <ProblemNotice error={pausing.error} what="The processor was not changed" />}
-      <nav className={tabs.tabs} aria-label="Parts of the processor">
+      {pausing.isError && <ProblemNotice error={pausing.error} title="Could not pause or resume the processor" />}
+      {state === "rejecting" && data !== undefined && (
+        <ProblemNotice error={(status.data ?? data).last_rejection ?? ""} title="A task rejected all of its recent rows">
+          <Link to="/topics/$topic/messages" params={{ topic: data.dead_letter_topic }}>
+            View dead letters
+          </Link>
+        </ProblemNotice>
+      )}
+      <nav className={tabs.tabs} aria-label="Processor tabs">
         <Link
           to="/processors/$processor"
           params={{ processor: name }}
@@ -78,11 +82,11 @@ export function ProcessorPage() {
           Logs
         </Link>
       </nav>
-      {error !== null ? <ProblemNotice error={error} what="The processor cannot be shown" /> : <Outlet />}
-      {does === "change" && data !== undefined && module !== undefined && (
-        <DeployForm module={module} current={data} onClose={() => setDoes(null)} />
+      {error !== null ? <ProblemNotice error={error} title="Could not load the processor" /> : <Outlet />}
+      {dialog === "edit" && data !== undefined && module !== undefined && (
+        <DeployForm module={module} current={data} onClose={() => setDialog(null)} />
       )}
-      {does === "delete" && <DeleteProcessor name={name} onClose={() => setDoes(null)} />}
+      {dialog === "delete" && <DeleteProcessor name={name} onClose={() => setDialog(null)} />}
     </>
   );
 }
@@ -94,7 +98,7 @@ function DeleteProcessor({ name, onClose }: { name: string; onClose: () => void 
   const deleting = useMutation({
     mutationFn: () => {
       const params = { path: { name }, query: { keep_state: keepsState } };
-      return answered(api.DELETE("/api/v1/processors/{name}", { params }));
+      return responseBody(api.DELETE("/api/v1/processors/{name}", { params }));
     },
     onSuccess: async () => {
       onClose();
@@ -107,119 +111,17 @@ function DeleteProcessor({ name, onClose }: { name: string; onClose: () => void 
       title="Delete processor"
       name={name}
       action="Delete processor"
-      failure="The processor was not deleted"
+      failure="Could not delete the processor"
       error={deleting.error}
       isPending={deleting.isPending}
       onConfirm={() => deleting.mutate()}
       onClose={onClose}
     >
-      It stops, and its state goes with it; results and dead letters stay.{" "}
+      This stops the processor and deletes its state. Results and dead letters are kept.{" "}
       <label className="check">
         <input type="checkbox" checked={keepsState} onChange={(event) => setKeepsState(event.target.checked)} />
-        keep its state
+        Keep the state
       </label>
     </TypedConfirmation>
   );
 }
-
-export function ProcessorStatus() {
-  const { processor: name } = here.useParams();
-  const { data } = useQuery(processorQuery(name));
-  const { data: status, error } = useQuery(statusQuery(name));
-  return (
-    <>
-      {data !== undefined && (
-        <dl className="facts">
-          <dt>Input</dt>
-          <dd>
-            <Link to="/topics/$topic/messages" params={{ topic: data.input }}>
-              {data.input}
-            </Link>{" "}
-            from {data.from}
-          </dd>
-          <dt>Output</dt>
-          <dd>
-            <Link to="/topics/$topic/messages" params={{ topic: data.output }}>
-              {data.output}
-            </Link>
-          </dd>
-          <dt>Dead letters</dt>
-          <dd>
-            <Link to="/topics/$topic/messages" params={{ topic: data.dead_letter_topic }}>
-              {data.dead_letter_topic}
-            </Link>
-          </dd>
-          <dt>State</dt>
-          <dd>
-            <Link to="/topics/$topic/messages" params={{ topic: data.changelog_topic }}>
-              {data.changelog_topic}
-            </Link>
-          </dd>
-          <dt>Window</dt>
-          <dd>
-            {windowText(data)}, emits {data.emit === "update" ? "updates" : "final results"}
-          </dd>
-          <dt>Module</dt>
-          <dd className="mono">{data.module}</dd>
-          {Object.entries(data.config).map(([key, value]) => (
-            <div key={key} style={{ display: "contents" }}>
-              <dt>
-                <code>{key}</code>
-              </dt>
-              <dd className="mono">{value}</dd>
-            </div>
-          ))}
-        </dl>
-      )}
-      <h2>Tasks</h2>
-      {error !== null && <ProblemNotice error={error} what="The status cannot be shown" />}
-      {error === null && status === undefined && <Loading what="the status" />}
-      {status !== undefined && status.tasks.length === 0 && <Empty>This node runs no task of it.</Empty>}
-      {status !== undefined && status.tasks.length > 0 && (
-        <>
-          <p className="quiet">
-            Lag in all: <span data-lag>{formatCount(lagOf(status))}</span>
-          </p>
-          <div className="scroll" tabIndex={0} role="region" aria-label="Tasks">
-            <table>
-              <thead>
-                <tr>
-                  {["Partition", "Broker", "State", "Position", "End", "Lag", "Stream time", "Processed", "Late"].map(header)}
-                  {["Rejected", "Without key", "Calls", "Traps"].map(header)}
-                </tr>
-              </thead>
-              <tbody>
-                {status.tasks.map((task) => (
-                  <tr key={task.partition} data-task={task.partition} data-position={task.position}>
-                    <td className="number">{task.partition}</td>
-                    <td className="number">{task.broker}</td>
-                    <td>
-                      <StateBadge state={task.state} />
-                      {task.reason !== undefined && task.reason !== null && <div>{task.reason}</div>}
-                    </td>
-                    <td className="number">{formatCount(task.position)}</td>
-                    <td className="number">{formatCount(task.end_offset)}</td>
-                    <td className="number">{formatCount(task.lag)}</td>
-                    <td>{task.stream_time === null ? "–" : <Time millis={task.stream_time} />}</td>
-                    <td className="number">{formatCount(task.processed)}</td>
-                    <td className="number">{formatCount(task.late)}</td>
-                    <td className="number">{formatCount(task.rejected)}</td>
-                    <td className="number">{formatCount(task.null_keys)}</td>
-                    <td className="number">{formatCount(task.guest_calls)}</td>
-                    <td className="number">{formatCount(task.traps)}</td>
-                  </tr>
-                ))}
-              </tbody>
-            </table>
-          </div>
-        </>
-      )}
-    </>
-  );
-}
-
-const header = (name: string) => (
-  <th key={name} scope="col" className={name === "State" || name === "Stream time" ? "" : "number"}>
-    {name}
-  </th>
-);

@@ -1,4 +1,4 @@
-// What is deployed and how it is doing, and the modules that can be deployed.
+// The processor list and the uploaded modules.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
@@ -9,15 +9,15 @@ import { Modules } from "./Modules";
 import { lagOf, modulesQuery, type Processor, processorsQuery, statusQuery } from "./queries";
 import { StateBadge } from "./StateBadge";
 
-const here = getRouteApi("/processors");
+const route = getRouteApi("/processors");
 
 export function processorsSearch(raw: Record<string, unknown>): { filter?: string; deploy?: string } {
   return { filter: textOf(raw, "filter"), deploy: textOf(raw, "deploy") };
 }
 
 export function ProcessorsPage() {
-  const search = here.useSearch();
-  const navigate = here.useNavigate();
+  const search = route.useSearch();
+  const navigate = route.useNavigate();
   const { data, error } = useQuery(processorsQuery);
   const modules = useQuery(modulesQuery);
   const filter = search.filter ?? "";
@@ -40,11 +40,11 @@ export function ProcessorsPage() {
           }
         />
       </p>
-      {error !== null && <ProblemNotice error={error} what="The processors could not be listed" />}
+      {error !== null && <ProblemNotice error={error} title="Could not load processors" />}
       {error === null && data === undefined && <Loading what="processors" />}
       {data !== undefined && found.length === 0 && (
         <Empty>
-          {filter === "" ? "Nothing is deployed yet: upload a module below." : `No processor's name has “${filter}” in it.`}
+          {filter === "" ? "No processors yet. Upload a module below, then deploy it." : `No processors match “${filter}”.`}
         </Empty>
       )}
       {found.length > 0 && (
@@ -57,8 +57,11 @@ export function ProcessorsPage() {
                 <th scope="col" className="number">
                   Lag
                 </th>
-                <th scope="col">From</th>
-                <th scope="col">To</th>
+                <th scope="col" className="number">
+                  Future rows
+                </th>
+                <th scope="col">Input</th>
+                <th scope="col">Output</th>
                 <th scope="col">Window</th>
                 <th scope="col">Emits</th>
               </tr>
@@ -79,24 +82,29 @@ export function ProcessorsPage() {
 
 function ProcessorRow({ processor }: { processor: Processor }) {
   const { data, error } = useQuery({ ...statusQuery(processor.name), refetchInterval: 3000 });
+  const { state, last_rejection: lastRejection, future_rows: futureRows } = data ?? processor;
   const lag = data === undefined ? null : lagOf(data);
   return (
     <tr data-processor={processor.name}>
-      <td>
+      <td className="wrap">
         <Link to="/processors/$processor" params={{ processor: processor.name }}>
           {processor.name}
         </Link>
       </td>
       <td>
-        {error === null ? <StateBadge state={data?.state ?? processor.state} /> : <span className="badge bad">unknown</span>}
+        {error === null ? <StateBadge state={state} /> : <span className="badge bad">unknown</span>}
+        {state === "rejecting" && <div className="wrap">{lastRejection}</div>}
       </td>
       <td className="number">{formatCount(lag)}</td>
-      <td>
+      <td className="number" data-future-rows>
+        {formatCount(futureRows)}
+      </td>
+      <td className="wrap">
         <Link to="/topics/$topic/messages" params={{ topic: processor.input }}>
           {processor.input}
         </Link>
       </td>
-      <td>
+      <td className="wrap">
         <Link to="/topics/$topic/messages" params={{ topic: processor.output }}>
           {processor.output}
         </Link>

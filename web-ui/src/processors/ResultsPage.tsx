@@ -1,4 +1,4 @@
-// The results of a processor's windows as they move: the latest of each key and window.
+// The Results tab of a processor: the latest result of each key and window, updated live.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
@@ -7,14 +7,14 @@ import { readRecord, recordsUrl } from "../api/records";
 import { StreamBadge } from "../messages/LiveMessages";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
 import { useZone } from "../parts/zone";
-import { formatCount, formatTime } from "../time";
+import { formatCount, formatQuantity, formatTime } from "../time";
 import { topicQuery } from "../topics/queries";
 import { Chart } from "./Chart";
 import { processorQuery } from "./queries";
 import styles from "./Results.module.css";
-import { arranged, Results, type ResultsSearch, ROWS_PER_PAGE, type Sort } from "./results";
+import { filterAndSort, Results, type ResultsSearch, ROWS_PER_PAGE, type Sort } from "./results";
 
-const here = getRouteApi("/processors/$processor/results");
+const route = getRouteApi("/processors/$processor/results");
 
 const COLUMNS: [sort: Sort, name: string][] = [
   ["key", "Key"],
@@ -25,12 +25,12 @@ const COLUMNS: [sort: Sort, name: string][] = [
 ];
 
 export function ResultsPage() {
-  const { processor } = here.useParams();
+  const { processor } = route.useParams();
   const { data } = useQuery(processorQuery(processor));
   const output = data?.output;
-  // The ends are those of when reading begins; what comes after them is followed.
+  // The end offsets are needed only once, to detect when the page has caught up.
   const detail = useQuery({ ...topicQuery(output ?? ""), enabled: output !== undefined, refetchInterval: false });
-  if (detail.error !== null) return <ProblemNotice error={detail.error} what="The output topic cannot be read" />;
+  if (detail.error !== null) return <ProblemNotice error={detail.error} title="Could not read the output topic" />;
   if (output === undefined || detail.data === undefined) return <Loading what="results" />;
   return <FollowedResults key={output} output={output} first={detail.data} />;
 }
@@ -41,7 +41,7 @@ interface FollowedResultsProps {
 }
 
 function FollowedResults({ output, first }: FollowedResultsProps) {
-  // Whatever is asked of the topic later, the ends of the beginning stay.
+  // Keep the initial end offsets even if the topic is fetched again.
   const [ends] = useState(() =>
     first.partitions.map(({ partition, start, end }) => ({ partition, start: start ?? 0, end: end ?? 0 })),
   );
@@ -59,7 +59,7 @@ function FollowedResults({ output, first }: FollowedResultsProps) {
       },
       onEvent: ({ event, data }) => {
         if (event === "record") results.take(readRecord(data, "auto"));
-        // The first ping of a stream comes at once; another one, when nothing has come for a while.
+        // The server sends the first ping immediately. Later pings mean that the stream is idle.
         else if (event === "ping") {
           pings += 1;
           if (pings > 1) results.idle();
@@ -72,13 +72,13 @@ function FollowedResults({ output, first }: FollowedResultsProps) {
 }
 
 function ResultsTable({ results, state }: { results: Results; state: StreamState }) {
-  const search = here.useSearch();
-  const navigate = here.useNavigate();
+  const search = route.useSearch();
+  const navigate = route.useNavigate();
   const [zone] = useZone();
   const view = useSyncExternalStore(results.subscribe, results.snapshot);
   const { sort, descending, filter } = search;
   const found = useMemo(
-    () => arranged(view.results, { sort, descending, filter }),
+    () => filterAndSort(view.results, { sort, descending, filter }),
     [view.results, sort, descending, filter],
   );
   const pages = Math.max(1, Math.ceil(found.length / ROWS_PER_PAGE));
@@ -86,6 +86,9 @@ function ResultsTable({ results, state }: { results: Results; state: StreamState
   const rows = found.slice((page - 1) * ROWS_PER_PAGE, page * ROWS_PER_PAGE);
   const change = (part: Partial<ResultsSearch>, replace = false) =>
     void navigate({ search: (before) => ({ ...before, ...part }), replace });
+  // A new chart scrolls itself into view. For the open one, the router scrolls to the top.
+  const showChart = (chart: string) =>
+    void navigate({ search: (before) => ({ ...before, chart, field: undefined }), resetScroll: chart === search.chart });
   const sortBy = (column: Sort) =>
     change({ sort: column, descending: (sort ?? "recent") === column && descending !== "yes" ? "yes" : undefined, page: undefined });
 
@@ -122,18 +125,19 @@ function ResultsTable({ results, state }: { results: Results; state: StreamState
         </label>
         <StreamBadge state={state} />
         <span role="status">
-          {formatCount(found.length)} windows{view.isCaughtUp ? "" : ", reading…"}
+          {formatQuantity(found.length, "window")}{view.isCaughtUp ? "" : ", loading…"}
         </span>
-        <span className="quiet">{formatCount(view.records)} results read</span>
-        {view.others > 0 && <span className="badge warn">{formatCount(view.others)} records are no results</span>}
+        <span className="quiet">{formatQuantity(view.records, "result")} read</span>
+        {view.others > 0 && <span className="badge warn">{formatQuantity(view.others, "record")} without a window</span>}
         {view.droppedWindows > 0 && (
-          <span className="badge warn">{formatCount(view.droppedWindows)} earliest windows are left out</span>
+          <span className="badge warn">{formatCount(view.droppedWindows)} oldest windows not shown</span>
         )}
       </div>
-      {state.phase === "ended" && <ProblemNotice error={state.error} what="The stream ended" />}
+      {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream ended" />}
       {search.chart !== undefined && (
         <Chart
-          chosen={search.chart}
+          key={search.chart}
+          resultKey={search.chart}
           results={view.results}
           field={search.field}
           zone={zone}
@@ -142,10 +146,10 @@ function ResultsTable({ results, state }: { results: Results; state: StreamState
         />
       )}
       {found.length === 0 ? (
-        <Empty>{nothing(view.isCaughtUp, filter)}</Empty>
+        <Empty>{emptyText(view.isCaughtUp, filter)}</Empty>
       ) : (
         <div className="scroll" tabIndex={0} role="region" aria-label="Results">
-          <table>
+          <table className="stacked">
             <thead>
               <tr>
                 {COLUMNS.map(([column, name]) => (
@@ -178,19 +182,20 @@ function ResultsTable({ results, state }: { results: Results; state: StreamState
                     <button
                       type="button"
                       className={styles.key}
-                      title="Show its chart"
-                      onClick={() => change({ chart: row.key, field: undefined })}
+                      title="Show chart"
+                      onClick={() => showChart(row.key)}
                     >
                       {row.key === "" ? "(empty)" : row.key}
                     </button>
                   </td>
                   <td className="mono">
-                    {formatTime(row.start, zone)} – {formatTime(row.end, zone)}
+                    <span className="nowrap">{formatTime(row.start, zone)} –</span>{" "}
+                    <span className="nowrap">{formatTime(row.end, zone)}</span>
                   </td>
                   <td>
                     <span className={row.kind === "final" ? "badge good" : "badge"}>{row.kind}</span>
                   </td>
-                  <td key={row.arrival} className={`${styles.value} ${row.arrival > view.caughtUpAt ? "moved" : ""}`}>
+                  <td key={row.arrival} className={`${styles.value} wrap ${row.arrival > view.caughtUpAt ? "moved" : ""}`}>
                     {row.value ?? "null"}
                   </td>
                   <td className="number">{formatCount(row.updates)}</td>
@@ -200,7 +205,7 @@ function ResultsTable({ results, state }: { results: Results; state: StreamState
           </table>
         </div>
       )}
-      <nav className={styles.paging} aria-label="Pages of results">
+      <nav className={styles.paging} aria-label="Result pages">
         <button type="button" disabled={page <= 1} onClick={() => change({ page: undefined })}>
           First page
         </button>
@@ -218,7 +223,7 @@ function ResultsTable({ results, state }: { results: Results; state: StreamState
   );
 }
 
-function nothing(isCaughtUp: boolean, filter: string | undefined): string {
-  if (!isCaughtUp) return "Reading what there is.";
-  return filter === undefined ? "No window has a result yet." : `No key has “${filter}” in it.`;
+function emptyText(isCaughtUp: boolean, filter: string | undefined): string {
+  if (!isCaughtUp) return "Loading results…";
+  return filter === undefined ? "No results yet." : `No keys match “${filter}”.`;
 }

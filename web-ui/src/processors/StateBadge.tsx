@@ -1,8 +1,10 @@
+// The state of a processor or task as a colored badge.
 const KINDS: Record<string, string> = {
   running: "good",
   paused: "",
   restoring: "warn",
   backing_off: "warn",
+  rejecting: "bad",
   stopped: "bad",
   failed: "bad",
 };

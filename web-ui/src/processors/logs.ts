@@ -1,4 +1,4 @@
-// Log entries of a processor, as they come in events.
+// Log levels and the query parameters of the Logs tab.
 import type { Schemas } from "../api/client";
 import { oneOf, type ZoneSearch, zoneOf } from "../search";
 
@@ -8,7 +8,7 @@ export const LEVELS = ["trace", "debug", "info", "warn", "error"] as const;
 export type Level = (typeof LEVELS)[number];
 
 export interface LogsSearch extends ZoneSearch {
-  /** The least level that is shown; all if absent. */
+  /** The lowest level to show; all if absent. */
   level?: Level;
 }
 
@@ -16,6 +16,6 @@ export function logsSearch(raw: Record<string, unknown>): LogsSearch {
   return { ...zoneOf(raw), level: oneOf(raw, "level", LEVELS) };
 }
 
-export function isShown(entry: LogEntry, least: Level | undefined): boolean {
-  return least === undefined || LEVELS.indexOf(entry.level) >= LEVELS.indexOf(least);
+export function isShown(entry: LogEntry, lowest: Level | undefined): boolean {
+  return lowest === undefined || LEVELS.indexOf(entry.level) >= LEVELS.indexOf(lowest);
 }

@@ -1,26 +1,28 @@
-// What the node says of modules and processors.
+// API queries for modules and processors.
 import { queryOptions } from "@tanstack/react-query";
-import { answered, api, serverUrl, exact, type Schemas } from "../api/client";
+import { responseBody, api, serverUrl, assertExact, type Schemas } from "../api/client";
 import { problemOfResponse } from "../api/problem";
+import { elements, members } from "../json/text";
+import { type Millis, parseMillis } from "../time";
 
 export type Module = Schemas["Module"];
 export type Processor = Schemas["Processor"];
-export type Status = Schemas["ProcessorStatus"];
+export type Task = Omit<Schemas["ProcessorTask"], "stream_time"> & { stream_time: Millis | null };
+export type Status = Omit<Schemas["ProcessorStatus"], "tasks"> & { tasks: Task[] };
 export type Spec = Schemas["ProcessorSpec"];
 
-/** How often what runs is looked at. */
-const LOOK_EVERY_MS = 1000;
+const STATUS_POLL_MS = 1000;
 
 export const processorsQuery = queryOptions({
   queryKey: ["processors"],
-  queryFn: ({ signal }) => answered(api.GET("/api/v1/processors", { signal })),
+  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/processors", { signal })),
   refetchInterval: 5000,
 });
 
 export function processorQuery(name: string) {
   return queryOptions({
     queryKey: ["processor", name],
-    queryFn: ({ signal }) => answered(api.GET("/api/v1/processors/{name}", { params: { path: { name } }, signal })),
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/processors/{name}", { params: { path: { name } }, signal })),
     refetchInterval: 5000,
   });
 }
@@ -29,32 +31,41 @@ export function statusQuery(name: string) {
   return queryOptions({
     queryKey: ["status", name],
     queryFn: async ({ signal }) => {
-      const path = { params: { path: { name } }, signal };
-      const status = await answered(api.GET("/api/v1/processors/{name}/status", path));
-      for (const { position, end_offset: end } of status.tasks) {
-        exact(position);
-        exact(end);
-      }
-      return status;
+      const request = { params: { path: { name } }, parseAs: "text", signal } as const;
+      return parseStatus(await responseBody(api.GET("/api/v1/processors/{name}/status", request)));
     },
-    refetchInterval: LOOK_EVERY_MS,
+    refetchInterval: STATUS_POLL_MS,
   });
+}
+
+function parseStatus(text: string): Status {
+  const status = JSON.parse(text) as Status;
+  let taskTexts: string[] | undefined;
+  for (const [index, task] of status.tasks.entries()) {
+    assertExact(task.position);
+    assertExact(task.end_offset);
+    if (task.stream_time === null || Number.isSafeInteger(task.stream_time)) continue;
+    // JSON.parse rounded the stream time, so read it again from the text.
+    taskTexts ??= elements(members(text).get("tasks") ?? "[]");
+    task.stream_time = parseMillis(members(taskTexts[index] ?? "{}").get("stream_time"));
+  }
+  return status;
 }
 
 export const modulesQuery = queryOptions({
   queryKey: ["modules"],
-  queryFn: ({ signal }) => answered(api.GET("/api/v1/modules", { signal })),
+  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/modules", { signal })),
 });
 
 export function topicPluginsQuery(topic: string) {
   return queryOptions({
     queryKey: ["topic-plugins", topic],
     queryFn: ({ signal }) =>
-      answered(api.GET("/api/v1/topics/{topic}/plugins", { params: { path: { topic } }, signal })),
+      responseBody(api.GET("/api/v1/topics/{topic}/plugins", { params: { path: { topic } }, signal })),
   });
 }
 
-/** What is still to be read by all tasks; null while one of them does not know. */
+/** The total lag of all tasks, or null while any task's lag is unknown. */
 export function lagOf(status: Status): number | null {
   return status.tasks.reduce<number | null>(
     (sum, { lag }) => (sum === null || lag === null || lag === undefined ? null : sum + lag),
@@ -62,7 +73,7 @@ export function lagOf(status: Status): number | null {
   );
 }
 
-/** A module's bytes go as they are. */
+/** Uploads the file as the raw request body. */
 export async function uploadModule(file: Blob): Promise<Module> {
   const response = await fetch(serverUrl("/api/v1/modules"), {
     method: "POST",

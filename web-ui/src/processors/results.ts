@@ -1,14 +1,14 @@
-// The latest result of each window, gathered from the records of a processor's output topic.
+// Collects the latest result of each window from a processor's output topic.
 //
-// A result's key is the record's; its window stands in headers. The last record of a key and window is its result; values
-// stay the text that they are.
+// The record's key is the result's key, and its headers hold the window. The last record of a key and window wins.
 import type { RecordRow } from "../api/records";
 import { countOf, oneOf, textOf, type ZoneSearch, zoneOf } from "../search";
+import { compareMillis, type Millis, parseMillis } from "../time";
 
-/** How many windows are kept; past them, the ones that begin earliest make room and are counted. */
+/** Above this number of windows, the oldest are dropped and counted. */
 export const WINDOWS_MAX = 400_000;
 export const ROWS_PER_PAGE = 100;
-/** How long changes are gathered before they are shown, and how much longer than showing them took. */
+/** The delay between view updates: at least this long, and at least this multiple of the last update's duration. */
 const SHOW_EVERY_MS = 250;
 const SHOW_PAUSE_FACTOR = 4;
 
@@ -16,14 +16,14 @@ export const SORTS = ["window", "key", "value", "kind", "updates", "recent"] as 
 export type Sort = (typeof SORTS)[number];
 
 export interface ResultsSearch extends ZoneSearch {
-  /** `recent` if absent: what moves is in sight. */
+  /** `recent` if absent, so that changing results are on the first page. */
   sort?: Sort;
   descending?: "yes";
-  /** From 1. */
+  /** Starts at 1. */
   page?: number;
-  /** Only keys that have this in them. */
+  /** Only keys that contain this text. */
   filter?: string;
-  /** The key whose chart is shown, and which of its numbers. */
+  /** The key and field to plot. */
   chart?: string;
   field?: string;
 }
@@ -43,26 +43,26 @@ export function resultsSearch(raw: Record<string, unknown>): ResultsSearch {
 export interface WindowResult {
   id: string;
   key: string;
-  start: number;
-  end: number;
+  start: Millis;
+  end: Millis;
   kind: string;
-  /** JSON, or text that is none; null for a result that is null. */
+  /** JSON or plain text; null for a null result. */
   value: string | null;
-  /** How many results the window had. */
+  /** The number of results received for this window. */
   updates: number;
-  /** Counts results in the order in which they came. */
+  /** A sequence number in order of arrival. */
   arrival: number;
 }
 
 export interface ResultsView {
   results: WindowResult[];
-  /** Records that are no results of windows. */
+  /** Records without window headers. */
   others: number;
-  /** Windows that made room for newer ones. */
+  /** Windows dropped because of `WINDOWS_MAX`. */
   droppedWindows: number;
   records: number;
   isCaughtUp: boolean;
-  /** Results that came later than this were not there when the page had caught up. */
+  /** Results with a greater `arrival` came after the page caught up, and are highlighted. */
   caughtUpAt: number;
 }
 
@@ -75,10 +75,8 @@ const EMPTY: ResultsView = {
   caughtUpAt: Number.POSITIVE_INFINITY,
 };
 
-function headerNumber(row: RecordRow, name: string): number | null {
-  const value = row.headers.find((header) => header.name === name)?.value ?? "";
-  const number = /^-?\d+$/.test(value) ? Number(value) : Number.NaN;
-  return Number.isSafeInteger(number) ? number : null;
+function headerTime(row: RecordRow, name: string): Millis | null {
+  return parseMillis(row.headers.find((header) => header.name === name)?.value);
 }
 
 export class Results {
@@ -91,12 +89,12 @@ export class Results {
   private isDirty = false;
   private caughtUpAt = Number.POSITIVE_INFINITY;
   private readonly listeners = new Set<() => void>();
-  /** What is still to be read of each partition before the page has caught up. */
+  /** The end offsets of the partitions that have not caught up yet. */
   private readonly open: Map<number, number>;
   private readonly schedule: (show: () => void, milliseconds: number) => void;
   private showTook = 0;
 
-  /** `ends` are the ends of the partitions when reading began. */
+  /** `ends` holds the offsets of each partition when reading starts. */
   constructor(
     ends: { partition: number; start: number; end: number }[],
     schedule: (show: () => void, milliseconds: number) => void = (show, milliseconds) => setTimeout(show, milliseconds),
@@ -108,8 +106,8 @@ export class Results {
 
   take(row: RecordRow): void {
     this.records += 1;
-    const start = headerNumber(row, "window.start");
-    const end = headerNumber(row, "window.end");
+    const start = headerTime(row, "window.start");
+    const end = headerTime(row, "window.end");
     if (start === null || end === null) this.others += 1;
     else this.put(row, start, end);
     const wanted = this.open.get(row.partition);
@@ -120,7 +118,7 @@ export class Results {
     this.changed();
   }
 
-  /** The node says that nothing comes any more, as where the last offsets hold no records. */
+  /** Marks an idle stream as caught up. The last offsets of a partition may hold no records. */
   idle(): void {
     if (this.open.size === 0) return;
     this.open.clear();
@@ -135,7 +133,7 @@ export class Results {
 
   snapshot = (): ResultsView => this.view;
 
-  private put(row: RecordRow, start: number, end: number): void {
+  private put(row: RecordRow, start: Millis, end: Millis): void {
     this.arrivals += 1;
     const id = `${start} ${end} ${row.key.kind} ${row.key.text}`;
     const before = this.windows.get(id);
@@ -149,12 +147,12 @@ export class Results {
       updates: (before?.updates ?? 0) + 1,
       arrival: this.arrivals,
     });
-    if (this.windows.size > WINDOWS_MAX) this.makeRoom();
+    if (this.windows.size > WINDOWS_MAX) this.dropOldest();
   }
 
-  /** A tenth at a time, so that it is not done for every window. */
-  private makeRoom(): void {
-    const byStart = [...this.windows.values()].sort((a, b) => a.start - b.start);
+  /** Drops a tenth at a time, to avoid sorting for every new window. */
+  private dropOldest(): void {
+    const byStart = [...this.windows.values()].sort((a, b) => compareMillis(a.start, b.start));
     const count = Math.trunc(WINDOWS_MAX / 10);
     for (const { id } of byStart.slice(0, count)) this.windows.delete(id);
     this.dropped += count;
@@ -188,7 +186,8 @@ export class Results {
 }
 
 const compareText = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
-const byWindow = (a: WindowResult, b: WindowResult) => a.start - b.start || a.end - b.end || compareText(a.key, b.key);
+export const byWindow = (a: WindowResult, b: WindowResult): number =>
+  compareMillis(a.start, b.start) || compareMillis(a.end, b.end) || compareText(a.key, b.key);
 
 const ORDERS: Record<Sort, (a: WindowResult, b: WindowResult) => number> = {
   window: byWindow,
@@ -199,8 +198,8 @@ const ORDERS: Record<Sort, (a: WindowResult, b: WindowResult) => number> = {
   recent: (a, b) => b.arrival - a.arrival,
 };
 
-/** The results in the order and choice of the address. */
-export function arranged(results: WindowResult[], search: ResultsSearch): WindowResult[] {
+/** Applies the URL's filter and sort order. */
+export function filterAndSort(results: WindowResult[], search: ResultsSearch): WindowResult[] {
   const wanted = (search.filter ?? "").toLowerCase();
   const found = wanted === "" ? [...results] : results.filter(({ key }) => key.toLowerCase().includes(wanted));
   const order = ORDERS[search.sort ?? "recent"];

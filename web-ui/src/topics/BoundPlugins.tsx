@@ -1,11 +1,11 @@
-// What stands between a topic and those who use it by this door.
+// Badges for the serdes and the partitioner that the HTTP API applies to a topic.
 import { useQuery } from "@tanstack/react-query";
 import { topicPluginsQuery } from "../processors/queries";
 
 const ROLES = [
-  ["key_serde", "keys by"],
-  ["value_serde", "values by"],
-  ["partitioner", "partitions by"],
+  ["key_serde", "key serde"],
+  ["value_serde", "value serde"],
+  ["partitioner", "partitioner"],
 ] as const;
 
 export function BoundPlugins({ topic }: { topic: string }) {
@@ -13,13 +13,13 @@ export function BoundPlugins({ topic }: { topic: string }) {
   if (data === undefined) return null;
   return (
     <>
-      {ROLES.map(([role, what]) => {
+      {ROLES.map(([role, label]) => {
         const digest = data[role];
         return (
           digest !== undefined &&
           digest !== null && (
             <span key={role} className="badge good" title={digest} data-role={role}>
-              {what} {digest.slice(0, 8)}
+              {label} {digest.slice(0, 8)}
             </span>
           )
         );

@@ -1,16 +1,17 @@
+// The Configuration tab of a topic.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
 import { configsQuery } from "./queries";
 
-const here = getRouteApi("/topics/$topic/configs");
+const route = getRouteApi("/topics/$topic/configs");
 
 export function ConfigsPage() {
-  const { topic } = here.useParams();
-  const { filter = "" } = here.useSearch();
-  const navigate = here.useNavigate();
+  const { topic } = route.useParams();
+  const { filter = "" } = route.useSearch();
+  const navigate = route.useNavigate();
   const { data, error } = useQuery(configsQuery(topic));
-  if (error !== null) return <ProblemNotice error={error} what="The configuration cannot be shown" />;
+  if (error !== null) return <ProblemNotice error={error} title="Could not load the configuration" />;
   if (data === undefined) return <Loading what="configuration" />;
   const found = data.configs.filter(({ name }) => name.includes(filter.toLowerCase()));
   return (
@@ -24,21 +25,21 @@ export function ConfigsPage() {
         onChange={(event) => void navigate({ search: { filter: event.target.value || undefined }, replace: true })}
       />
       {found.length === 0 ? (
-        <Empty>No key has “{filter}” in it.</Empty>
+        <Empty>No keys match “{filter}”.</Empty>
       ) : (
-        <div className="scroll">
-          <table>
+        <div className="scroll" tabIndex={0} role="region" aria-label="Configuration keys">
+          <table className="stacked">
             <thead>
               <tr>
                 <th scope="col">Key</th>
                 <th scope="col">Value</th>
-                <th scope="col">From</th>
+                <th scope="col">Source</th>
               </tr>
             </thead>
             <tbody>
               {found.map((config) => (
                 <tr key={config.name}>
-                  <td>
+                  <td className="wrap">
                     <code>{config.name}</code>
                     {config.documentation !== undefined && <div className="quiet">{config.documentation}</div>}
                   </td>

@@ -1,18 +1,19 @@
+// The form that creates a topic.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type FormEvent, useState } from "react";
-import { answered, api } from "../api/client";
+import { responseBody, api } from "../api/client";
 import { Dialog } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { ProblemNotice } from "../parts/Notice";
 
-/** `key=value` lines as configuration; throws what is wrong with one. */
+/** Parses `key=value` lines. Throws on an invalid line. */
 export function readConfigs(text: string): Record<string, string> {
   const configs: Record<string, string> = {};
   for (const line of text.split("\n").map((part) => part.trim())) {
     if (line === "") continue;
     const equals = line.indexOf("=");
-    if (equals < 1) throw new Error(`“${line}” is not of the form key=value`);
+    if (equals < 1) throw new Error(`invalid line “${line}”: expected key=value`);
     configs[line.slice(0, equals).trim()] = line.slice(equals + 1).trim();
   }
   return configs;
@@ -33,7 +34,7 @@ export function CreateTopic({ onClose }: { onClose: () => void }) {
         replication_factor: replicas === "" ? undefined : Number(replicas),
         configs: readConfigs(configs),
       };
-      return answered(api.POST("/api/v1/topics", { body }));
+      return responseBody(api.POST("/api/v1/topics", { body }));
     },
     onSuccess: async (created) => {
       await queries.invalidateQueries({ queryKey: ["topics"] });
@@ -49,9 +50,9 @@ export function CreateTopic({ onClose }: { onClose: () => void }) {
     <Dialog title="Create topic" onClose={onClose}>
       <form onSubmit={submit}>
         <Field label="Name" hint="Letters, digits, dot, underscore and hyphen">
-          {(wiring) => (
+          {(control) => (
             <input
-              {...wiring}
+              {...control}
               required
               maxLength={249}
               pattern="[A-Za-z0-9._\-]+"
@@ -62,10 +63,10 @@ export function CreateTopic({ onClose }: { onClose: () => void }) {
           )}
         </Field>
         <div className="row top">
-          <Field label="Partitions" hint="The cluster's default if empty">
-            {(wiring) => (
+          <Field label="Partitions" hint="Leave empty for the cluster default">
+            {(control) => (
               <input
-                {...wiring}
+                {...control}
                 type="number"
                 min={1}
                 value={partitions}
@@ -73,10 +74,10 @@ export function CreateTopic({ onClose }: { onClose: () => void }) {
               />
             )}
           </Field>
-          <Field label="Replication factor" hint="The cluster's default if empty">
-            {(wiring) => (
+          <Field label="Replication factor" hint="Leave empty for the cluster default">
+            {(control) => (
               <input
-                {...wiring}
+                {...control}
                 type="number"
                 min={1}
                 value={replicas}
@@ -85,12 +86,12 @@ export function CreateTopic({ onClose }: { onClose: () => void }) {
             )}
           </Field>
         </div>
-        <Field label="Configuration" hint="A line each, as in cleanup.policy=compact">
-          {(wiring) => (
-            <textarea {...wiring} rows={3} value={configs} onChange={(event) => setConfigs(event.target.value)} />
+        <Field label="Configuration" hint="One per line, for example cleanup.policy=compact">
+          {(control) => (
+            <textarea {...control} rows={3} value={configs} onChange={(event) => setConfigs(event.target.value)} />
           )}
         </Field>
-        {creating.isError && <ProblemNotice error={creating.error} what="The topic was not created" />}
+        {creating.isError && <ProblemNotice error={creating.error} title="Could not create the topic" />}
         <div className="row">
           <button type="submit" className="primary" disabled={creating.isPending}>
             Create

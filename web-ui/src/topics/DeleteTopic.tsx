@@ -1,13 +1,14 @@
+// The dialog that deletes a topic.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
-import { answered, api } from "../api/client";
+import { responseBody, api } from "../api/client";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
 
 export function DeleteTopic({ topic, onClose }: { topic: string; onClose: () => void }) {
   const queries = useQueryClient();
   const navigate = useNavigate();
   const deleting = useMutation({
-    mutationFn: () => answered(api.DELETE("/api/v1/topics/{topic}", { params: { path: { topic } } })),
+    mutationFn: () => responseBody(api.DELETE("/api/v1/topics/{topic}", { params: { path: { topic } } })),
     onSuccess: async () => {
       await queries.invalidateQueries({ queryKey: ["topics"] });
       onClose();
@@ -19,13 +20,13 @@ export function DeleteTopic({ topic, onClose }: { topic: string; onClose: () => 
       title="Delete topic"
       name={topic}
       action="Delete topic"
-      failure="The topic was not deleted"
+      failure="Could not delete the topic"
       error={deleting.error}
       isPending={deleting.isPending}
       onConfirm={() => deleting.mutate()}
       onClose={onClose}
     >
-      All records of <strong>{topic}</strong> are deleted with it. This cannot be undone.
+      This deletes <strong>{topic}</strong> and all its messages. It cannot be undone.
     </TypedConfirmation>
   );
 }

@@ -1,13 +1,14 @@
+// The Partitions tab of a topic.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { Loading } from "../parts/Notice";
 import { formatCount } from "../time";
 import { topicQuery } from "./queries";
 
-const here = getRouteApi("/topics/$topic/partitions");
+const route = getRouteApi("/topics/$topic/partitions");
 
 export function PartitionsPage() {
-  const { topic } = here.useParams();
+  const { topic } = route.useParams();
   const { data } = useQuery(topicQuery(topic));
   if (data === undefined) return <Loading what="partitions" />;
   return (

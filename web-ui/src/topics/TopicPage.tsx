@@ -1,19 +1,19 @@
-// A topic: its name, what is bound to it, and its tabs.
+// The heading, plugins and tabs of a topic.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet } from "@tanstack/react-router";
 import { useState } from "react";
 import { ProblemNotice } from "../parts/Notice";
 import tabs from "../parts/Tabs.module.css";
-import { formatCount } from "../time";
+import { formatQuantity } from "../time";
 import { BoundPlugins } from "./BoundPlugins";
 import { DeleteTopic } from "./DeleteTopic";
 import { recordCount, topicQuery } from "./queries";
 
-const here = getRouteApi("/topics/$topic");
+const route = getRouteApi("/topics/$topic");
 
 export function TopicPage() {
-  const { topic } = here.useParams();
-  const [deletes, setDeletes] = useState(false);
+  const { topic } = route.useParams();
+  const [isDeleting, setDeleting] = useState(false);
   const detail = useQuery(topicQuery(topic));
   return (
     <>
@@ -24,17 +24,17 @@ export function TopicPage() {
         {detail.data?.internal === true && <span className="badge">internal</span>}
         {detail.data !== undefined && (
           <span className="quiet">
-            {formatCount(detail.data.partitions.length)} partitions · {formatCount(recordCount(detail.data))} offsets
+            {formatQuantity(detail.data.partitions.length, "partition")} · {formatQuantity(recordCount(detail.data), "offset")}
           </span>
         )}
         <BoundPlugins topic={topic} />
         {detail.data?.internal === false && (
-          <button type="button" className="danger push" onClick={() => setDeletes(true)}>
+          <button type="button" className="danger push" onClick={() => setDeleting(true)}>
             Delete topic
           </button>
         )}
       </div>
-      <nav className={tabs.tabs} aria-label="Parts of the topic">
+      <nav className={tabs.tabs} aria-label="Topic tabs">
         <Link to="/topics/$topic/messages" params={{ topic }} activeOptions={{ includeSearch: false }}>
           Messages
         </Link>
@@ -45,8 +45,8 @@ export function TopicPage() {
           Configuration
         </Link>
       </nav>
-      {detail.isError ? <ProblemNotice error={detail.error} what="The topic cannot be shown" /> : <Outlet />}
-      {deletes && <DeleteTopic topic={topic} onClose={() => setDeletes(false)} />}
+      {detail.isError ? <ProblemNotice error={detail.error} title="Could not load the topic" /> : <Outlet />}
+      {isDeleting && <DeleteTopic topic={topic} onClose={() => setDeleting(false)} />}
     </>
   );
 }

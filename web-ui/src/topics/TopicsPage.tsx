@@ -1,18 +1,18 @@
-// All topics, from one request.
+// The topic list, loaded with one request.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useState } from "react";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
 import { textOf } from "../search";
-import { formatCount } from "../time";
+import { formatCount, formatQuantity } from "../time";
 import { CreateTopic } from "./CreateTopic";
 import { DeleteTopic } from "./DeleteTopic";
 import { TOPICS_MAX, topicsQuery } from "./queries";
 
-/** How many rows are shown before a person asks for all. */
-const ROWS_AT_FIRST = 500;
+/** The number of rows shown until the user selects "Show all". */
+const INITIAL_ROWS_MAX = 500;
 
-const here = getRouteApi("/topics");
+const route = getRouteApi("/topics");
 
 export function topicsSearch(raw: Record<string, unknown>): { filter?: string; internal?: "shown"; all?: "shown" } {
   return {
@@ -23,20 +23,20 @@ export function topicsSearch(raw: Record<string, unknown>): { filter?: string; i
 }
 
 export function TopicsPage() {
-  const search = here.useSearch();
-  const navigate = here.useNavigate();
-  const [creates, setCreates] = useState(false);
-  const [deletes, setDeletes] = useState<string | null>(null);
+  const search = route.useSearch();
+  const navigate = route.useNavigate();
+  const [isCreating, setCreating] = useState(false);
+  const [topicToDelete, setTopicToDelete] = useState<string | null>(null);
   const everything = useQuery(topicsQuery());
-  const isCut = everything.data !== undefined && everything.data.next !== null;
+  const isTruncated = everything.data !== undefined && everything.data.next !== null;
   const filter = search.filter ?? "";
-  const byPrefix = useQuery({ ...topicsQuery(filter), enabled: isCut && filter !== "" });
-  const listed = (isCut && filter !== "" ? byPrefix.data : undefined) ?? everything.data;
+  const byPrefix = useQuery({ ...topicsQuery(filter), enabled: isTruncated && filter !== "" });
+  const listed = (isTruncated && filter !== "" ? byPrefix.data : undefined) ?? everything.data;
   const wanted = filter.toLowerCase();
   const found = (listed?.topics ?? []).filter(
     ({ name, internal }) => (!internal || search.internal === "shown") && name.toLowerCase().includes(wanted),
   );
-  const shown = search.all === "shown" ? found : found.slice(0, ROWS_AT_FIRST);
+  const shown = search.all === "shown" ? found : found.slice(0, INITIAL_ROWS_MAX);
   const change = (part: Partial<typeof search>) =>
     void navigate({ search: (before) => ({ ...before, ...part }), replace: true });
 
@@ -44,7 +44,7 @@ export function TopicsPage() {
     <>
       <div className="row center">
         <h1>Topics</h1>
-        <button type="button" className="primary push" onClick={() => setCreates(true)}>
+        <button type="button" className="primary push" onClick={() => setCreating(true)}>
           Create topic
         </button>
       </div>
@@ -63,21 +63,21 @@ export function TopicsPage() {
             checked={search.internal === "shown"}
             onChange={(event) => change({ internal: event.target.checked ? "shown" : undefined })}
           />
-          internal ones too
+          Show internal topics
         </label>
         <span className="quiet" role="status">
-          {listed !== undefined && `${formatCount(found.length)} topics`}
+          {listed !== undefined && formatQuantity(found.length, "topic")}
         </span>
       </div>
-      {everything.isError && <ProblemNotice error={everything.error} what="The topics could not be listed" />}
+      {everything.isError && <ProblemNotice error={everything.error} title="Could not load topics" />}
       {everything.isPending && <Loading what="topics" />}
-      {isCut && (
+      {isTruncated && (
         <p className="quiet">
-          The cluster has more than {formatCount(TOPICS_MAX)} topics: the filter is then the beginning of a name.
+          The cluster has more than {formatCount(TOPICS_MAX)} topics, so the filter matches name prefixes only.
         </p>
       )}
       {listed !== undefined && found.length === 0 && (
-        <Empty>{filter === "" ? "There are no topics yet." : `No topic's name has “${filter}” in it.`}</Empty>
+        <Empty>{filter === "" ? "No topics yet." : `No topics match “${filter}”.`}</Empty>
       )}
       {shown.length > 0 && (
         <div className="scroll">
@@ -99,7 +99,7 @@ export function TopicsPage() {
             <tbody>
               {shown.map((topic) => (
                 <tr key={topic.id} data-topic={topic.name}>
-                  <td>
+                  <td className="wrap">
                     <Link to="/topics/$topic/messages" params={{ topic: topic.name }}>
                       {topic.name}
                     </Link>{" "}
@@ -109,7 +109,7 @@ export function TopicsPage() {
                   <td className="number">{formatCount(topic.replication_factor)}</td>
                   <td className="number">
                     {!topic.internal && (
-                      <button type="button" aria-label={`Delete ${topic.name}`} onClick={() => setDeletes(topic.name)}>
+                      <button type="button" aria-label={`Delete ${topic.name}`} onClick={() => setTopicToDelete(topic.name)}>
                         Delete
                       </button>
                     )}
@@ -128,8 +128,8 @@ export function TopicsPage() {
           </button>
         </p>
       )}
-      {creates && <CreateTopic onClose={() => setCreates(false)} />}
-      {deletes !== null && <DeleteTopic topic={deletes} onClose={() => setDeletes(null)} />}
+      {isCreating && <CreateTopic onClose={() => setCreating(false)} />}
+      {topicToDelete !== null && <DeleteTopic topic={topicToDelete} onClose={() => setTopicToDelete(null)} />}
     </>
   );
 }

@@ -1,16 +1,16 @@
-// What the node says of topics.
+// API queries for topics.
 import { queryOptions } from "@tanstack/react-query";
-import { answered, api, exact, type Schemas } from "../api/client";
+import { responseBody, api, assertExact, type Schemas } from "../api/client";
 
-/** The most that one answer lists. */
+/** The largest number of topics in one response. */
 export const TOPICS_MAX = 10_000;
 
-/** One request, however many topics there are; past the most that an answer lists, the prefix chooses. */
+/** Lists topics with one request. With more than `TOPICS_MAX` topics, use `prefix` to narrow the list. */
 export function topicsQuery(prefix = "") {
   return queryOptions({
     queryKey: ["topics", prefix],
     queryFn: ({ signal }) =>
-      answered(api.GET("/api/v1/topics", { params: { query: { limit: TOPICS_MAX, prefix: prefix || undefined } }, signal })),
+      responseBody(api.GET("/api/v1/topics", { params: { query: { limit: TOPICS_MAX, prefix: prefix || undefined } }, signal })),
     refetchInterval: 10_000,
   });
 }
@@ -21,10 +21,10 @@ export function topicQuery(topic: string) {
   return queryOptions({
     queryKey: ["topic", topic],
     queryFn: async ({ signal }) => {
-      const detail = await answered(api.GET("/api/v1/topics/{topic}", { params: { path: { topic } }, signal }));
+      const detail = await responseBody(api.GET("/api/v1/topics/{topic}", { params: { path: { topic } }, signal }));
       for (const { start, end } of detail.partitions) {
-        exact(start);
-        exact(end);
+        assertExact(start);
+        assertExact(end);
       }
       return detail;
     },
@@ -36,11 +36,11 @@ export function configsQuery(topic: string) {
   return queryOptions({
     queryKey: ["configs", topic],
     queryFn: ({ signal }) =>
-      answered(api.GET("/api/v1/topics/{topic}/configs", { params: { path: { topic } }, signal })),
+      responseBody(api.GET("/api/v1/topics/{topic}/configs", { params: { path: { topic } }, signal })),
   });
 }
 
-/** How many records lie between the ends of the partitions: an upper bound where the log is compacted. */
+/** The number of offsets in all partitions. A compacted topic can have fewer records. */
 export function recordCount(detail: TopicDetail): number {
   return detail.partitions.reduce((sum, { start, end }) => sum + Math.max(0, (end ?? 0) - (start ?? 0)), 0);
 }

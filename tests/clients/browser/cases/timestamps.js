@@ -1,0 +1,46 @@
+// Timestamps that are not dates, such as microseconds and nanoseconds, are shown as exact numbers.
+import assert from "node:assert/strict";
+import { api, base, flight, INT64_MAX, row, rowIds, test } from "../fixtures.js";
+
+const MICROS = "1700000000123456";
+const NANOS = "1700000000123456789";
+
+test("messages_show_any_timestamp", async (browser) => {
+  const topic = await api.topic();
+  const page = await browser.page(`topics/${topic}/messages?from=live&zone=utc`);
+  await page.locator('[data-stream="open"]').waitFor();
+  const times = [MICROS, NANOS, INT64_MAX];
+  await api.write(topic, ...times.map((time) => flight("k", time)), flight("k", 1000));
+  const expectAll = async () => {
+    for (const [offset, time] of times.entries()) await row(page, `0:${offset}`).getByText(`${time} ms`).waitFor();
+    await row(page, "0:3").getByText("1970-01-01 00:00:01.000Z").waitFor();
+  };
+  await expectAll();
+  await page.getByLabel("From").selectOption("last");
+  await page.getByRole("button", { name: "Reload" }).waitFor();
+  await page.reload();
+  await expectAll();
+  await row(page, "0:1").click();
+  await page.getByRole("complementary").getByText(`${NANOS} ms`).waitFor();
+
+  await page.goto(`${base}/ui/topics/${topic}/messages?from=time:${NANOS}&zone=utc`);
+  assert.equal((await rowIds(page))[0], "0:1");
+  assert.equal(await page.getByLabel("Time (UTC)").inputValue(), NANOS);
+});
+
+test("status_results_and_chart_show_any_timestamp", async (browser) => {
+  const topic = await api.topic();
+  const { name } = await api.deploy(topic, { max_future_ms: null, output: await api.topic() });
+  await api.write(topic, flight("mixed", 1000), flight("mixed", NANOS), flight("nanos", NANOS));
+  const page = await browser.page(`processors/${name}`);
+  await page.locator('[data-task="0"]').getByText(`${NANOS} ms`).waitFor();
+  await page.getByRole("link", { name: "Results" }).click();
+  const start = (BigInt(NANOS) / 60_000n) * 60_000n;
+  await page.locator(`[data-key="nanos"][data-window-start="${start}"]`).getByText(`${start} ms`).waitFor();
+  await page.getByRole("button", { name: "nanos" }).click();
+  await page.getByText(`milliseconds after ${start}`).waitFor();
+  await page.locator("canvas").waitFor();
+  await page.getByRole("button", { name: "mixed" }).first().click();
+  await page.getByText("Not plotted: 1 window").waitFor();
+  await api.call("DELETE", `/api/v1/processors/${name}`);
+});

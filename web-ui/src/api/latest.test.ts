@@ -1,0 +1,62 @@
+import { describe, expect, it } from "vitest";
+import { cursorAt, unreadRanges } from "./cursor";
+import { fetchLatest, type ReadPage } from "./latest";
+import type { RecordRow } from "./records";
+
+/** Searches a topic given as the timestamps of each partition, and compares the result with a full sort. */
+async function search(topic: number[][], count: number, rowsPerResponse = Number.POSITIVE_INFINITY) {
+  const stored = topic.map((times, partition) =>
+    times.map((timestamp, offset) => ({ id: `${partition}:${offset}`, partition, offset, timestamp })),
+  );
+  const logs = topic.map((times, partition) => ({ partition, start: 0, end: times.length }));
+  const cost = { requests: 0, records: 0 };
+  const read: ReadPage = (cursor, limit) => {
+    const ranges = unreadRanges(logs, cursor);
+    const rows = ranges
+      .flatMap(({ partition, start }) => stored[partition]?.slice(start) ?? [])
+      .slice(0, Math.min(limit, rowsPerResponse));
+    for (const range of ranges) range.start += rows.filter(({ partition }) => partition === range.partition).length;
+    cost.requests += 1;
+    cost.records += rows.length;
+    return Promise.resolve({ rows: rows as RecordRow[], next: cursorAt(ranges) });
+  };
+  const expected = stored.flat().sort((a, b) => a.timestamp - b.timestamp);
+  expect(await fetchLatest(read, logs, count)).toEqual(expected.slice(-count));
+  return cost;
+}
+
+const topicOf = (partitions: number, records: number, time: (partition: number, offset: number) => number) =>
+  [...Array(partitions).keys()].map((partition) => [...Array(records).keys()].map((offset) => time(partition, offset)));
+
+describe("the latest records", () => {
+  it("take few requests with 1,000 partitions", async () => {
+    const cost = await search(topicOf(1000, 20, (partition, offset) => offset * 1000 + partition), 50);
+    expect(cost).toEqual({ requests: 5, records: 1200 });
+  });
+
+  it("are found when one partition holds all of them", async () => {
+    await search(topicOf(300, 60, (partition, offset) => (partition === 177 ? 1000 : 0) + offset), 50);
+  });
+
+  it("are found when timestamps are equal", async () => {
+    await search(topicOf(40, 30, () => 7), 50);
+  });
+
+  it("are found when responses are cut short", async () => {
+    await search(topicOf(3, 100, (_, offset) => offset), 20, 3);
+  });
+
+  it("take no request in an empty topic", async () => {
+    expect((await search([[], []], 50)).requests).toBe(0);
+  });
+});
+
+it("a cursor names a partition only after a gap", () => {
+  const ranges = [
+    { partition: 1, start: 4, end: 9 },
+    { partition: 2, start: 8, end: 9 },
+    { partition: 5, start: 0, end: 9 },
+  ];
+  expect(cursorAt(ranges)).toBe("1:4,8,5:0");
+  expect(unreadRanges(ranges, "*0,6,9")).toEqual([{ partition: 1, start: 6, end: 9 }]);
+});

@@ -1,0 +1,58 @@
+// Finds the latest records of a topic with any number of partitions.
+//
+// The API reads forward only. The search first reads a few records from the end of every partition. It then reads further
+// back only in partitions that can hold more of the latest records. The result is exact if timestamps ascend within each
+// partition.
+import { compareMillis } from "../time";
+import { cursorAt, type OffsetRange, trimRanges, unreadRanges } from "./cursor";
+import type { RecordRow, RecordsPage } from "./records";
+
+/** Keeps the URL below the 8 KiB that proxies commonly accept. */
+const PARTITIONS_PER_REQUEST_MAX = 250;
+/** The largest `limit` that the API accepts. */
+const RECORDS_PER_REQUEST_MAX = 10_000;
+/** Each round reads this many times further back, up to `count` offsets. */
+const DEPTH_FACTOR = 4;
+
+export type ReadPage = (cursor: string, limit: number) => Promise<RecordsPage>;
+
+/** The latest `count` records within `logs`, oldest first. */
+export async function fetchLatest(read: ReadPage, logs: OffsetRange[], count: number): Promise<RecordRow[]> {
+  let candidates = logs.filter(({ start, end }) => start < end);
+  let depth = Math.min(count, Math.ceil((DEPTH_FACTOR * count) / candidates.length));
+  let latest: RecordRow[] = [];
+  while (candidates.length > 0) {
+    const firstIds = new Map<number, string>();
+    for await (const rows of readTails(read, candidates, depth)) {
+      for (const { partition, id } of rows) if (!firstIds.has(partition)) firstIds.set(partition, id);
+      const unique = new Map(latest.concat(rows).map((row) => [row.id, row]));
+      latest = [...unique.values()].sort(byTime).slice(-count);
+    }
+    if (depth === count) break;
+    const kept = new Set(latest.map(({ id }) => id));
+    candidates = candidates.filter(({ partition, start, end }) => {
+      const first = firstIds.get(partition);
+      return end - depth > start && (first === undefined || kept.has(first));
+    });
+    depth = Math.min(count, depth * DEPTH_FACTOR);
+  }
+  return latest;
+}
+
+/** Reads the last `depth` offsets of each log. Responses are limited in bytes, so one range can take several requests. */
+async function* readTails(read: ReadPage, logs: OffsetRange[], depth: number): AsyncGenerator<RecordRow[]> {
+  const pending = trimRanges(logs, ({ end }) => end - depth);
+  while (pending.length > 0) {
+    const ranges = pending.splice(0, PARTITIONS_PER_REQUEST_MAX);
+    const offsets = ranges.reduce((sum, { start, end }) => sum + end - start, 0);
+    const { rows, next } = await read(cursorAt(ranges), Math.min(offsets, RECORDS_PER_REQUEST_MAX));
+    // Records appended during the search are left for the next refresh.
+    const ends = new Map(ranges.map(({ partition, end }) => [partition, end]));
+    yield rows.filter(({ partition, offset }) => offset < (ends.get(partition) ?? 0));
+    if (rows.length > 0) pending.unshift(...unreadRanges(ranges, next));
+  }
+}
+
+function byTime(a: RecordRow, b: RecordRow): number {
+  return compareMillis(a.timestamp, b.timestamp) || a.partition - b.partition || a.offset - b.offset;
+}

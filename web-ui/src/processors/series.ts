@@ -1,0 +1,25 @@
+// Turns the windows of one key into the points of a chart.
+import { numbersOf } from "../json/text";
+import { isDate, type Millis } from "../time";
+import type { WindowResult } from "./results";
+
+export interface Series {
+  points: [x: number[], y: (number | null)[]];
+  /** Null if x is seconds since 1970. If no window start is a date, x is milliseconds after this timestamp. */
+  origin: Millis | null;
+  /** The number of windows that do not fit on a date axis. */
+  omitted: number;
+}
+
+/** `windows` must be sorted by start. */
+export function seriesOf(windows: Pick<WindowResult, "start" | "value">[], field: string | undefined): Series {
+  const dated = windows.filter(({ start }) => isDate(start));
+  const origin = dated.length > 0 ? null : (windows[0]?.start ?? null);
+  const plotted = origin === null ? dated : windows;
+  const x = plotted.map(({ start }) => (origin === null ? Number(start) / 1000 : Number(BigInt(start) - BigInt(origin))));
+  const y = plotted.map(({ value }) => {
+    const number = field === undefined ? undefined : numbersOf(value).get(field);
+    return number !== undefined && Number.isFinite(number) ? number : null;
+  });
+  return { points: [x, y], origin, omitted: windows.length - plotted.length };
+}
