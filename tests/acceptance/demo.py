@@ -1,24 +1,22 @@
 #!/usr/bin/env python3
-"""The demo's numbers: every key and window as it is read, against a computation from the files in Python.
+"""Compares the results of the demo's processors with a Python model, for every key and window.
 
     demo.py [--only VARIANT,...] [--readers http,java,page] [--seed N] [--keep]
 
-Each variant has a node of its own, the demo's topics, module and processors, and beside each processor one that gives
-final results. Both files are fed whole by tests/feed, the feed ends, and what stands in the output topics is
-compared with window_model.py: with updates every window there is, with final results exactly those whose end and grace
-stream time has reached.
+Each variant starts its own node with the demo's topics, module and processors. Variants on real data add processors that
+emit final results, and feed both data sets with tests/feed. The output topics are then compared with window_model.py.
+Updates must cover every window. Final results must cover exactly the closed windows.
 
-    model         the model itself against recorded windows of Kafka Streams; without a node.
+    model         Checks the model against windows recorded from Kafka Streams. Needs no node.
     command       `millstream demo` on its generated data, killed once and restarted: no row is missing or repeated, and
                   the last value of each window matches the model.
-    plain         nothing happens: each update and each final result is there once, in its order; read by a Java
-                  consumer, by HTTP and from the page. Then a second deployment reads from the earliest row and gives
-                  the same.
-    out-of-order  flights that are late by up to some hours and prices one symbol after the other, with and without
-                  grace: late rows are left out where the model leaves them out.
-    kill9         three kills of the node, one of them under the feed: the last value of each window.
-    changelog     in the middle the node is killed, the rows read so far are deleted from the input and the local stores
-                  from the disk: the counts go on from the changelog.
+    plain         No failures. Each result appears once and in order, read with a Java consumer, HTTP and the web UI.
+                  A second deployment from the earliest offset gives the same results.
+    out-of-order  Flights are hours late and prices are grouped by symbol, with and without grace. The node drops the
+                  same late rows as the model.
+    kill9         The node is killed three times, once during the feed. Checks the last value of each window.
+    changelog     Halfway through, the processed input and the local stores are deleted and the node is killed. The
+                  counts continue from the changelog.
 """
 
 import argparse
@@ -52,7 +50,7 @@ DISORDER_ROWS = 120
 
 
 class Job:
-    """One processor, and what it must give."""
+    """A processor and its expected results."""
 
     def __init__(self, name, data, topic, field, windows, emit, output=None):
         self.name, self.data, self.topic, self.field = name, data, topic, field
@@ -78,7 +76,7 @@ class Job:
 
     @property
     def sequences(self):
-        """Of each (key, start, end) every value that it must show, in order."""
+        """The expected values of each (key, start, end), in order."""
         merged = {}
         for one in self.expected:
             merged.update(one.updates if self.emit == "update" else {window: [v] for window, v in one.finals.items()})
@@ -90,7 +88,7 @@ class Job:
 
 
 def demo_jobs(flights, stocks):
-    """The demo's own processors, and final ones beside them."""
+    """The demo's processors, each with a copy that emits final results."""
     jobs = []
     for name, data, field, windows in [
         ("flight-delays", flights, "delay", window_model.Windows(HOUR, HOUR // 4)),
@@ -103,10 +101,10 @@ def demo_jobs(flights, stocks):
 
 
 def disordered(seed):
-    """The flights, each row some rows away from where it belongs; the prices in the order of their file."""
-    dice = random.Random(seed)
+    """Returns the flights shuffled by up to DISORDER_ROWS, and the prices in file order."""
+    rng = random.Random(seed)
     flights, stocks = datasets.Flights(), datasets.Stocks(in_order=False)
-    places = [(index + dice.randrange(DISORDER_ROWS), index) for index in range(len(flights))]
+    places = [(index + rng.randrange(DISORDER_ROWS), index) for index in range(len(flights))]
     flights.rows = [flights.rows[index] for _, index in sorted(places)]
     return flights, stocks
 
@@ -123,17 +121,17 @@ def disordered_jobs(flights, stocks):
     return jobs
 
 
-# What is compared.
+# Comparisons.
 
 
 def compare(job, found, each_once):
     """Differences between what was read and the model, and how many windows were compared."""
     differences = []
-    for partition, key, start, end, kind, _ in found:
+    for partition, key, start, _end, kind, _ in found:
         if kind != job.emit:
             differences.append(f"{key} {start}: a result of kind {kind}")
         if partition not in (None, partition_of(key.encode(), deployments.PARTITIONS)):
-            differences.append(f"{key} {start}: stands in partition {partition}")
+            differences.append(f"{key} {start}: found in partition {partition}")
     wanted, seen = job.sequences, results.values_by_window(found)
     for window in sorted(wanted.keys() | seen.keys()):
         want, have = wanted.get(window, []), seen.get(window, [])
@@ -169,34 +167,34 @@ class Run:
 
     def __init__(self, server, options, report, variant):
         self.server, self.options, self.report, self.variant = server, options, report, variant
-        self.door = None
+        self.api = None
 
     def start(self):
         self.server.start()
-        self.door = wait_for_http(self.server)
+        self.api = wait_for_http(self.server)
 
     def kill_and_start(self, between=lambda: None):
         self.server.kill()
-        self.door.close()
+        self.api.close()
         between()
         self.server.start()
         wait_for_http(self.server).close()
 
     def deploy(self, jobs):
         for topic in {job.topic for job in jobs}:
-            deployments.create_topic(self.door, topic, deployments.TOPICS[topic])
-        module = deployments.upload(self.door, self.options.module)
+            deployments.create_topic(self.api, topic, deployments.TOPICS[topic])
+        module = deployments.upload(self.api, self.options.module)
         for job in jobs:
-            # Retention goes by the times of the windows, which are long past: results are to stay.
-            deployments.create_topic(self.door, job.output, deployments.BOUNDED)
-            done = deployments.deploy(self.door, job.name, job.spec(module))
-            again = deployments.deploy(self.door, job.name, job.spec(module))
+            # Results have old timestamps, so retention by time would delete them.
+            deployments.create_topic(self.api, job.output, deployments.BOUNDED)
+            done = deployments.deploy(self.api, job.name, job.spec(module))
+            again = deployments.deploy(self.api, job.name, job.spec(module))
             if (done, again) != ("deployed", "nothing"):
                 raise AssertionError(f"{job.name}: {done}, then {again}")
 
     def feed(self, data, rows=None):
-        """All of it, or until so many rows are there."""
-        one = feeding.Feed(new_door(self.server), data, feeding.FULL_SPEED, rounds=1)
+        """Feeds the whole data set, or until the topic has `rows` rows."""
+        one = feeding.Feed(new_client(self.server), data, feeding.FULL_SPEED, rounds=1)
         if rows is None:
             one.run(threading.Event(), print)
             return
@@ -206,7 +204,7 @@ class Run:
 
     def check(self, jobs, each_once, readers):
         for job in jobs:
-            found = wait_processed(self.door, job.name, job.topic)
+            found = wait_processed(self.api, job.name, job.topic)
             self.case(job, "status", compare_status(job, found), len(job.expected))
             self.wait_results(job, each_once)
             for reader in readers:
@@ -218,37 +216,37 @@ class Run:
         self.report.case(f"{self.variant}: {job.name} by {what}", differences, f"{compared} windows")
 
     def wait_results(self, job, each_once):
-        """Rows that are processed may have results that are still on their way."""
+        """Waits for results, which can arrive after their rows count as processed."""
 
-        def are_there():
-            if sum(self.door.ends(job.output)) < job.result_count:
+        def have_arrived():
+            if sum(self.api.ends(job.output)) < job.result_count:
                 return False
-            return each_once or not compare(job, results.by_http(self.door, job.output), each_once)[0]
+            return each_once or not compare(job, results.by_http(self.api, job.output), each_once)[0]
 
         try:
-            wait_until(are_there, f"the results of {job.name}")
+            wait_until(have_arrived, f"the results of {job.name}")
         except harness.ServerError as error:
-            # The comparison will say what is missing.
+            # The comparison reports what is missing.
             print(error)
 
     def read(self, job, reader):
         if reader == "http":
-            return results.by_http(self.door, job.output)
-        count = sum(self.door.ends(job.output))
+            return results.by_http(self.api, job.output)
+        count = sum(self.api.ends(job.output))
         if reader == "java":
             return results.by_java(self.server.bootstrap, job.output, count)
         return results.by_page(self.server.http, job.name, count)
 
 
-def new_door(server):
-    return processing.Door(server.http)
+def new_client(server):
+    return processing.ApiClient(server.http)
 
 
 # The variants.
 
 
 def model(run):
-    """The model itself: the windows that Kafka Streams gave, as they were recorded. No node is needed."""
+    """Checks the model against windows recorded from Kafka Streams."""
     compared, differences = 0, []
     for path in sorted((processing.TESTS / "cases" / "windows").glob("*.json")):
         case = json.loads(path.read_text())
@@ -277,7 +275,7 @@ def command(run):
     serve = run.server.command
     run.server.command = lambda: ["demo" if word == "serve" else word for word in serve()]
     run.start()
-    wait_until(lambda: run.door.get_or_none("/api/v1/processors/stock-prices"), "the demo is set up")
+    wait_until(lambda: run.api.get_or_none("/api/v1/processors/stock-prices"), "the demo is set up")
     wait_for_more_rows(run)
     run.kill_and_start()
     wait_for_more_rows(run)
@@ -293,7 +291,7 @@ def command(run):
         run, "stocks", "symbol", "%b %d %Y", lambda n: datetime.datetime(2000 + n // 60, n // 5 % 12 + 1, 1)
     )
     for name, spec in deployments.PROCESSORS.items():
-        found = run.door.get(f"/api/v1/processors/{name}")
+        found = run.api.get(f"/api/v1/processors/{name}")
         wanted = {**spec, "version": 1, "max_future_ms": None}
         differences = [f"{field} is {found.get(field)}" for field in wanted if found.get(field) != wanted[field]]
         run.report.case(f"command: deployment of {name}", differences, f"{len(wanted)} fields")
@@ -306,7 +304,7 @@ def wait_for_more_rows(run):
     targets = {}
 
     def has_grown(topic, rows):
-        count = sum(run.door.ends(topic))
+        count = sum(run.api.ends(topic))
         return count >= targets.setdefault(topic, count + rows)
 
     wait_until(lambda: has_grown("flights", 24) & has_grown("stocks", 2), "both feeds have written rows")
@@ -314,7 +312,7 @@ def wait_for_more_rows(run):
 
 def generated_rows(run, topic, key_field, date_format, date_of_row):
     """Reads an input topic and checks that it has each row once."""
-    wait_until(lambda: run.door.ends(topic), f"{topic} has leaders")
+    wait_until(lambda: run.api.ends(topic), f"{topic} has leaders")
     consume = [harness.binary(), "-b", run.server.bootstrap, "topic", "consume", topic, "--exit", "--json"]
     rows = []
     for line in subprocess.check_output(consume, timeout=processing.WAIT_SECONDS_MAX).splitlines():
@@ -332,7 +330,7 @@ def generated_rows(run, topic, key_field, date_format, date_of_row):
 def plain(run):
     run.start()
     flights, stocks = datasets.Flights(), datasets.Stocks()
-    deployments.make_all(run.door, print)
+    deployments.create_all(run.api, print)
     jobs = demo_jobs(flights, stocks)
     run.deploy([job for job in jobs if job.name not in deployments.PROCESSORS])
     for data in (flights, stocks):
@@ -343,10 +341,10 @@ def plain(run):
     run.check(second, each_once=True, readers=["http"])
     for job, other in zip(jobs, second, strict=True):
         first, again = (
-            results.by_partition(results.by_http(run.door, topic), deployments.PARTITIONS)
+            results.by_partition(results.by_http(run.api, topic), deployments.PARTITIONS)
             for topic in (job.output, other.output)
         )
-        same = [] if first == again else [f"the results of {other.name} stand in another order"]
+        same = [] if first == again else [f"the results of {other.name} are in a different order"]
         run.case(job, "a second deployment, in the order of the log", same, len(job.sequences))
     run.server.stop()
 
@@ -366,7 +364,7 @@ def out_of_order(run):
 
 def kill9(run):
     run.start()
-    dice = random.Random(run.options.seed)
+    rng = random.Random(run.options.seed)
     flights, stocks = datasets.Flights(), datasets.Stocks()
     jobs = demo_jobs(flights, stocks)
     run.deploy(jobs)
@@ -374,15 +372,15 @@ def kill9(run):
     feed = threading.Thread(target=run.feed, args=(flights,), daemon=True)
     feed.start()
     for number in range(KILLS):
-        share = (number + dice.random()) / KILLS
-        processor = dice.choice(jobs[:2]).name
+        share = (number + rng.random()) / KILLS
+        processor = rng.choice(jobs[:2]).name
         wait_until(
             lambda share=share, processor=processor: progress(run, processor) >= share * len(flights),
             f"{processor} has processed {share:.0%} of the flights",
         )
-        is_fed = sum(run.door.ends("flights")) == len(flights)
+        is_fed = sum(run.api.ends("flights")) == len(flights)
         at = progress(run, processor)
-        print(f"kill {number + 1}: {processor} stands at {at}, the feed is over: {is_fed}", flush=True)
+        print(f"kill {number + 1}: {processor} is at {at}, feed finished: {is_fed}", flush=True)
         run.kill_and_start()
     feed.join(processing.WAIT_SECONDS_MAX)
     run.check(jobs, each_once=False, readers=["http", *(["java"] if "java" in run.options.readers else [])])
@@ -390,7 +388,7 @@ def kill9(run):
 
 
 def progress(run, processor):
-    return sum(task["position"] or 0 for task in processing.status(run.door, processor)["tasks"])
+    return sum(task["position"] or 0 for task in processing.status(run.api, processor)["tasks"])
 
 
 def changelog(run):
@@ -401,13 +399,13 @@ def changelog(run):
     for data in (flights, stocks):
         run.feed(data, len(data) // 2)
     for job in jobs:
-        wait_processed(run.door, job.name, job.topic)
+        wait_processed(run.api, job.name, job.topic)
     for topic in ("flights", "stocks"):
-        ends = run.door.ends(topic)
+        ends = run.api.ends(topic)
         wanted = [{"partition": partition, "before": end} for partition, end in enumerate(ends)]
-        run.door.call("DELETE", f"/api/v1/topics/{topic}/records", {"partitions": wanted})
-        if run.door.partitions(topic) != [(end, end) for end in ends]:
-            raise AssertionError(f"{topic} still has rows: {run.door.partitions(topic)}")
+        run.api.call("DELETE", f"/api/v1/topics/{topic}/records", {"partitions": wanted})
+        if run.api.partitions(topic) != [(end, end) for end in ends]:
+            raise AssertionError(f"{topic} still has rows: {run.api.partitions(topic)}")
     stores = run.server.data_directory / "stores"
     if not stores.is_dir():
         raise AssertionError(f"there are no local stores at {stores}")
@@ -418,7 +416,7 @@ def changelog(run):
     run.server.stop()
 
 
-# What may keep a variant from coming to its end.
+# Errors that abort a variant.
 FAILURES = (AssertionError, harness.ServerError, processing.Problem, results.ReadError, subprocess.SubprocessError)
 VARIANTS = {
     "model": model,
@@ -434,7 +432,7 @@ def names(text, known):
     found = [name for name in text.split(",") if name]
     for name in found:
         if name not in known:
-            raise argparse.ArgumentTypeError(f"{name} is none of {', '.join(known)}")
+            raise argparse.ArgumentTypeError(f"{name} is not one of {', '.join(known)}")
     return found
 
 
@@ -443,7 +441,7 @@ def main():
     parser.add_argument("--only", type=lambda text: names(text, VARIANTS), default=list(VARIANTS))
     parser.add_argument("--readers", type=lambda text: names(text, READERS), default=list(READERS))
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--keep", action="store_true", help="keep a variant's directory when something is wrong")
+    parser.add_argument("--keep", action="store_true", help="keep a variant's directory after a failure")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
     if set(options.only) - {"model", "command"}:

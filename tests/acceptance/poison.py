@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""One row of 512 is poison: the other 511 leave, and exactly that one is in the dead-letter topic, with its reason.
+"""Sends one bad row among 512. Expects 511 results and one dead letter with the right reason.
 
     poison.py [--seed N] [--keep]
 
-Rows and results go by HTTP. The plugin is plugins/evil, to which a row's value says what to do: panic, loop for ever, take
-all memory, refuse the row. Two more rows are bad for plugins/examples/delay-statistics: no JSON, and no number. All runs
-share one node.
+Rows and results use HTTP, and all runs share one node. A row's value makes plugins/evil panic, loop forever, exhaust its
+memory or reject the row. Two more runs send invalid JSON and a non-numeric field to plugins/examples/delay-statistics.
 """
 
 import argparse
@@ -28,11 +27,11 @@ DAY = deployments.DAY
 
 
 class Poison:
-    """What a run sends, and what the reason of its dead letter speaks of."""
+    """The values that a run sends, and the text expected in the dead letter's reason."""
 
     def __init__(self, name, plugin, good, bad, reason, count):
         self.name, self.plugin, self.good, self.bad, self.reason = name, plugin, good, bad, reason
-        # How many rows a result says are in its window.
+        # Extracts the row count from a result.
         self.count = count
 
 
@@ -54,25 +53,25 @@ RUNS = [
 ]
 
 
-def records(door, topic):
-    """Everything that is in the topic: key, value in bytes, headers."""
-    found, cursor, total = [], "from=earliest", sum(door.ends(topic))
+def records(api, topic):
+    """Returns all records of the topic as (key, value bytes, headers)."""
+    found, cursor, total = [], "from=earliest", sum(api.ends(topic))
     while len(found) < total:
-        answer = door.get(f"/api/v1/topics/{topic}/records?value_format=base64&limit=10000&{cursor}")
-        cursor = f"cursor={answer['next']}"
-        if not answer["records"]:
+        response = api.get(f"/api/v1/topics/{topic}/records?value_format=base64&limit=10000&{cursor}")
+        cursor = f"cursor={response['next']}"
+        if not response["records"]:
             raise AssertionError(f"{topic}: {len(found)} of {total} records can be read")
-        for record in answer["records"]:
+        for record in response["records"]:
             headers = {header["name"]: header["value"] for header in record["headers"]}
             found.append((record["key"], base64.b64decode(record["value"]), headers))
     return found
 
 
-def run(door, poison, place):
+def run(api, poison, offset):
     topic, name = f"poison-{poison.name}", f"eats-{poison.name}"
-    deployments.create_topic(door, topic, {}, partitions=1)
+    deployments.create_topic(api, topic, {}, partitions=1)
     spec = {
-        "module": deployments.upload(door, processing.plugin(poison.plugin)),
+        "module": deployments.upload(api, processing.plugin(poison.plugin)),
         "input": topic,
         "from": "earliest",
         "output": f"{name}-out",
@@ -80,33 +79,33 @@ def run(door, poison, place):
         "emit": "update",
         "config": {},
     }
-    deployments.deploy(door, name, spec)
+    deployments.deploy(api, name, spec)
     rows = [
-        {"key": "k", "value": poison.bad if number == place else poison.good, "timestamp": TIME + number}
+        {"key": "k", "value": poison.bad if number == offset else poison.good, "timestamp": TIME + number}
         for number in range(ROWS)
     ]
-    status, answer = door.call("POST", f"/api/v1/topics/{topic}/records?value_format=text", {"records": rows})
+    status, response = api.call("POST", f"/api/v1/topics/{topic}/records?value_format=text", {"records": rows})
     if status != 200:
-        raise AssertionError(f"the rows could not be written: {answer}")
-    task = wait_processed(door, name, topic)["tasks"][0]
-    wait_until(lambda: sum(door.ends(spec["output"])) >= ROWS - 1, f"{ROWS - 1} results of {name}")
-    wait_until(lambda: sum(door.ends(f"{name}-dead-letter")) >= 1, f"a dead letter of {name}")
-    return differences(door, poison, place, task, spec["output"], f"{name}-dead-letter")
+        raise AssertionError(f"the rows could not be written: {response}")
+    task = wait_processed(api, name, topic)["tasks"][0]
+    wait_until(lambda: sum(api.ends(spec["output"])) >= ROWS - 1, f"{ROWS - 1} results of {name}")
+    wait_until(lambda: sum(api.ends(f"{name}-dead-letter")) >= 1, f"a dead letter of {name}")
+    return differences(api, poison, offset, task, spec["output"], f"{name}-dead-letter")
 
 
-def differences(door, poison, place, task, output, dead_letter_topic):
+def differences(api, poison, offset, task, output, dead_letter_topic):
     wrong = []
-    counts = [poison.count(value) for _, value, _ in records(door, output)]
+    counts = [poison.count(value) for _, value, _ in records(api, output)]
     if counts != list(range(1, ROWS)):
-        wrong.append(f"{len(counts)} results left, with the counts {counts[:3]}…{counts[-3:]}")
-    dead = records(door, dead_letter_topic)
+        wrong.append(f"{len(counts)} results with the counts {counts[:3]}…{counts[-3:]}")
+    dead = records(api, dead_letter_topic)
     if [(key, value.decode()) for key, value, _ in dead] != [("k", poison.bad)]:
         wrong.append(f"dead letters: {[(key, value) for key, value, _ in dead][:5]}, {len(dead)} in all")
     for _, _, headers in dead:
         if poison.reason not in headers.get("dead-letter.reason", ""):
-            wrong.append(f"the reason does not speak of {poison.reason!r}: {headers}")
-        if headers.get("dead-letter.offset") != str(place):
-            wrong.append(f"the dead letter does not say that it was at offset {place}: {headers}")
+            wrong.append(f"the reason does not contain {poison.reason!r}: {headers}")
+        if headers.get("dead-letter.offset") != str(offset):
+            wrong.append(f"the dead letter does not name offset {offset}: {headers}")
     facts = (task["state"], task["processed"], task["rejected"], task["null_keys"])
     if facts != ("running", ROWS, 1, 0):
         wrong.append(f"state, processed, rejected and null keys are {facts}")
@@ -116,25 +115,25 @@ def differences(door, poison, place, task, output, dead_letter_topic):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--keep", action="store_true", help="keep the data directory when something is wrong")
+    parser.add_argument("--keep", action="store_true", help="keep the data directory after a failure")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
-    dice = random.Random(options.seed)
+    rng = random.Random(options.seed)
     directory = tempfile.mkdtemp(prefix="millstream-poison-")
     server = harness.make("millstream", directory)
     report = Report()
     try:
-        # Before there is a connection: the first time they are built, which takes longer than the node keeps an idle one.
+        # Build before connecting: the first build can outlast the idle timeout.
         processing.plugin(RUNS[0].plugin)
         server.start()
-        door = wait_for_http(server)
+        api = wait_for_http(server)
         for poison in RUNS:
-            place = dice.randrange(ROWS)
+            offset = rng.randrange(ROWS)
             try:
-                wrong = run(door, poison, place)
+                wrong = run(api, poison, offset)
             except (AssertionError, harness.ServerError, Problem) as error:
                 wrong = [str(error)]
-            report.case(f"{poison.name} at row {place}", wrong, f"{ROWS} rows")
+            report.case(f"{poison.name} at row {offset}", wrong, f"{ROWS} rows")
         server.stop()
     except (harness.ServerError, subprocess.SubprocessError) as error:
         report.case("the node", [str(error)], "nothing")

@@ -9,21 +9,21 @@ ROOT = TESTS.parent
 sys.path[:0] = [str(TESTS / "harness"), str(TESTS / "feed")]
 
 import server as harness  # noqa: E402
-from door import Door, Problem, Unreachable  # noqa: E402, F401 (the tests import Problem from here)
+from api_client import ApiClient, Problem, Unreachable  # noqa: E402, F401 (the tests import Problem from here)
 
 PLUGINS = ROOT / "target" / "plugins"
 WAIT_SECONDS_MAX = 300
 
 
 def plugin(name):
-    """A component of plugins/, built if it is not there or its sources have changed."""
+    """Returns the path of a component from plugins/, and builds it if it is missing or out of date."""
     path = PLUGINS / f"{name}.wasm"
     subprocess.run(["cargo", "xtask", "plugins"], cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
     return path
 
 
 def wait_until(holds, what, seconds=WAIT_SECONDS_MAX):
-    """Asks until the answer is yes; a node that does not answer has not said it."""
+    """Polls until the condition holds. An unreachable node counts as false."""
 
     def asked():
         try:
@@ -39,13 +39,13 @@ def status(api, processor):
 
 
 def wait_for_http(server):
-    api = Door(server.http)
+    api = ApiClient(server.http)
     wait_until(lambda: api.get("/health/ready") is not None, "the node is ready")
     return api
 
 
 def wait_processed(api, processor, topic):
-    """Until every task runs and stands at the end of its partition of the input."""
+    """Waits until every task is running and has reached the end of its input partition."""
 
     def is_done():
         found = status(api, processor)

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Windowed processors in a node: restarts, kill -9, lost stores, poison rows, pauses, new versions, deletions.
 
-Modules and deployments are written as the records that the gateway writes, so that only the node under them is tested;
-what came of them is read from topics. Modules are the examples of plugins/, built by `cargo xtask plugins`.
+The test writes module and deployment records directly, bypassing the gateway, and reads the results from topics. The
+modules are the examples in plugins/, built by `cargo xtask plugins`.
 
     processors.py [--only NAME] [--keep]
 """
@@ -41,7 +41,7 @@ def plugins_folder():
 
 
 class Node:
-    """A node under test and what its users do."""
+    """A node under test and its clients."""
 
     def __init__(self, directory):
         self.server = harness.Millstream(directory)
@@ -53,7 +53,7 @@ class Node:
         self.create(DEPLOYMENTS_TOPIC, 1, compacted)
 
     def connect(self):
-        """As new clients, which know nothing of how things were."""
+        """Creates new clients without cached state."""
         self.admin = AdminClient({"bootstrap.servers": self.server.bootstrap, "logger": acknowledged.quiet_logger()})
         self.producer = Producer(
             {"bootstrap.servers": self.server.bootstrap, "acks": "all", "linger.ms": 2, "logger": acknowledged.quiet_logger()}
@@ -68,7 +68,7 @@ class Node:
         return self.server.data_directory / "modules"
 
     def create(self, topic, partitions, configs=None):
-        # Rows have event times of long ago, which retention goes by.
+        # Rows have old timestamps, so retention by time would delete them.
         configs = {"retention.ms": "-1", **(configs or {})}
         new = NewTopic(topic, num_partitions=partitions, replication_factor=1, config=configs)
         self.admin.create_topics([new])[topic].result(WAIT_SECONDS)
@@ -84,7 +84,7 @@ class Node:
         self.admin.delete_records([partition])[partition].result(WAIT_SECONDS)
 
     def send(self, topic, rows, partition=0):
-        """Rows are (key, value) or (key, value, timestamp); they are acknowledged when this comes back."""
+        """Produces (key, value) or (key, value, timestamp) rows and waits for their acknowledgement."""
         failed = []
         for row in rows:
             key, value, *rest = row
@@ -97,7 +97,7 @@ class Node:
         assert self.producer.flush(WAIT_SECONDS) == 0 and not failed, failed
 
     def upload(self, name):
-        """The digest of one of the example modules, whose records are written."""
+        """Writes the records of an example module and returns its digest."""
         data = (plugins_folder() / f"{name}.wasm").read_bytes()
         digest = hashlib.sha256(data).hexdigest()
         pieces = [data[at : at + PIECE_BYTES] for at in range(0, len(data), PIECE_BYTES)]
@@ -107,7 +107,7 @@ class Node:
         return digest
 
     def deploy(self, name, topics=True, **changes):
-        """A count of all rows in windows of a minute, unless `changes` say otherwise."""
+        """Deploys a row count in one-minute windows. `changes` overrides fields."""
         deployment = {
             "version": 1, "module": changes.pop("module"), "input": f"{name}-in", "from": "earliest",
             "output": f"{name}-out", "window": {"type": "tumbling", "size_ms": MINUTE, "grace_ms": 0},
@@ -125,7 +125,7 @@ class Node:
         self.send(DEPLOYMENTS_TOPIC, [(f"processor/{name}", json.dumps(deployment))])
 
     def http(self, method, path, body=None, content_type="application/json"):
-        """What the HTTP door answers, read as JSON; `None` where it has no body."""
+        """Returns the JSON body of an HTTP response, or `None` if it has no body."""
         request = urllib.request.Request(
             self.server.http + path, data=body, method=method, headers={"content-type": content_type}
         )
@@ -239,14 +239,14 @@ def a_lost_or_foreign_store_is_made_anew(node):
     node.server.start()
     node.send("c-in", [("k", "1")])
     node.await_latest("c-out", {("k", START): 3})
-    # An older store than the changelog is gone on from.
+    # A store that is behind the changelog catches up.
     node.server.stop()
     shutil.rmtree(node.stores)
     shutil.copytree(saved, node.stores)
     node.server.start()
     node.send("c-in", [("k", "1")])
     node.await_latest("c-out", {("k", START): 4})
-    # Files that are no store at all.
+    # Files that are not a valid store.
     node.server.stop()
     for path in node.stores.rglob("*"):
         if path.is_file():
@@ -267,7 +267,7 @@ def state_outlives_the_rows_it_was_made_of(node):
     node.server.start()
     node.send("d-in", [("k", "1")])
     node.await_latest("d-out", {("k", START): 6})
-    # Rows that are deleted before they were read are passed over.
+    # Rows that are deleted before they were read are skipped.
     deployment = node.deploy("d", topics=False, module=node.upload("window-aggregates"), paused=True)
     node.await_log("task paused")
     node.send("d-in", [("k", "1")] * 3)
@@ -446,7 +446,7 @@ def damaged_uploads_are_refused_and_lost_modules_come_back(node):
 
 
 def plugins_stay_with_the_topic_they_were_bound_to(node):
-    """Deleting the topic by any door takes the binding away: one made anew has none, and the module is free."""
+    """Deleting a topic through either API detaches its plugins and frees the module. A recreated topic has none."""
     module = (plugins_folder() / "json-binary-serde.wasm").read_bytes()
     uploaded = node.http("POST", "/api/v1/modules", module, "application/wasm")
     digest = uploaded["sha256"]

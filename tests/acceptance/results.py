@@ -16,16 +16,16 @@ sys.path.insert(0, str(TESTS / "feed"))
 RECORDS_PER_READ = 10_000
 JAVA_SECONDS_MAX = 600
 PAGE_SECONDS_MAX = 1800
-# The tool gives up when nothing has come for so long: only a reader that misses records gets there.
+# The Java consumer's idle timeout. It expires only if records are missing.
 JAVA_SILENCE_MS = 120_000
 
 
 class ReadError(Exception):
-    """What was read is no result, or not all of it could be read."""
+    """A record is not a result, or some records could not be read."""
 
 
 def by_http(api, topic):
-    """Every record of the topic up to where it ended when this began."""
+    """Reads the topic up to its end offsets at the time of the call."""
     ends = dict(enumerate(api.ends(topic)))
     missing = {partition for partition, (start, end) in enumerate(api.partitions(topic)) if start < end}
     results, cursor = [], None
@@ -79,7 +79,7 @@ def _result(partition, key, headers, value):
 
 
 def values_by_window(results):
-    """Of each (key, start, end) all values in their order."""
+    """Returns the values of each (key, start, end), in order."""
     found = {}
     for _, key, start, end, _, value in results:
         found.setdefault((key, start, end), []).append(value)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""What is no plugin is refused with words that say why, by HTTP and by the command line, and nothing is kept of it.
+"""Checks that the HTTP API and the command line reject invalid modules with a reason and store nothing.
 
     wasm-refusals.py
 
-No Wasm at all, a core module, components that lack an export or want an import that is not theirs (it is named), a module
-of another kind than is needed, and one that is too large.
+The cases are files that are not WebAssembly, a core module, a missing export, unknown imports, a plugin of the wrong
+kind and an oversized module.
 """
 
 import hashlib
@@ -34,7 +34,7 @@ def importing(name):
 
 
 def importing_more(component, name):
-    """The component, and behind all else an import of a resource type: that alone needs no index of anything before it."""
+    """Appends an import of a resource type, because that needs no index of an earlier definition."""
     imported = bytes([1, 0, len(name)]) + name.encode() + bytes([3, 1])
     return component + bytes([10, len(imported)]) + imported
 
@@ -50,16 +50,16 @@ REFUSED = [
 ]
 
 
-def refused_by_http(door, data, words):
+def refused_by_http(api, data, words):
     try:
-        status, answer = door.call("POST", "/api/v1/modules", data, content_type="application/wasm")
-        return [f"{status}, not refused: {answer}"]
+        status, response = api.call("POST", "/api/v1/modules", data, content_type="application/wasm")
+        return [f"{status}, not refused: {response}"]
     except Problem as problem:
-        wrong = [f"it does not say {word!r}: {problem}" for word in words if word not in str(problem)]
+        wrong = [f"the error lacks {word!r}: {problem}" for word in words if word not in str(problem)]
         if not 400 <= problem.status < 500:
             wrong.append(f"the status is {problem.status}")
-        if door.get_or_none(f"/api/v1/modules/{hashlib.sha256(data).hexdigest()}") is not None:
-            wrong.append("it is there all the same")
+        if api.get_or_none(f"/api/v1/modules/{hashlib.sha256(data).hexdigest()}") is not None:
+            wrong.append("the rejected module was stored")
         return wrong
 
 
@@ -71,31 +71,31 @@ def command_line(server, *arguments):
 
 
 def refused_by_command_line(server, path, words):
-    ended = command_line(server, "upload", str(path))
-    lines = ended.stderr.strip().splitlines()
-    wrong = [f"it does not say {word!r}: {ended.stderr}" for word in words if word not in ended.stderr]
-    if (ended.returncode, ended.stdout, len(lines)) != (1, "", 1):
-        wrong.append(f"it ended with {ended.returncode}, {ended.stdout!r} and {len(lines)} lines: {ended.stderr}")
+    result = command_line(server, "upload", str(path))
+    lines = result.stderr.strip().splitlines()
+    wrong = [f"the error lacks {word!r}: {result.stderr}" for word in words if word not in result.stderr]
+    if (result.returncode, result.stdout, len(lines)) != (1, "", 1):
+        wrong.append(f"exited with {result.returncode}, {result.stdout!r} and {len(lines)} lines: {result.stderr}")
     return wrong
 
 
 def too_large(server):
-    """The door says so before it has read all of it."""
+    """The API must respond without reading the body."""
     connection = http.client.HTTPConnection(server.http.removeprefix("http://"), timeout=120)
     connection.putrequest("POST", "/api/v1/modules")
     connection.putheader("content-type", "application/wasm")
     connection.putheader("content-length", str(MODULE_BYTES_MAX + 1))
     connection.endheaders()
-    answer = connection.getresponse()
-    text = answer.read().decode()
+    response = connection.getresponse()
+    text = response.read().decode()
     connection.close()
-    return [] if answer.status == 413 and "body_too_large" in text else [f"{answer.status}: {text}"]
+    return [] if response.status == 413 and "body_too_large" in text else [f"{response.status}: {text}"]
 
 
-def wrong_kind(door):
-    """A validator is a good module, and no processor."""
-    deployments.create_topic(door, "input", {})
-    digest = deployments.upload(door, processing.plugin("required-fields"))
+def wrong_kind(api):
+    """A validator is a valid module but cannot run as a processor."""
+    deployments.create_topic(api, "input", {})
+    digest = deployments.upload(api, processing.plugin("required-fields"))
     spec = {
         "module": digest,
         "input": "input",
@@ -111,13 +111,13 @@ def wrong_kind(door):
         ("unknown-module", {"module": "0" * 64}, ["0" * 64]),
     ]:
         try:
-            status, _ = door.call("PUT", f"/api/v1/processors/{name}", {**spec, **changed})
+            status, _ = api.call("PUT", f"/api/v1/processors/{name}", {**spec, **changed})
             wrong.append(f"{name}: {status}, not refused")
         except Problem as problem:
-            wrong += [f"{name}: it does not say {word!r}: {problem}" for word in words if word not in str(problem)]
-    left = [one["name"] for one in door.get("/api/v1/topics")["topics"]]
-    if "output" in left or door.get("/api/v1/processors")["processors"]:
-        wrong.append(f"something is left of it: {left}")
+            wrong += [f"{name}: the error lacks {word!r}: {problem}" for word in words if word not in str(problem)]
+    left = [one["name"] for one in api.get("/api/v1/topics")["topics"]]
+    if "output" in left or api.get("/api/v1/processors")["processors"]:
+        wrong.append(f"a rejected deployment left a topic or processor: {left}")
     return wrong
 
 
@@ -126,18 +126,18 @@ def main():
     server = harness.make("millstream", directory / "node")
     report = Report()
     try:
-        # Before there is a connection: the first time it is built, which takes longer than the node keeps an idle one.
+        # Build before connecting: the first build can outlast the idle timeout.
         plugin = processing.plugin("required-fields").read_bytes()
         server.start()
-        door = wait_for_http(server)
-        more = ("a plugin that imports what there is not", importing_more(plugin, "oracle"), ["imports oracle"])
+        api = wait_for_http(server)
+        more = ("a plugin with an unknown import", importing_more(plugin, "oracle"), ["imports oracle"])
         for name, data, words in [*REFUSED, more]:
             path = directory / "module.wasm"
             path.write_bytes(data)
-            report.case(f"{name}, by HTTP", refused_by_http(door, data, words), "1 module")
+            report.case(f"{name}, by HTTP", refused_by_http(api, data, words), "1 module")
             report.case(f"{name}, by the command line", refused_by_command_line(server, path, words), "1 module")
         report.case("too large", too_large(server), "1 module")
-        report.case("of another kind", wrong_kind(door), "2 deployments")
+        report.case("wrong plugin kind", wrong_kind(api), "2 deployments")
         server.stop()
     except (harness.ServerError, subprocess.SubprocessError, Problem) as error:
         report.case("the node", [str(error)], "nothing")

@@ -1,12 +1,10 @@
-"""Two real data sets as streams without an end, and where npm has put their files.
+"""Two real data sets from the npm package vega-datasets, as endless streams.
 
-`flights`: 20,000 departures in the United States of early 2001, keyed by origin. `stocks`: monthly prices of five
-symbols, keyed by symbol. Both come from vega-datasets.
+`flights` has 20,000 US departures from early 2001, keyed by origin. `stocks` has monthly prices of five symbols, keyed
+by symbol.
 
-A data set is replayed in rounds. Event time must not go back from one round to the next, or all of the second would be
-late; so each round is moved behind the one before by the whole span of the data, and its dates are written anew.
-Within a round rows go out by event time. For the flights that is the order of the file; the file of the prices has one
-symbol after the other, and in that order nearly every row of the second symbol of a partition would be late.
+A data set is replayed in rounds. Each round shifts the dates by the span of the data, so that its rows are not late.
+Rows are sorted by event time for the same reason: the stocks file is grouped by symbol.
 """
 
 import csv
@@ -15,9 +13,9 @@ import json
 import pathlib
 import subprocess
 
-FOLDER = pathlib.Path(__file__).resolve().parent
-FILES = FOLDER / "node_modules" / "vega-datasets" / "data"
-STAMP = FOLDER / "node_modules" / ".package-lock.json"
+DIRECTORY = pathlib.Path(__file__).resolve().parent
+FILES = DIRECTORY / "node_modules" / "vega-datasets" / "data"
+STAMP = DIRECTORY / "node_modules" / ".package-lock.json"
 INSTALL_SECONDS_MAX = 300
 
 MINUTE = "%Y/%m/%d %H:%M"
@@ -25,29 +23,29 @@ MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", 
 
 
 class NoData(Exception):
-    """The files are not there and cannot be had."""
+    """The data files are missing and cannot be installed."""
 
 
 def install():
-    """Lets npm fetch the files, unless they are there."""
-    if (FILES / "flights-20k.json").exists() and STAMP.stat().st_mtime >= (FOLDER / "package-lock.json").stat().st_mtime:
+    """Installs the data files with npm if they are missing or out of date."""
+    if (FILES / "flights-20k.json").exists() and STAMP.stat().st_mtime >= (DIRECTORY / "package-lock.json").stat().st_mtime:
         return
     command = ["npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]
     try:
-        ended = subprocess.run(
-            command, cwd=FOLDER, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=INSTALL_SECONDS_MAX
+        result = subprocess.run(
+            command, cwd=DIRECTORY, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=INSTALL_SECONDS_MAX
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise NoData(f"npm did not run: {error}") from None
-    if ended.returncode != 0:
-        lines = ended.stderr.strip().splitlines() or ["it said nothing"]
+    if result.returncode != 0:
+        lines = result.stderr.strip().splitlines() or ["no output"]
         raise NoData(f"npm could not install vega-datasets: {lines[-1] if len(lines) == 1 else ' '.join(lines[:2])}")
     if not (FILES / "flights-20k.json").exists():
         raise NoData(f"vega-datasets has no {FILES / 'flights-20k.json'}")
 
 
 class Row:
-    """One row of a file: its key, its event time in milliseconds since 1970, and the JSON of any round."""
+    """A row with its key, its event time in Unix milliseconds and its JSON fields."""
 
     __slots__ = ("key", "time", "_fields", "_date")
 
@@ -67,11 +65,11 @@ class Row:
 
 
 def epoch_millis(date):
-    return int(date.replace(tzinfo=datetime.timezone.utc).timestamp()) * 1000
+    return int(date.replace(tzinfo=datetime.UTC).timestamp()) * 1000
 
 
 class DataSet:
-    """Rows in the order in which they go out; round 0 is the file as it is."""
+    """Rows in sending order. Round 0 has the original dates."""
 
     def __init__(self, rows):
         self.rows = rows
@@ -80,7 +78,7 @@ class DataSet:
         return len(self.rows)
 
     def value(self, index, number):
-        """The JSON of a row in a round."""
+        """Returns the JSON of row `index` in round `number`."""
         row = self.rows[index]
         fields = row.fields if number == 0 else {**row.fields, "date": self.date_in_round(row, number)}
         return json.dumps(fields, separators=(",", ":"))

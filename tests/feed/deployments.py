@@ -10,8 +10,7 @@ HOUR = 3_600_000
 DAY = 24 * HOUR
 MIB = 1 << 20
 
-# The feed has no end, so its topics are bounded by size. Not by time: results carry the time of their windows, which lie
-# in 2001, and a retention by time would delete them at once.
+# Retention is by size. Results carry timestamps from 2001, so retention by time would delete them immediately.
 BOUNDED = {"retention.ms": -1, "segment.bytes": 16 * MIB}
 TOPICS = {
     "flights": {**BOUNDED, "retention.bytes": 64 * MIB},
@@ -40,34 +39,34 @@ PROCESSORS = {
 }
 
 
-def create_topic(door, name, configs, partitions=PARTITIONS):
-    if door.get_or_none(f"/api/v1/topics/{name}") is None:
-        door.call("POST", "/api/v1/topics", {"name": name, "partitions": partitions, "configs": configs})
+def create_topic(api, name, configs, partitions=PARTITIONS):
+    if api.get_or_none(f"/api/v1/topics/{name}") is None:
+        api.call("POST", "/api/v1/topics", {"name": name, "partitions": partitions, "configs": configs})
 
 
-def upload(door, path=MODULE):
-    """The digest of the module, which is then there."""
+def upload(api, path=MODULE):
+    """Uploads the module if needed and returns its digest."""
     data = pathlib.Path(path).read_bytes()
     digest = hashlib.sha256(data).hexdigest()
-    if door.get_or_none(f"/api/v1/modules/{digest}") is None:
-        door.call("POST", "/api/v1/modules", data, content_type="application/wasm")
+    if api.get_or_none(f"/api/v1/modules/{digest}") is None:
+        api.call("POST", "/api/v1/modules", data, content_type="application/wasm")
     return digest
 
 
-def deploy(door, name, wanted):
-    """Says what was done: deployed, changed or nothing. A processor that somebody has paused stays so."""
-    found = door.get_or_none(f"/api/v1/processors/{name}")
+def deploy(api, name, wanted):
+    """Returns "deployed", "changed" or "nothing". A paused processor stays paused."""
+    found = api.get_or_none(f"/api/v1/processors/{name}")
     if found is not None and all(found.get(field) == value for field, value in wanted.items()):
         return "nothing"
-    status, _ = door.call("PUT", f"/api/v1/processors/{name}", wanted)
+    status, _ = api.call("PUT", f"/api/v1/processors/{name}", wanted)
     return "deployed" if status == 201 else "changed"
 
 
-def make_all(door, say):
+def create_all(api, log):
     for name, configs in TOPICS.items():
-        create_topic(door, name, configs)
-    module = upload(door)
+        create_topic(api, name, configs)
+    module = upload(api)
     for name, wanted in PROCESSORS.items():
-        done = deploy(door, name, {**wanted, "module": module})
+        done = deploy(api, name, {**wanted, "module": module})
         if done != "nothing":
-            say(f"processor {name} {done}: {wanted['input']} -> {wanted['output']}")
+            log(f"processor {name} {done}: {wanted['input']} -> {wanted['output']}")

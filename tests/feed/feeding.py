@@ -1,27 +1,26 @@
-"""Replays a data set into a topic, each row once, whatever breaks on the way.
+"""Replays a data set into a topic and writes each row once, even across failures.
 
-The feed says into which partition a row goes: the one that Kafka's clients would choose by its key. So the rows of a
-partition are known in advance, and the partition's end says how many of them are there: that is all the feed has to know
-to go on, after a restart of the feed as after an answer that did not come. (It is the only one that writes to the topic.
-If somebody else does, as many of its rows are passed over.)
+The feed partitions by key as Kafka's Java client does, so it knows the rows of each partition in advance. After a
+restart or a lost response, the end offsets show where to continue. The feed must be the topic's only producer: each
+record from another producer makes it skip one row.
 """
 
 import time
 
-from door import Unreachable
+from api_client import Unreachable
 from murmur2 import partition_of
 
 ROWS_PER_REQUEST_MAX = 500
-"""How often a paced feed sends what has become due, and how long a feed waits before it asks again for a lost node."""
+# The interval between the requests of a paced feed, and between attempts to reconnect.
 TICK_SECONDS = 0.25
 FULL_SPEED = float("inf")
 
 
 class Feed:
-    def __init__(self, door, data, rows_per_second, rounds=None, topic=None):
-        """`rounds` None is without end."""
+    def __init__(self, api, data, rows_per_second, rounds=None, topic=None):
+        """If `rounds` is None, the feed never ends."""
         self.topic = topic or data.name
-        self._door = door
+        self._api = api
         self._data = data
         self._rate = rows_per_second
         self._rounds = rounds
@@ -29,24 +28,24 @@ class Feed:
         self._next = []
 
     def _find_partitions(self, count):
-        """Of each partition, the places of its rows in the data set."""
+        """Lists the row indices of each partition."""
         self._partitions = [[] for _ in range(count)]
         for index, row in enumerate(self._data.rows):
             self._partitions[partition_of(row.key.encode(), count)].append(index)
 
     def resume(self):
-        """Finds out which rows are there."""
-        self._next = self._door.ends(self.topic)
+        """Reads the end offsets to find the rows that are already written."""
+        self._next = self._api.ends(self.topic)
         if self._partitions is None or len(self._partitions) != len(self._next):
             self._find_partitions(len(self._next))
 
     def _peek(self):
-        """The row that is next in the order of the data set: its number over all rounds, and its partition."""
+        """Returns the next row's number across all rounds and its partition, or None at the end."""
         best = None
         for partition, indices in enumerate(self._partitions):
             if indices:
-                number, place = divmod(self._next[partition], len(indices))
-                candidate = (number * len(self._data) + indices[place], partition)
+                number, position = divmod(self._next[partition], len(indices))
+                candidate = (number * len(self._data) + indices[position], partition)
                 best = candidate if best is None else min(best, candidate)
         if self._rounds is not None and best[0] >= self._rounds * len(self._data):
             return None
@@ -54,11 +53,11 @@ class Feed:
 
     @property
     def sent(self):
-        """How many rows are there."""
+        """The number of rows written."""
         return sum(self._next)
 
     @property
-    def is_over(self):
+    def is_finished(self):
         return self._peek() is None
 
     def _take(self, count):
@@ -67,45 +66,45 @@ class Feed:
             number, partition = found
             number, index = divmod(number, len(self._data))
             value = self._data.value(index, number)
-            # The value is JSON already: it goes into the body as it is.
+            # The value is already JSON, so `send` inserts it verbatim.
             records.append((self._data.rows[index].key, value, partition))
             self._next[partition] += 1
         return records
 
     def send(self, count):
-        """Sends the next rows, at most so many; says how many. If there is no answer: Unreachable, then `resume`."""
+        """Sends up to `count` rows and returns their number. After Unreachable, call `resume`."""
         records = self._take(min(count, ROWS_PER_REQUEST_MAX))
         if not records:
             return 0
         body = ",".join(
             f'{{"key":"{key}","partition":{partition},"value":{value}}}' for key, value, partition in records
         )
-        status, answer = self._door.call("POST", f"/api/v1/topics/{self.topic}/records", f'{{"records":[{body}]}}')
+        status, response = self._api.call("POST", f"/api/v1/topics/{self.topic}/records", f'{{"records":[{body}]}}')
         if status != 200:
-            errors = [one["error"]["detail"] for one in answer["offsets"] if "error" in one]
+            errors = [one["error"]["detail"] for one in response["offsets"] if "error" in one]
             raise Unreachable(f"{len(errors)} of {len(records)} rows were not written: {errors[0]}")
         return len(records)
 
-    def run(self, stop, say):
-        """Feeds until `stop` (an Event) is set or the rounds are over. A node that is away is waited for."""
+    def run(self, stop, log):
+        """Feeds until the Event `stop` is set or all rounds are sent. Retries while the node is unreachable."""
         lost = False
         while not stop.is_set():
             try:
                 self.resume()
                 if lost:
-                    say(f"{self.topic}: goes on after {self.sent} rows")
+                    log(f"{self.topic}: resumed after {self.sent} rows")
                 lost = False
                 self._run_connected(stop)
                 return
             except Unreachable as error:
                 if not lost and not stop.is_set():
-                    say(f"{self.topic}: {error}; waiting for the node")
+                    log(f"{self.topic}: {error}; waiting for the node")
                 lost = True
                 stop.wait(TICK_SECONDS)
 
     def _run_connected(self, stop):
         begin, sent = time.monotonic(), 0
-        while not stop.is_set() and not self.is_over:
+        while not stop.is_set() and not self.is_finished:
             if self._rate == FULL_SPEED:
                 sent += self.send(ROWS_PER_REQUEST_MAX)
                 continue

@@ -1,4 +1,4 @@
-"""Where Kafka's clients put a key: murmur2, 32 bits, with Kafka's seed, without the sign, modulo the partitions."""
+"""The key partitioner of Kafka's Java client: 32-bit murmur2 without the sign bit, modulo the partition count."""
 
 SEED, FACTOR, MASK = 0x9747B28C, 0x5BD1E995, 0xFFFFFFFF
 

@@ -1,14 +1,14 @@
-"""The HTTP door of a node, for programs: JSON in, JSON out, and a problem is an exception. Standard library only."""
+"""A JSON client for the node's HTTP API. Error responses raise exceptions."""
 
 import http.client
 import json
 import urllib.parse
 
-ANSWER_SECONDS_MAX = 60
+RESPONSE_SECONDS_MAX = 60
 
 
 class Problem(Exception):
-    """The door said no."""
+    """The API returned an error that is not retryable."""
 
     def __init__(self, status, document):
         self.status = status
@@ -19,11 +19,11 @@ class Problem(Exception):
 
 
 class Unreachable(Exception):
-    """There was no answer, or none yet; what was asked may have been done or not."""
+    """There was no response, or a retryable error. The request may still have taken effect."""
 
 
-class Door:
-    """One connection, made anew when it breaks; used by one thread."""
+class ApiClient:
+    """One connection, reopened after a failure. Not thread-safe."""
 
     def __init__(self, url):
         parts = urllib.parse.urlsplit(url)
@@ -34,16 +34,16 @@ class Door:
         self._connection = None
 
     def call(self, method, path, body=None, content_type="application/json", accept="application/json"):
-        """The status and the JSON of the answer, None where it has none."""
+        """Returns the status and the JSON body, or None for a response without one."""
         if body is not None and not isinstance(body, (bytes, str)):
             body = json.dumps(body)
         headers = {"accept": accept, "content-type": content_type}
         try:
             if self._connection is None:
-                self._connection = http.client.HTTPConnection(self._address, timeout=ANSWER_SECONDS_MAX)
+                self._connection = http.client.HTTPConnection(self._address, timeout=RESPONSE_SECONDS_MAX)
             self._connection.request(method, path, body=body, headers=headers)
-            answer = self._connection.getresponse()
-            text = answer.read()
+            response = self._connection.getresponse()
+            text = response.read()
         except (OSError, http.client.HTTPException) as error:
             self.close()
             raise Unreachable(f"{self.url}: {error or type(error).__name__}") from None
@@ -51,15 +51,15 @@ class Door:
             found = json.loads(text) if text else None
         except ValueError:
             found = None
-        if answer.status >= 400:
-            problem = Problem(answer.status, found if isinstance(found, dict) else {})
-            if problem.document.get("retryable") or answer.status in (503, 504):
+        if response.status >= 400:
+            problem = Problem(response.status, found if isinstance(found, dict) else {})
+            if problem.document.get("retryable") or response.status in (503, 504):
                 raise Unreachable(str(problem))
             raise problem
-        return answer.status, found
+        return response.status, found
 
     def get(self, path):
-        """Asks once more if the connection turns out to be an old one."""
+        """Retries once if a reused connection fails."""
         is_new = self._connection is None
         try:
             return self.call("GET", path)[1]
@@ -69,7 +69,7 @@ class Door:
             return self.call("GET", path)[1]
 
     def get_or_none(self, path):
-        """None if there is no such thing."""
+        """Returns None for a 404 response."""
         try:
             return self.get(path)
         except Problem as problem:
@@ -82,10 +82,8 @@ class Door:
         if connection is not None:
             connection.close()
 
-    # What the demo and its acceptance ask for.
-
     def partitions(self, topic):
-        """(start, end) of each partition, in order. A partition that has no leader yet has neither."""
+        """Returns (start, end) for each partition, in order. Raises Unreachable if one has no leader yet."""
         found = self.get(f"/api/v1/topics/{topic}")["partitions"]
         if any(one["start"] is None or one["end"] is None for one in found):
             raise Unreachable(f"not every partition of {topic} has a leader yet")
