@@ -31,6 +31,7 @@ harness.use_venv()
 import hostile  # noqa: E402
 
 PRODUCE, API_VERSIONS = 0, 18
+FIRST_WITH_ZSTD = 7
 GENERATOR = ["cargo", "run", "--quiet", "--package", "protocol", "--example", "hostile_fields", "--"]
 # Ample, and only there so that a hang becomes a failure.
 END_SECONDS_MAX = 30
@@ -184,6 +185,7 @@ class Run:
         port = self.server.port
         served = advertised(port)[PRODUCE]
         frames = [frame for frame in frames if served[0] <= frame.version <= served[1]]
+        frames = [frame for frame in frames if frame.version >= FIRST_WITH_ZSTD or ":Zstd:" not in frame.what]
         _, wrong = send_all(port, frames)
         for topic in TOPICS:
             batches = sum(frame.what.startswith(f"{topic}:") for frame in frames)
