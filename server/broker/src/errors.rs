@@ -38,12 +38,21 @@ impl From<AppendError> for Refusal {
     fn from(error: AppendError) -> Self {
         let code = error.error_code();
         let message = match (&error, code) {
+            // This text replaces the Java client's own, so it keeps the phrase that applications look for.
+            (
+                AppendError::TooLarge {
+                    size_bytes,
+                    size_bytes_max,
+                },
+                _,
+            ) => Some(format!(
+                "record batch of {size_bytes} bytes is larger than the max message size the server will accept: \
+                 {size_bytes_max} bytes (max.message.bytes)"
+            )),
             (AppendError::Corrupt(BatchError::DecompressedTooLarge { limit }), _) => Some(format!(
                 "decompressed records exceed the limit of {limit} bytes (max.decompressed.message.bytes)"
             )),
-            (_, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp | ErrorCode::MessageTooLarge) => {
-                Some(describe(&error))
-            }
+            (_, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp) => Some(describe(&error)),
             // For the others the client has a text of its own, which says what to do.
             _ => None,
         };

@@ -11,7 +11,8 @@ MIB = 1 << 20
 def expect_size_error(broker, result, code, size, limit, key):
     equal(code, result["ErrorCode"], key)
     if broker.is_millstream:
-        equal(f"record batch of {size} bytes exceeds the limit of {limit} bytes ({key})", result["ErrorMessage"], key)
+        message = result["ErrorMessage"]
+        assert f"batch of {size} bytes" in message and f" {limit} bytes ({key})" in message, message
 
 
 @CASES.case("core")
