@@ -1,6 +1,6 @@
-//! Puts what the UI's build made (`web-ui/dist`) into the crate, as a table of files.
+//! Embeds the built web UI (`web-ui/dist`) in the crate as a table of files.
 //!
-//! Without Node there is no such build: the table is then empty, and the door says so.
+//! If the UI has not been built, the table is empty and the HTTP API reports that.
 
 use std::collections::hash_map::DefaultHasher;
 use std::fmt::Write;
@@ -8,14 +8,14 @@ use std::hash::Hasher;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-/// Endings of the compressed neighbours of files.
+/// File extension of precompressed copies.
 const COMPRESSED: &str = "gz";
 
 fn main() -> io::Result<()> {
     let manifest = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
     let dist = manifest.join("../../web-ui/dist");
-    // The folder is there in every checkout. Where the crate is built without one, the crate itself is watched.
+    // Every checkout has this directory. If it is missing, watch the crate instead.
     let watched = if dist.is_dir() {
         dist.as_path()
     } else {
@@ -51,7 +51,7 @@ fn gather(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
 }
 
 fn write_file(table: &mut String, dist: &Path, file: &Path) -> io::Result<()> {
-    let name = file.strip_prefix(dist).expect("it was found in there");
+    let name = file.strip_prefix(dist).expect("the file is inside the directory");
     let name = name.to_string_lossy().replace('\\', "/");
     let mut small = file.as_os_str().to_owned();
     small.push(".");

@@ -1,4 +1,4 @@
-//! Generates the messages from `schemas/`: a Rust file a message, and the enums over them.
+//! Generates one Rust file per message in `schemas/`, and the enums of all messages.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -429,7 +429,7 @@ def read_error(run):
     run.check("the rest is read", node.lost(rest) + (["no other partition exists"] if other == hurt else []))
     run.check("all partitions accept records, including the affected one", [f"t-{it}: {code}" for it in (hurt, other) if (code := node.produce("t", it))])
     wrong = [] if node.metric("millstream_log_read_errors_total") >= 1 else ["the metric does not report it"]
-    wrong += [] if node.said("the disk cannot read") else ["the server log does not report it"]
+    wrong += [] if node.said("disk read failed") else ["the server log does not report it"]
     wrong += [] if node.metric("millstream_log_directories_offline") == 0 else ["the directory is offline"]
     run.check("the fault is reported, and the directory stays", wrong)
     injected.stop()
@@ -451,7 +451,7 @@ def read_only(run):
     run.check("other partitions accept records", [f"t-{it}: {code}" for it in first if (code := node.produce("t", it))])
     run.new_partitions_lie_in_the_first(node, "after")
     wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
-    run.check("the fault is reported", wrong + ([] if node.said("takes no records any more") else ["the server log does not report it"]))
+    run.check("the fault is reported", wrong + ([] if node.said("no longer accepts records") else ["the server log does not report it"]))
     run.restarts(node, disk)
 
 
@@ -555,7 +555,7 @@ def foreign_directories(run):
     for name, change, text in [
         ("of another cluster", {"cluster.id": "AAAAAAAAQAqAAAAAAAAAAA"}, "belongs to cluster"),
         ("of another node", {"node.id": "7"}, "belongs to node 7"),
-        ("that is duplicated", {"directory.id": other["directory.id"]}, "is reserved or another directory's"),
+        ("that is duplicated", {"directory.id": other["directory.id"]}, "is reserved or used by another directory"),
     ]:
         write_properties(node.directories[1], {**own, **change})
         run.check(f"a directory {name} is refused", node.refuses_to_start(text))
@@ -693,7 +693,7 @@ def clock_jumps(run):
         start = node.log_start("aged")
         run.check(f"nothing is deleted when the clock is {name}", [] if start == 0 else [f"the log begins at {start}"])
         wrong = [] if generation() == 1 else ["the group has rebalanced"]
-        wrong += [] if not node.said("fences a broker") else ["the broker's session has ended"]
+        wrong += [] if not node.said("fencing a broker") else ["the broker's session has ended"]
         run.check(f"groups and sessions continue when the clock is {name}", wrong + node.lost())
     wrong = [] if node.metric("millstream_clock_doubted_seconds") == 0 else ["it is doubted"]
     run.check("a clock that is right again is believed", wrong)
@@ -706,7 +706,7 @@ def clock_jumps(run):
         retention_runs()
         start = node.log_start("aged")
         run.check("a start with a clock two months ahead deletes nothing", [] if start == 0 else [f"the log begins at {start}"])
-    run.check("the fault is reported", [] if node.said("far ahead of when this node ran last") else ["the server log does not report it"])
+    run.check("the fault is reported", [] if node.said("ahead of this node's last recorded") else ["the server log does not report it"])
     node.server.stop()
 
 
@@ -765,7 +765,7 @@ def future_timestamps(run):
     node.configure("u", {"retention.ms": str(HOUR * 1000)})
     harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 1, "the retained segment is reported")
     run.check("it stays for as long as its time is allowed", [] if node.log_start("u") == 0 else ["it is gone"])
-    run.check("the server log reports it", [] if node.said("their records' times lie in the future") else ["it does not"])
+    run.check("the server log reports it", [] if node.said("record timestamps are in the future") else ["it does not"])
     node.configure("u", {"message.timestamp.after.max.ms": None})
     harness.wait_for(lambda: node.log_start("u") > 0, "it is deleted with the later segments")
     harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 0, "nothing is reported any more")

@@ -467,7 +467,7 @@ def refusals(state):
     def damage(name, text):
         return lambda directory: (directory / name).write_text(text)
 
-    refused("not stopped in good order", lambda directory: (directory / ".kafka_cleanshutdown").unlink())
+    refused("not shut down cleanly", lambda directory: (directory / ".kafka_cleanshutdown").unlink())
     refused("meta.properties", damage("meta.properties", "version=1\nnode.id=x\ncluster.id=c\n"))
     refused("not formatted", lambda directory: (directory / "meta.properties").unlink())
     refused("--metadata-dir", lambda directory: shutil.rmtree(directory / "__cluster_metadata-0"))
@@ -499,7 +499,7 @@ def refusals(state):
     check((1, True), (code, "in use by a running node" in errors), f"a running source: {errors}")
     running.kill()
     code, _, errors = run("import", running.log_directory, "--data-dir", target)
-    check((1, True), (code, "not stopped in good order" in errors), f"a source that was killed: {errors}")
+    check((1, True), (code, "not shut down cleanly" in errors), f"a source that was killed: {errors}")
     ours = state.started(state.ours)
     code, _, errors = run("export", ours.data_directory, target)
     check((1, True), (code, "in use by a running node" in errors), f"a running node of ours: {errors}")
@@ -593,7 +593,7 @@ def cut_short(state):
         node.start()
         raise AssertionError("a node started despite an unfinished import")
     except harness.ServerError as error:
-        check(True, "did not come to its end" in str(error), f"the reason in {error}")
+        check(True, "an unfinished import" in str(error), f"the reason in {error}")
     import_into(source, node.data_directory)
     check(False, unfinished.exists(), "remaining files")
     state.started(node)

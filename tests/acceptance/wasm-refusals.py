@@ -40,8 +40,8 @@ def importing_more(component, name):
 
 
 REFUSED = [
-    ("no Wasm", b"#!/bin/sh\necho hello\n", ["no WebAssembly"]),
-    ("an empty file", b"", ["no WebAssembly"]),
+    ("no Wasm", b"#!/bin/sh\necho hello\n", ["not WebAssembly"]),
+    ("an empty file", b"", ["not WebAssembly"]),
     ("cut off within the header", COMPONENT[:6], ["WebAssembly"]),
     ("a core module", CORE_MODULE, ["core module", "component"]),
     ("a component without exports", COMPONENT, ["export", "millstream:plugin/"]),

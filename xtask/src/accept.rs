@@ -31,7 +31,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A script is a file that may be executed; what it imports may not.
+/// Lists the executable files. The others are imported modules.
 fn scripts(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     use std::os::unix::fs::PermissionsExt;
     let mut scripts = Vec::new();

@@ -23,7 +23,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    /// Figures are not tested; how they are read, reckoned and judged is.
+    /// Tests how results are parsed, computed and checked, not the results themselves.
     #[test]
     fn the_checks_of_the_report_hold() {
         let output = Command::new("python3")

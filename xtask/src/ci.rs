@@ -1,7 +1,7 @@
-//! `ci [STAGE…]`: everything that CI runs, in the order in which a mistake shows soonest and costs least.
+//! `ci [STAGE…]`: runs the CI stages, ordered so that mistakes are found early and cheaply.
 //!
-//! Each stage has a time limit that is several times what it needs on two cores with cold caches: it turns a hang into an
-//! error and judges nothing. `timeout` also ends what the stage has started.
+//! Each stage has a timeout of several times its duration on two cores with cold caches. The timeout only detects
+//! hangs. `timeout` also ends the stage's child processes.
 
 use std::path::Path;
 use std::process::Command;
@@ -18,8 +18,8 @@ struct Stage {
     environment: &'static [(&'static str, &'static str)],
 }
 
-/// Lets the tests' own build do the lints: as a check of its own, clippy would go through every dependency a second time.
-/// This is what `cargo clippy -- --deny warnings` sets, but for the kind of build.
+/// Runs clippy as part of the test build, so that dependencies are not processed twice. These are the variables that
+/// `cargo clippy -- --deny warnings` sets.
 const LINTED: &[(&str, &str)] = &[
     ("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"),
     ("CLIPPY_ARGS", "--deny__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__"),
@@ -38,7 +38,7 @@ const STAGES: &[Stage] = &[
         command: &["tests/setup"],
         environment: &[],
     },
-    // Before all that is compiled, so that the program under test carries it.
+    // Runs before the Rust builds, so that the tested binary includes the UI.
     Stage {
         name: "web-ui",
         limit_seconds: 600,
@@ -115,7 +115,7 @@ const STAGES: &[Stage] = &[
     Stage {
         name: "compaction",
         limit_seconds: 600,
-        // Kafka's tester, and a log of every kind cleaned by both, take minutes: `cargo xtask accept compaction`.
+        // Kafka's tester and the full comparison with Kafka take minutes. `cargo xtask accept compaction` runs them.
         command: &["tests/acceptance/compaction.py", "--only", "worked"],
         environment: &[],
     },
@@ -140,14 +140,14 @@ const STAGES: &[Stage] = &[
     Stage {
         name: "crash-sweep",
         limit_seconds: 600,
-        // A few calls of each kind while the log does most; `cargo xtask accept crash-sweep` takes them all.
+        // Samples a few calls of each kind in the busiest scenario. `cargo xtask accept crash-sweep` covers all.
         command: &["tests/acceptance/crash-sweep.py", "--quick", "--scenario", "compaction"],
         environment: &[],
     },
     Stage {
         name: "bit-flips",
         limit_seconds: 600,
-        // Ten in each partition once, then groups and the scrubber; `cargo xtask accept bit-flips` makes a thousand.
+        // Flips ten bits per partition, then tests groups and the scrubber. `cargo xtask accept bit-flips` flips 1,000.
         command: &["tests/acceptance/bit-flips.py", "--flips", "100"],
         environment: &[],
     },
@@ -170,7 +170,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     for name in arguments {
         if !STAGES.iter().any(|stage| stage.name == name) {
             let names: Vec<&str> = STAGES.iter().map(|stage| stage.name).collect();
-            bail!("no stage is called {name}; there are {}", names.join(", "));
+            bail!("unknown stage {name}; the stages are {}", names.join(", "));
         }
     }
     let mut summary = Vec::new();

@@ -1,6 +1,6 @@
-//! `compatibility`: writes the tables of configuration keys in `docs/compatibility.md` from the table that the server reads.
+//! `compatibility`: generates the configuration key tables in `docs/compatibility.md` from the server's key table.
 //!
-//! A test holds the page to it, so a key that comes into effect changes the page in the same commit.
+//! A test fails if the page is out of date.
 
 use anyhow::{Context, bail};
 
@@ -12,14 +12,14 @@ const END: &str = "<!-- end of keys -->\n";
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if let Some(argument) = arguments.first() {
-        bail!("compatibility takes no arguments, not {argument}");
+        bail!("compatibility takes no arguments, got {argument}");
     }
     let path = root::path()?.join(PAGE);
     let page = std::fs::read_to_string(&path).with_context(|| format!("read {PAGE}"))?;
     std::fs::write(&path, with_tables(&page)?).with_context(|| format!("write {PAGE}"))
 }
 
-/// The page with the tables as they are now.
+/// Returns the page with regenerated tables.
 fn with_tables(page: &str) -> anyhow::Result<String> {
     let (before, rest) = page
         .split_once(BEGIN)

@@ -1,5 +1,5 @@
-//! `cargo xtask config-keys [--jars DIR]`: asks Kafka's classes for their configuration keys and prints what differs from the
-//! facts that `server/metadata` keeps and tests its table against.
+//! `cargo xtask config-keys [--jars DIR]`: reads the configuration keys from Kafka's classes and prints the differences
+//! from the golden file in `server/metadata`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         .output()
         .context("run java")?;
     ensure!(answer.status.success(), "{}", String::from_utf8_lossy(&answer.stderr));
-    let theirs = String::from_utf8(answer.stdout).context("read the program's lines")?;
+    let theirs = String::from_utf8(answer.stdout).context("read the program's output")?;
     let ours = std::fs::read_to_string(root.join(FACTS)).context(FACTS)?;
     let (ours, theirs): (BTreeSet<&str>, BTreeSet<&str>) = (ours.lines().collect(), theirs.lines().collect());
     for line in ours.difference(&theirs) {
@@ -33,11 +33,11 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     for line in theirs.difference(&ours) {
         crate::console::line(&format!("+ {line}"));
     }
-    ensure!(ours == theirs, "{FACTS} is not what {} says", library.display());
+    ensure!(ours == theirs, "{FACTS} differs from the keys in {}", library.display());
     Ok(())
 }
 
-/// Where tests/peers/kafka/fetch has put the jars.
+/// The directory of the jars from tests/peers/kafka/fetch.
 fn peer_library(root: &Path) -> anyhow::Result<PathBuf> {
     let peers = match std::env::var_os("PEERS_HOME") {
         Some(home) => PathBuf::from(home),
@@ -50,6 +50,6 @@ fn peer_library(root: &Path) -> anyhow::Result<PathBuf> {
         .split_once("<kafka.version>")
         .and_then(|(_, rest)| rest.split_once("</kafka.version>"))
         .map(|(version, _)| version.trim())
-        .context("the pom names no kafka.version")?;
+        .context("pom.xml does not set kafka.version")?;
     Ok(peers.join(format!("kafka-{version}/lib")))
 }

@@ -1,4 +1,4 @@
-//! What chores say: results on stdout, complaints on stderr. A closed pipe is no reason to fail.
+//! Prints results to stdout and errors to stderr. A closed pipe is ignored.
 
 use std::io::Write;
 

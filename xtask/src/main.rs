@@ -1,4 +1,4 @@
-//! The project's chores, each a verb with a file of its own: `cargo xtask VERB [ARGS…]`.
+//! Development tasks, one file per command: `cargo xtask COMMAND [ARGS…]`.
 
 mod accept;
 mod bench;
@@ -17,7 +17,7 @@ mod window_cases;
 use anyhow::bail;
 use std::process::ExitCode;
 
-/// Name, what it does, and the function that does it with the arguments after the name.
+/// A command's name, description and handler.
 type Verb = (&'static str, &'static str, fn(&[String]) -> anyhow::Result<()>);
 
 const VERBS: &[Verb] = &[
@@ -28,10 +28,11 @@ const VERBS: &[Verb] = &[
     ),
     (
         "bench",
-        "print our figures beside Apache Kafka's: `bench [--rounds N] [--only SECTION] [--quick] [--json FILE] [--check]`",
+        "benchmark Millstream against Apache Kafka: `bench [--rounds N] [--only SECTION] [--quick] [--json FILE] \
+         [--check]`",
         bench::run,
     ),
-    ("ci", "everything that CI runs, stage by stage: `ci [STAGE…]`", ci::run),
+    ("ci", "run all CI stages, or the named ones: `ci [STAGE…]`", ci::run),
     (
         "compatibility",
         "write the tables of configuration keys in docs/compatibility.md",
@@ -39,12 +40,12 @@ const VERBS: &[Verb] = &[
     ),
     (
         "config-keys",
-        "compare our facts on configuration keys with Kafka's jars: `config-keys [--jars DIR]`",
+        "compare the recorded configuration keys with Kafka's jars: `config-keys [--jars DIR]`",
         config_keys::run,
     ),
     (
         "openapi",
-        "write openapi/millstream.json anew from the routes of the HTTP door",
+        "regenerate openapi/millstream.json from the HTTP API routes",
         openapi::run,
     ),
     (
@@ -54,7 +55,7 @@ const VERBS: &[Verb] = &[
     ),
     (
         "schemas",
-        "write the notation of the protocol's messages anew from Kafka's jars: `schemas [--jars DIR]`",
+        "regenerate the protocol schemas from Kafka's jars: `schemas [--jars DIR]`",
         schemas::run,
     ),
     (
@@ -62,11 +63,7 @@ const VERBS: &[Verb] = &[
         "run storage's simulations over many seeds: `soak log [--seeds 20000] [--from S]`",
         soak::run,
     ),
-    (
-        "tidy",
-        "check the rules of the house that a program can check",
-        tidy::run,
-    ),
+    ("tidy", "check the repository's conventions", tidy::run),
     (
         "window-cases",
         "run recorded window cases: `window-cases DIR --plugin native|wasm`",
@@ -90,10 +87,10 @@ fn dispatch(arguments: &[String]) -> anyhow::Result<()> {
         for (name, what, _) in VERBS {
             console::line(&format!("{name:<13} {what}"));
         }
-        bail!("name a verb");
+        bail!("missing command");
     };
     match VERBS.iter().find(|(verb, _, _)| verb == name) {
         Some((_, _, verb)) => verb(rest),
-        None => bail!("no verb is called {name}; `cargo xtask` lists them"),
+        None => bail!("unknown command {name}; run `cargo xtask` to list the commands"),
     }
 }

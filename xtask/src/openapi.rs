@@ -1,7 +1,7 @@
-//! `cargo xtask openapi`: writes `openapi/millstream.json` anew.
+//! `cargo xtask openapi`: regenerates `openapi/millstream.json`.
 //!
-//! The test that compares the committed document with the routes writes it when it is told to, so that the chores need
-//! not be built with the HTTP door.
+//! It runs the gateway test that compares the document with the routes, in update mode. xtask therefore does not depend
+//! on the gateway.
 
 use std::process::Command;
 
@@ -13,7 +13,7 @@ const TEST: &str = "openapi::tests::the_committed_document_is_the_one_that_is_se
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if let Some(argument) = arguments.first() {
-        bail!("openapi takes no arguments, not {argument}");
+        bail!("openapi takes no arguments, got {argument}");
     }
     let status = Command::new("cargo")
         .args([

@@ -1,6 +1,6 @@
-//! `plugins`: builds the plugins of `plugins/` as components, into `target/plugins`.
+//! `plugins`: builds the plugins in `plugins/` as components in `target/plugins`.
 //!
-//! Nothing is built if the sources are those of the last time. Tests that need guests call this, several at once.
+//! The build is skipped if the sources are unchanged. Tests that need plugins may run this command concurrently.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -13,15 +13,15 @@ use wit_component::ComponentEncoder;
 
 use crate::{console, root};
 
-/// Which sources the components were made of.
+/// The file that holds the source digest of the last build.
 const STAMP: &str = "sources";
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     ensure!(arguments.is_empty(), "usage: plugins");
     let root = root::path()?;
     let out = root.join("target/plugins");
-    fs::create_dir_all(&out).with_context(|| format!("make {}", out.display()))?;
-    let lock = File::create(out.join("lock")).context("make the lock")?;
+    fs::create_dir_all(&out).with_context(|| format!("create {}", out.display()))?;
+    let lock = File::create(out.join("lock")).context("create the lock file")?;
     lock.lock().context("wait for another build of the plugins")?;
     let sources = sources(&root)?;
     let stamp = out.join(STAMP);
@@ -33,7 +33,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     for core in modules(&cores)? {
         let name = core.file_name().context("a module has a name")?;
         let bytes = fs::read(&core).with_context(|| format!("read {}", core.display()))?;
-        let component = component(&bytes).with_context(|| format!("make a component of {}", core.display()))?;
+        let component = component(&bytes).with_context(|| format!("convert {} to a component", core.display()))?;
         fs::write(out.join(name), &component).with_context(|| format!("write {}", name.display()))?;
         console::line(&format!(
             "{} ({} KiB)",
@@ -41,10 +41,10 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
             component.len() / 1024
         ));
     }
-    fs::write(&stamp, sources).context("write down what was built")
+    fs::write(&stamp, sources).context("write the build stamp")
 }
 
-/// The core modules, anew: none of a plugin that is no more.
+/// Builds the core modules into an empty directory, so that removed plugins leave nothing behind.
 fn build(root: &Path, out: &Path, cores: &Path) -> anyhow::Result<()> {
     if cores.exists() {
         fs::remove_dir_all(cores).context("remove the last build's modules")?;
@@ -52,7 +52,7 @@ fn build(root: &Path, out: &Path, cores: &Path) -> anyhow::Result<()> {
     let status = Command::new(root.join("plugins/build"))
         .arg(cores)
         .env("CARGO_TARGET_DIR", out.join("build"))
-        // What cargo and rustup tell this program about its own toolchain is not meant for another one.
+        // The plugin build must not inherit this program's toolchain settings.
         .env_remove("RUSTUP_TOOLCHAIN")
         .env_remove("CARGO")
         .env_remove("RUSTC")

@@ -1,10 +1,10 @@
-//! Where the checkout is, and which files are in it.
+//! Finds the workspace root and lists its files.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-/// Folders that hold nothing of ours: outputs, caches, other people's code, a node's data.
+/// Directories to skip: build outputs, caches, third-party code and node data.
 const NOT_OURS: &[&str] = &[
     ".git",
     ".cache",
@@ -20,7 +20,7 @@ pub(crate) fn path() -> anyhow::Result<PathBuf> {
     manifest
         .parent()
         .map(Path::to_path_buf)
-        .context("xtask lies in a folder of the workspace")
+        .context("find the workspace root")
 }
 
 /// Every file of the checkout, relative to `root`, in a stable order.

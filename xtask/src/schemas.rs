@@ -1,7 +1,7 @@
-//! `cargo xtask schemas [--jars DIR]`: refreshes `server/protocol/schemas/` from the jars of an Apache Kafka release.
+//! `cargo xtask schemas [--jars DIR]`: regenerates `server/protocol/schemas/` from the jars of an Apache Kafka release.
 //!
-//! The jars carry each message's schema as JSON with `//` comments. Only facts are taken over (names, types, versions,
-//! defaults), one file a message, in the notation that `server/protocol/generator/notation.rs` describes and reads.
+//! The jars hold each message's schema as JSON with `//` comments. Only names, types, versions and defaults are
+//! extracted. Each message gets one file in the format described in `server/protocol/generator/notation.rs`.
 
 use std::fmt::Write as _;
 use std::fs;

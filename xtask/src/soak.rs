@@ -1,7 +1,7 @@
-//! `soak log [--seeds N] [--from S]`: the simulations of storage on a simulated disk, over many more seeds than the tests
-//! take, optimised. Says how far it is, and each failing seed as a line that runs it again.
+//! `soak log [--seeds N] [--from S]`: runs the storage simulations in release mode with many more seeds than the tests
+//! use. It prints progress, and a command that reproduces each failure.
 //!
-//! A simulation is a test that takes its seeds from `tests/support/seeds.rs`; [`SIMULATIONS`] has all of them.
+//! A simulation is a test that takes its seeds from `tests/support/seeds.rs`. [`SIMULATIONS`] lists them.
 
 use std::process::{Command, Output};
 use std::time::Instant;
@@ -42,9 +42,9 @@ const SIMULATIONS: &[Simulation] = &[
 ];
 
 const SEEDS: u64 = 20_000;
-/// Between two lines of progress.
+/// The number of seeds between progress lines.
 const SEEDS_AT_ONCE: u64 = 500;
-/// Then it is told no further.
+/// The run stops after this many failures.
 const FAILURES_MAX: usize = 20;
 const FAILED: &str = "failed with STORAGE_SEED=";
 
@@ -71,10 +71,10 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The first seed, and how many.
+/// Returns the first seed and the seed count.
 fn parse(arguments: &[String]) -> anyhow::Result<(u64, u64)> {
     let Some(("log", options)) = arguments.split_first().map(|(name, rest)| (name.as_str(), rest)) else {
-        bail!("say what to soak: `soak log [--seeds N] [--from S]`");
+        bail!("usage: soak log [--seeds N] [--from S]");
     };
     let (mut from, mut count) = (0, SEEDS);
     for pair in options.chunks(2) {
@@ -85,14 +85,14 @@ fn parse(arguments: &[String]) -> anyhow::Result<(u64, u64)> {
         match name.as_str() {
             "--seeds" => count = number,
             "--from" => from = number,
-            _ => bail!("no option is called {name}; there are --seeds and --from"),
+            _ => bail!("unknown option {name}; the options are --seeds and --from"),
         }
     }
-    ensure!(from.checked_add(count).is_some(), "there are no seeds that large");
+    ensure!(from.checked_add(count).is_some(), "the seed range overflows");
     Ok((from, count))
 }
 
-/// Runs one simulation; after a seed that fails it goes on with the next.
+/// Runs one simulation, continuing after failed seeds.
 fn soak(file: &str, test: &str, from: u64, to: u64, failures: &mut Vec<String>) -> anyhow::Result<()> {
     console::line(&format!("{file}: {test}"));
     let begin = Instant::now();
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     const FOLDER: &str = "server/storage/tests";
-    /// So many at least are run by each `make test`, on all simulated disks of storage together.
+    /// The minimum total number of seeds that `make test` runs in the storage simulations.
     const SEEDS_IN_TESTS_MIN: u64 = 500;
 
     fn source(file: &str) -> String {

@@ -1,8 +1,8 @@
 //! `tidy`: checks the repository rules. It also runs as a test.
 //!
 //! - `layers`: which crate may use which, and what keeps the deterministic ones deterministic.
-//! - `files`: heads, names and sizes of files, and words that have no place in them.
-//! - `evidence`: the tests that the page on compatibility names are there.
+//! - `files`: module comments, file names, file sizes and forbidden words.
+//! - `evidence`: the tests named in `docs/compatibility.md` exist.
 //! - `config_keys`: code reads every key that is listed as in effect.
 
 mod config_keys;
@@ -18,7 +18,7 @@ use crate::{console, root};
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if let Some(argument) = arguments.first() {
-        bail!("tidy takes no arguments, not {argument}");
+        bail!("tidy takes no arguments, got {argument}");
     }
     let findings = check(&root::path()?)?;
     for finding in &findings {
@@ -30,7 +30,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     }
 }
 
-/// Everything that is not in order, each finding with the file it was found in.
+/// Returns all findings, each with its file name.
 fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut findings = layers::check(root)?;
     findings.extend(files::check(root)?);

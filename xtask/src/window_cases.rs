@@ -18,7 +18,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     match plugin {
         "native" => run_native(Path::new(directory)),
         "wasm" => run_wasm(Path::new(directory)),
-        other => bail!("plugin {other}: there are native and wasm"),
+        other => bail!("unknown plugin {other}; expected native or wasm"),
     }
 }
 
@@ -38,7 +38,7 @@ fn run_native(directory: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The host is no part of this program, which would take minutes more to build: an example of the host's does the work.
+/// Runs an example of the `wasm` crate. Linking the Wasm host into xtask would add minutes to its build.
 fn run_wasm(directory: &Path) -> anyhow::Result<()> {
     plugins::run(&[])?;
     let component = root::path()?.join("target/plugins/window-aggregates.wasm");

@@ -1,7 +1,7 @@
-//! A guest that misbehaves as its rows and its settings ask; the host is tested with it.
+//! A guest that misbehaves on request, to test the host.
 //!
-//! It counts the rows of a window. A row's value names what the row does to the call; the setting `start` does the same to
-//! the start, and `fire` to the results.
+//! It counts the rows in a window. A row's value selects a fault for that call. The `start` setting selects a fault at
+//! startup, and `fire` selects one while emitting results.
 
 use millstream_sdk::bindings::exports::millstream::plugin::{aggregation, lifecycle};
 use millstream_sdk::bindings::millstream::plugin::{log, metrics, output, types};
@@ -9,7 +9,7 @@ use millstream_sdk::host;
 
 struct Evil;
 
-/// What the value of a row, or a setting, may ask for.
+/// Performs the fault named by a row's value or a setting.
 fn act(wish: &str) {
     match wish.split_once(' ').map_or((wish, ""), |(verb, rest)| (verb, rest)) {
         ("trap", why) => panic!("asked to: {why}"),

@@ -1,5 +1,5 @@
-//! Writes down, for each kind of plugin, the world that its components belong to, in the form in which a core module
-//! carries it (the section `component-type`). The macros of the crate put one of them into a library.
+//! Encodes the WIT world of each plugin kind as a `component-type` section. The crate's macros embed one of these
+//! sections in a plugin.
 
 use std::path::{Path, PathBuf};
 
@@ -16,16 +16,16 @@ const WORLDS: &[&str] = &[
 fn main() {
     let wit = Path::new("../../../wit");
     println!("cargo::rerun-if-changed={}", wit.display());
-    let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo says where to write"));
+    let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let mut resolve = Resolve::default();
-    let (package, _) = resolve.push_path(wit).expect("the interface is sound");
+    let (package, _) = resolve.push_path(wit).expect("the interface is valid");
     for name in WORLDS {
         let world = resolve
             .select_world(&[package], Some(name))
             .expect("the interface has the world");
         let section =
             wit_component::metadata::encode(&resolve, world, wit_component::StringEncoding::UTF8, None, false)
-                .expect("the world can be written down");
-        std::fs::write(out.join(name), section).expect("the folder can be written");
+                .expect("the world can be encoded");
+        std::fs::write(out.join(name), section).expect("the directory is writable");
     }
 }

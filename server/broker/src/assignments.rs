@@ -1,5 +1,5 @@
-//! Tells the controller which directory each log lies in, where it knows of another or of none (KIP-858): by that it
-//! finds the partitions of a directory that fails.
+//! Reports the directory of each log to the controller if the controller has no directory, or a different one, on
+//! record (KIP-858). The controller uses the assignments to find the partitions of a failed directory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,35 +18,35 @@ use tracing::{debug, info, warn};
 
 use crate::node::Broker;
 
-/// How long to wait before the controller is asked again.
+/// The delay before a request to the controller is retried.
 const RETRY_WAIT: Duration = Duration::from_secs(1);
-/// Partitions of one request, as Kafka's.
+/// The maximum number of partitions per request, as in Kafka.
 const PARTITIONS_MAX: usize = 2250;
 
-type Place = (TopicId, PartitionIndex);
+type PartitionKey = (TopicId, PartitionIndex);
 
-/// What is still to be told; no more than this broker has partitions.
+/// The assignments not yet reported. Bounded by the number of partitions on this broker.
 #[derive(Default)]
 pub(crate) struct Assignments {
-    /// Known, but this broker does not show the image yet that the partitions are in.
-    staged: Mutex<BTreeMap<Place, DirectoryId>>,
-    pending: Mutex<BTreeMap<Place, DirectoryId>>,
+    /// Assignments of partitions whose metadata image this broker has not published yet.
+    staged: Mutex<BTreeMap<PartitionKey, DirectoryId>>,
+    pending: Mutex<BTreeMap<PartitionKey, DirectoryId>>,
     something: Notify,
 }
 
 impl Assignments {
-    /// Notes where a log lies; it is told after the next [`Assignments::release`].
+    /// Stages the directory of a log. It is reported after the next [`Assignments::release`].
     pub(crate) fn add(&self, topic_id: TopicId, index: PartitionIndex, directory: DirectoryId) {
         let mut staged = self.staged.lock().unwrap_or_else(PoisonError::into_inner);
         staged.insert((topic_id, index), directory);
     }
 
-    /// Notes where the log of a partition has moved that this broker's image has: it is told at once.
+    /// Reports the new directory of a moved log immediately. The partition is already in this broker's image.
     pub(crate) fn tell(&self, topic_id: TopicId, index: PartitionIndex, directory: DirectoryId) {
         self.put([((topic_id, index), directory)], true);
     }
 
-    /// This broker shows the image that all of it is in.
+    /// Queues the staged assignments. Called once this broker has published the image that contains them.
     pub(crate) fn release(&self) {
         let staged = std::mem::take(&mut *self.staged.lock().unwrap_or_else(PoisonError::into_inner));
         if !staged.is_empty() {
@@ -54,8 +54,8 @@ impl Assignments {
         }
     }
 
-    /// Where the same partition waits already, the newer word counts.
-    fn put(&self, assigned: impl IntoIterator<Item = (Place, DirectoryId)>, is_newer: bool) {
+    /// Queues assignments. If a partition is already queued, the newer assignment wins.
+    fn put(&self, assigned: impl IntoIterator<Item = (PartitionKey, DirectoryId)>, is_newer: bool) {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         for (place, directory) in assigned {
             if is_newer {
@@ -67,7 +67,7 @@ impl Assignments {
         self.something.notify_one();
     }
 
-    fn take(&self) -> BTreeMap<Place, DirectoryId> {
+    fn take(&self) -> BTreeMap<PartitionKey, DirectoryId> {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         let next = pending.keys().nth(PARTITIONS_MAX).copied();
         let rest = next.map(|next| pending.split_off(&next)).unwrap_or_default();
@@ -75,8 +75,8 @@ impl Assignments {
     }
 }
 
-/// Tells the controller for as long as the task lives. One request is under way at a time.
-pub(crate) async fn keep_telling(broker: Arc<Broker>) {
+/// Reports assignments until the task is aborted, with one request in flight at a time.
+pub(crate) async fn report_to_controller(broker: Arc<Broker>) {
     loop {
         let assigned = broker.assignments().take();
         if assigned.is_empty() {
@@ -91,7 +91,7 @@ pub(crate) async fn keep_telling(broker: Arc<Broker>) {
             Ok(Response::AssignReplicasToDirs(response)) => is_taken(&response),
             Ok(_) => false,
             Err(error) => {
-                warn!(%error, partitions = assigned.len(), "the controller was not told where logs lie");
+                warn!(%error, partitions = assigned.len(), "cannot send log directory assignments to the controller");
                 false
             }
         };
@@ -102,12 +102,12 @@ pub(crate) async fn keep_telling(broker: Arc<Broker>) {
     }
 }
 
-/// `None` where nothing of it has to be told any more.
+/// Builds the request. Returns `None` if no assignment still needs to be reported.
 fn request(
     broker: BrokerId,
     broker_epoch: i64,
     image: &Image,
-    assigned: &BTreeMap<Place, DirectoryId>,
+    assigned: &BTreeMap<PartitionKey, DirectoryId>,
 ) -> Option<AssignReplicasToDirsRequest> {
     let mut directories: BTreeMap<DirectoryId, BTreeMap<TopicId, Vec<PartitionData>>> = BTreeMap::new();
     for ((topic_id, index), directory) in assigned {
@@ -146,13 +146,13 @@ fn request(
     })
 }
 
-/// Whether the controller has decided on all of it. What it refuses for a single partition has been overtaken: the topic
-/// is gone, or the replica another broker's.
+/// Whether the controller processed the request. A partition-level error means that the assignment is obsolete: the
+/// topic was deleted, or the replica moved to another broker.
 fn is_taken(response: &AssignReplicasToDirsResponse) -> bool {
     if response.error_code != ErrorCode::None.code() {
         warn!(
             code = response.error_code,
-            "the controller does not take where logs lie"
+            "the controller rejected the log directory assignments"
         );
         return false;
     }
@@ -163,7 +163,7 @@ fn is_taken(response: &AssignReplicasToDirsResponse) -> bool {
                 if code == ErrorCode::None.code() {
                     debug!(topic_id = %topic.topic_id, partition = index, directory = %directory.id, "assigned");
                 } else {
-                    info!(topic_id = %topic.topic_id, partition = index, code, "where it lies is not taken");
+                    info!(topic_id = %topic.topic_id, partition = index, code, "log directory assignment rejected");
                 }
             }
         }

@@ -1,7 +1,6 @@
-//! One thread beside the requests that works, waits and is told to end: the scrubber's and the mover's.
+//! A background thread that can be woken and stopped. The scrubber and the mover each use one.
 //!
-//! Whoever works there asks [`Background::pause`] between two pieces of work; the node waits for its end before it closes
-//! the logs.
+//! The worker calls [`Background::pause`] between units of work. The node joins the thread before it closes the logs.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -11,12 +10,12 @@ use tracing::error;
 
 use crate::node::Broker;
 
-/// The thread, from before its start to behind its end.
+/// A handle to the thread. It is valid before the thread starts and after it ends.
 pub(crate) struct Background {
-    /// As the system shows it.
+    /// The thread name that the operating system shows.
     name: &'static str,
     state: Mutex<State>,
-    /// Told when there is something to do, or the thread is to end.
+    /// Notified when there is work or the thread must stop.
     changed: Condvar,
 }
 
@@ -36,7 +35,7 @@ impl Background {
         }
     }
 
-    /// Starts the thread. Where that fails it is told, and the node goes on without.
+    /// Starts the thread. A failure is logged, and the node runs without the thread.
     pub(crate) fn start(&self, broker: &Arc<Broker>, run: impl FnOnce(&Arc<Broker>) + Send + 'static) {
         let broker = broker.clone();
         let thread = std::thread::Builder::new()
@@ -44,17 +43,17 @@ impl Background {
             .spawn(move || run(&broker));
         match thread {
             Ok(thread) => self.lock().thread = Some(thread),
-            Err(error) => error!(thread = self.name, %error, "a thread does not start"),
+            Err(error) => error!(thread = self.name, %error, "cannot start a background thread"),
         }
     }
 
-    /// There is something to do.
+    /// Signals that there is work.
     pub(crate) fn wake(&self) {
         self.lock().woken = true;
         self.changed.notify_all();
     }
 
-    /// Ends the thread, between two pieces of work if need be, and waits for that.
+    /// Stops the thread after its current unit of work and joins it.
     pub(crate) fn stop(&self) {
         let thread = {
             let mut state = self.lock();
@@ -63,7 +62,7 @@ impl Background {
         };
         self.changed.notify_all();
         if thread.is_some_and(|thread| thread.join().is_err()) {
-            error!(thread = self.name, "a thread has broken off");
+            error!(thread = self.name, "a background thread panicked");
         }
     }
 
@@ -71,14 +70,14 @@ impl Background {
         self.lock().stopping
     }
 
-    /// Waits, at most so long; true if the thread is to end.
+    /// Sleeps for up to `wait`. Returns true if the thread must stop.
     pub(crate) fn pause(&self, wait: Duration) -> bool {
         let state = self.lock();
         let waited = self.changed.wait_timeout_while(state, wait, |state| !state.stopping);
         waited.unwrap_or_else(PoisonError::into_inner).0.stopping
     }
 
-    /// Waits until there may be something to do, at most so long; true if the thread is to end.
+    /// Sleeps until woken, for up to `wait`. Returns true if the thread must stop.
     pub(crate) fn idle(&self, wait: Duration) -> bool {
         let state = self.lock();
         let is_idle = |state: &mut State| !state.stopping && !state.woken;

@@ -1,21 +1,21 @@
-//! A rate of bytes that several threads share.
+//! A byte rate limit shared by several threads.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The least rate; a budget of nothing would stop a thread for ever.
+/// The minimum rate. A rate of zero would block a thread forever.
 const BYTES_PER_SECOND_MIN: f64 = 1.0;
-/// No single wait is longer, so that a rate that was raised soon counts.
+/// The maximum single wait, so that a raised rate takes effect soon.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Budget {
-    /// When everything that was spent has been paid for.
+    /// The time at which the rate covers all bytes spent so far.
     paid_until: Mutex<Option<Instant>>,
 }
 
 impl Budget {
-    /// Spends `bytes`, and tells how long to wait for it.
+    /// Spends `bytes` and returns how long the caller must wait.
     pub(crate) fn spend(&self, bytes: usize, bytes_per_second: f64, now: Instant) -> Duration {
         let cost = Duration::from_secs_f64((bytes as f64 / bytes_per_second.max(BYTES_PER_SECOND_MIN)).min(86_400.0));
         let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);

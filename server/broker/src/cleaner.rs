@@ -1,12 +1,12 @@
-//! The cleaner's threads: each takes the dirtiest compacted partition that no other has, and cleans it.
+//! The log cleaner threads. Each thread claims the dirtiest unclaimed compacted partition and cleans it.
 //!
-//! - A partition's lock is held to choose and to swap a segment in, never while one is written.
+//! - The partition lock is held to select a partition and to swap in a segment, but not while a segment is written.
 //! - All threads share `log.cleaner.io.max.bytes.per.second`, and the key maps share `log.cleaner.dedupe.buffer.size`.
-//! - A partition that cannot be cleaned is left alone until the node starts anew; that is told once, and shown with its
-//!   progress. What is kept of a partition lies with the partition.
-//! - Threads end before the logs are closed. `log.cleaner.enable=false` keeps them from starting.
+//! - An uncleanable partition is skipped until the node restarts. This is logged once and shown in its compaction
+//!   progress. Each partition holds its own cleaning state.
+//! - The threads stop before the logs are closed. With `log.cleaner.enable=false` they do not start.
 
-mod standing;
+mod cleaning_state;
 #[cfg(test)]
 mod tests;
 
@@ -26,19 +26,19 @@ use crate::budget::Budget;
 use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDisk, Partition};
-pub(crate) use standing::Standing;
-pub use standing::{CompactionProgress, CompactionRound, CompactionState};
+pub(crate) use cleaning_state::CleaningState;
+pub use cleaning_state::{CompactionProgress, CompactionRound, CompactionState};
 
-/// No more threads, whatever is configured.
+/// The maximum number of threads, regardless of the configuration.
 const THREADS_MAX: usize = 64;
-/// Bytes between two looks at the budget and at whether to stop.
+/// The bytes processed between checks of the rate limit and the stop signal.
 const PACE_BYTES: usize = 256 << 10;
 
-/// The threads and what they share.
+/// The cleaner threads and their shared state.
 #[derive(Default)]
 pub(crate) struct Cleaner {
     state: Mutex<State>,
-    /// Told when the threads are to end.
+    /// Notified when the threads must stop.
     stopped: Condvar,
     budget: Budget,
     totals: Totals,
@@ -60,23 +60,23 @@ struct Totals {
     records_removed: AtomicU64,
 }
 
-/// What compaction has done since the node started, and where it stands.
+/// Compaction metrics: totals since the node started, and current values.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct CleanerFigures {
     pub rounds: u64,
     pub failures: u64,
-    /// For the key map and to be written anew.
+    /// The bytes read to build key maps and to rewrite segments.
     pub bytes_read: u64,
     pub bytes_written: u64,
     pub records_removed: u64,
     /// Partitions that are being cleaned now.
     pub cleaning: usize,
     pub uncleanable: usize,
-    /// The greatest dirty share among the partitions, when they were looked at last.
+    /// The highest dirty ratio of any partition at the last check.
     pub dirty_ratio_max: f64,
 }
 
-/// A partition that a thread has taken.
+/// A partition claimed by a cleaner thread.
 struct Job {
     partition: Arc<Partition>,
     backlog: Backlog,
@@ -89,11 +89,11 @@ enum RoundError {
     Clean(#[from] CleanError),
     #[error(transparent)]
     Swap(#[from] SwapError),
-    #[error("recording how far the log is clean")]
+    #[error("cannot write the cleaner checkpoint")]
     Checkpoint(#[from] crate::partitions::LogDirectoriesError),
 }
 
-/// Starts the threads, where the cleaner is enabled.
+/// Starts the threads if the cleaner is enabled.
 pub(crate) fn start(broker: &Arc<Broker>) {
     if broker.settings().log.cleaner_enabled {
         broker.cleaner().grow(broker);
@@ -114,18 +114,18 @@ impl Cleaner {
             dirty_ratio_max: self.lock().dirty_ratio_max,
         };
         for partition in broker.partitions().all() {
-            let standing = partition.standing();
-            figures.cleaning += usize::from(standing.busy);
-            let is_given_up = standing.uncleanable.is_some();
-            drop(standing);
+            let cleaning_state = partition.cleaning_state();
+            figures.cleaning += usize::from(cleaning_state.busy);
+            let is_given_up = cleaning_state.uncleanable.is_some();
+            drop(cleaning_state);
             let is_uncleanable = is_given_up || partition.with_replica(|replica| is_damaged(replica.log()));
             figures.uncleanable += usize::from(is_uncleanable);
         }
         figures
     }
 
-    /// How far each partition of a topic that this node leads is compacted; those that are not compacted are left out.
-    /// May wait for the disk.
+    /// Returns the compaction progress of each partition of a topic that this node leads. Partitions without compaction
+    /// are omitted. May block on the disk.
     pub(crate) fn progress(&self, broker: &Broker, topic: &TopicName) -> BTreeMap<PartitionIndex, CompactionProgress> {
         let partitions = broker.partitions().topic(topic);
         let progress = partitions
@@ -134,7 +134,7 @@ impl Cleaner {
         progress.collect()
     }
 
-    /// Ends the threads, in the middle of a round if need be, and waits for that.
+    /// Stops and joins the threads, interrupting any running round.
     pub(crate) fn stop(&self) {
         let threads = {
             let mut state = self.lock();
@@ -144,12 +144,12 @@ impl Cleaner {
         self.stopped.notify_all();
         for thread in threads {
             if thread.join().is_err() {
-                error!("a thread of the cleaner has broken off");
+                error!("a log cleaner thread panicked");
             }
         }
     }
 
-    /// As many threads as the settings want; those that are too many end by themselves.
+    /// Starts threads up to the configured number. Surplus threads exit by themselves.
     fn grow(&self, broker: &Arc<Broker>) {
         let mut state = self.lock();
         state.threads.retain(|thread| !thread.is_finished());
@@ -163,20 +163,20 @@ impl Cleaner {
             {
                 Ok(thread) => state.threads.push(thread),
                 Err(error) => {
-                    error!(%error, "a thread of the cleaner does not start");
+                    error!(%error, "cannot start a log cleaner thread");
                     return;
                 }
             }
         }
     }
 
-    /// The dirtiest partition that is due and that nobody has.
+    /// Claims the dirtiest unclaimed partition that is due for cleaning.
     fn take(&self, broker: &Broker) -> Option<Job> {
         let now = broker.clock().for_ages();
         let mut best: Option<Job> = None;
         let mut dirty_ratio_max = 0f64;
         for partition in broker.partitions().all() {
-            if !partition.is_writable() || !partition.standing().is_free(Instant::now()) {
+            if !partition.is_writable() || !partition.cleaning_state().is_free(Instant::now()) {
                 continue;
             }
             let Some(view) = view(&partition) else { continue };
@@ -198,30 +198,30 @@ impl Cleaner {
         let stopping = state.stopping;
         drop(state);
         best.filter(|best| {
-            let mut standing = best.partition.standing();
-            // Another thread may have chosen the same meanwhile.
-            let taken = !stopping && standing.is_free(Instant::now());
-            standing.busy |= taken;
+            let mut cleaning_state = best.partition.cleaning_state();
+            // Another thread may have claimed the partition in the meantime.
+            let taken = !stopping && cleaning_state.is_free(Instant::now());
+            cleaning_state.busy |= taken;
             taken
         })
     }
 
     fn give_back(&self, partition: &Partition) {
-        partition.standing().busy = false;
+        partition.cleaning_state().busy = false;
     }
 
     fn give_up(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
         self.totals.failures.fetch_add(1, Ordering::Relaxed);
         let error = describe(error);
-        partition.standing().uncleanable = Some(error.clone());
-        error!(topic = %partition.topic(), partition = %partition.index(), error, "the log cannot be cleaned and is left alone");
+        partition.cleaning_state().uncleanable = Some(error.clone());
+        error!(topic = %partition.topic(), partition = %partition.index(), error, "cannot clean the log; skipping it until the node restarts");
     }
 
     fn rest(&self, partition: &Partition, wait: Duration, error: &(dyn std::error::Error + 'static)) {
-        partition.standing().resting = Some((Instant::now() + wait, describe(error)));
+        partition.cleaning_state().resting = Some((Instant::now() + wait, describe(error)));
     }
 
-    /// Waits, at most so long; true if the threads are to end.
+    /// Sleeps for up to `wait`. Returns true if the threads must stop.
     fn pause(&self, wait: Duration) -> bool {
         let state = self.lock();
         let waited = self.stopped.wait_timeout_while(state, wait, |state| !state.stopping);
@@ -233,7 +233,7 @@ impl Cleaner {
     }
 }
 
-/// Whether a log is not compacted because records of it are damaged.
+/// Whether corrupt records prevent compaction of the log.
 fn is_damaged(log: &PartitionLog<LogDisk>) -> bool {
     log.options().compact && !log.damage().is_empty()
 }
@@ -242,16 +242,16 @@ fn view(partition: &Arc<Partition>) -> Option<View<LogDisk>> {
     partition.with_replica(|replica| replica.log().compaction_view(replica.high_watermark()))
 }
 
-/// Up to where a partition is clean. The checkpoint is asked once.
+/// Returns the offset up to which a partition is clean. The checkpoint is read only once.
 fn cleaned_to(broker: &Broker, partition: &Partition) -> Option<Offset> {
-    let known = partition.standing().cleaned_to;
+    let known = partition.cleaning_state().cleaned_to;
     known.unwrap_or_else(|| {
         let recorded = broker.directories().cleaned_to(&partition.place());
-        *partition.standing().cleaned_to.get_or_insert(recorded)
+        *partition.cleaning_state().cleaned_to.get_or_insert(recorded)
     })
 }
 
-/// How far a partition is compacted; `None` if it is not to be.
+/// Returns the compaction progress of a partition, or `None` if compaction is not enabled for it.
 fn progress(broker: &Broker, partition: &Arc<Partition>) -> Option<CompactionProgress> {
     let (is_compacted, is_damaged) =
         partition.with_replica(|replica| (replica.log().options().compact, !replica.log().damage().is_empty()));
@@ -267,9 +267,9 @@ fn progress(broker: &Broker, partition: &Arc<Partition>) -> Option<CompactionPro
         let backlog = backlog.as_ref().ok();
         backlog.is_some_and(|backlog| backlog.is_due(view.options()))
     });
-    let standing = partition.standing();
-    let state = match (&standing.uncleanable, &standing.resting, &backlog) {
-        _ if standing.busy => CompactionState::Cleaning,
+    let cleaning_state = partition.cleaning_state();
+    let state = match (&cleaning_state.uncleanable, &cleaning_state.resting, &backlog) {
+        _ if cleaning_state.busy => CompactionState::Cleaning,
         (Some(reason), ..) => CompactionState::Uncleanable(reason.clone()),
         (_, _, Some(Err(error))) => CompactionState::Uncleanable(describe(error)),
         (_, _, None) if is_damaged => CompactionState::Uncleanable("records are damaged".to_owned()),
@@ -282,7 +282,7 @@ fn progress(broker: &Broker, partition: &Arc<Partition>) -> Option<CompactionPro
     Some(CompactionProgress {
         state,
         backlog: backlog.and_then(Result::ok),
-        last_round: standing.last_round,
+        last_round: cleaning_state.last_round,
     })
 }
 
@@ -290,7 +290,7 @@ fn threads(broker: &Broker) -> usize {
     broker.settings().log.cleaner_threads.clamp(1, THREADS_MAX)
 }
 
-/// One thread. The first one starts others when the settings want more.
+/// The loop of one thread. Thread 0 starts more threads when the configured number grows.
 fn run(broker: &Arc<Broker>, number: usize) {
     let cleaner = broker.cleaner();
     while number < threads(broker) {
@@ -311,7 +311,7 @@ fn run(broker: &Arc<Broker>, number: usize) {
     }
 }
 
-/// One round over one partition, and what becomes of its failure.
+/// Runs one cleaning round on a partition and handles its errors.
 fn clean(broker: &Arc<Broker>, job: &Job) {
     let partition = &job.partition;
     let cleaner = broker.cleaner();
@@ -324,38 +324,39 @@ fn clean(broker: &Arc<Broker>, job: &Job) {
             cleaner.totals.records_removed.fetch_add(removed, Ordering::Relaxed);
             let (before, after) = (tally.bytes_before, tally.bytes_after);
             let (keys, map_bytes, duration) = (tally.keys, tally.map_bytes, began.elapsed());
-            let mut standing = partition.standing();
-            standing.resting = None;
-            standing.last_round = Some(CompactionRound {
+            let mut cleaning_state = partition.cleaning_state();
+            cleaning_state.resting = None;
+            cleaning_state.last_round = Some(CompactionRound {
                 ended: broker.clock().now(),
                 duration,
                 bytes_before: before,
                 bytes_after: after,
                 records_removed: removed,
             });
-            drop(standing);
+            drop(cleaning_state);
             let millis = duration.as_millis();
             info!(%topic, partition = %index, keys, map_bytes, removed, before, after, millis, "log cleaned");
         }
-        // The node goes down, or the partition is gone.
+        // The node is shutting down, or the partition was deleted.
         Err(RoundError::Clean(CleanError::Stopped)) => {}
         Err(RoundError::Swap(error @ SwapError::Changed)) => {
             debug!(%topic, partition = %index, %error, "log not cleaned");
             cleaner.rest(partition, broker.settings().log.cleaner_backoff, &error);
         }
-        Err(error) if may_pass(&error) => {
+        Err(error) if is_retriable(&error) => {
             cleaner.totals.failures.fetch_add(1, Ordering::Relaxed);
-            warn!(%topic, partition = %index, error = describe(&error), "log not cleaned: it will be tried again");
+            warn!(%topic, partition = %index, error = describe(&error), "cannot clean the log; will retry");
             cleaner.rest(partition, broker.settings().log.cleaner_backoff, &error);
         }
-        // Deleted meanwhile, with its folder.
+        // The partition and its directory were deleted in the meantime.
         Err(_) if !partition.is_writable() => {}
         Err(error) => cleaner.give_up(partition, &error),
     }
 }
 
-/// A full disk may have room again, and what could not be recorded is only cleaned once more.
-fn may_pass(error: &RoundError) -> bool {
+/// Whether the error is retriable. A full disk may get free space, and a failed checkpoint only causes a range to be
+/// cleaned again.
+fn is_retriable(error: &RoundError) -> bool {
     match error {
         RoundError::Clean(CleanError::Io(error)) => storage::disk::is_full(error),
         RoundError::Checkpoint(_) => true,
@@ -382,7 +383,7 @@ fn round(broker: &Arc<Broker>, job: &Job) -> Result<Tally, RoundError> {
                 cleaner.budget.spend(pending, rate, Instant::now())
             });
         pending = 0;
-        if cleaner.pause(wait) || !partition.is_writable() || partition.standing().moving {
+        if cleaner.pause(wait) || !partition.is_writable() || partition.cleaning_state().moving {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
@@ -399,7 +400,7 @@ fn round(broker: &Arc<Broker>, job: &Job) -> Result<Tally, RoundError> {
     broker
         .directories()
         .write_cleaned_to(&partition.place(), cleaning.end())?;
-    partition.standing().cleaned_to = Some(Some(cleaning.end()));
+    partition.cleaning_state().cleaned_to = Some(Some(cleaning.end()));
     Ok(tally)
 }
 
@@ -418,7 +419,7 @@ fn work(
 
 fn swap(broker: &Broker, partition: &Arc<Partition>, cleaned: CleanedSegment<LogDisk>) -> Result<(), RoundError> {
     let removed = partition.with_replica(|replica| {
-        // Its folder may be another's by now.
+        // The directory may belong to another partition by now.
         if !partition.is_writable() {
             return Err(RoundError::Clean(CleanError::Stopped));
         }
@@ -428,7 +429,7 @@ fn swap(broker: &Broker, partition: &Arc<Partition>, cleaned: CleanedSegment<Log
     Ok(())
 }
 
-/// What each of the threads may use.
+/// Returns the memory limits of one thread.
 fn limits(broker: &Broker) -> CleaningLimits {
     let settings = &broker.settings().log;
     let threads = threads(broker);

@@ -1,15 +1,16 @@
-//! The clocks of a node, read here and handed down as arguments.
+//! The node's clocks. Time is read here and passed to other modules as an argument.
 //!
-//! The wall clock is for the times of records. What deletes by age goes by a reckoning of its own, which follows the wall
-//! clock only where that runs like the monotonic one: a clock that is set wrong must not delete what is not old.
+//! Record timestamps use the wall clock. Age-based deletion uses a separate trusted time, which follows the wall clock
+//! only while it advances like the monotonic clock. A wall clock that is set incorrectly therefore does not delete
+//! recent data.
 //!
 //! ```text
-//! wall clock   ──────────────┐ jumps ahead      ┌──────────── for a day: believed
+//! wall clock   ──────────────┐ jumps ahead      ┌──────────── trusted after a day
 //!                            └──────────────────┘
-//! reckoning    ──────────────────────────────── ┘
+//! trusted time ──────────────────────────────── ┘
 //! ```
-//! How long a node was off no clock tells. So what it knew of the time is recorded now and then, and a start believes a clock
-//! that is up to a day ahead of that.
+//! No clock measures how long a node was down. The node therefore records the trusted time periodically. At startup it
+//! trusts a wall clock that is up to a day ahead of the recorded time.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -18,18 +19,18 @@ use model::{Monotonic, Timestamp};
 use storage::log_directory::{KNOWN_TIME_FILE, KnownTime};
 use tracing::{info, warn};
 
-/// How far the wall clock may come to differ between two looks at it before it is taken to have been set.
+/// The maximum drift of the wall clock between two readings. A larger difference counts as a jump.
 const DIFFERENCE_MAX: Duration = Duration::from_mins(1);
-/// How long a clock that was set must go on like that to be believed.
-const DOUBT: Duration = Duration::from_hours(24);
-/// How long a node may have been off for the clock that it finds to be believed at once.
-const OFF_MAX: Duration = Duration::from_hours(24);
+/// The time after a jump until the wall clock is trusted again.
+const DISTRUST_PERIOD: Duration = Duration::from_hours(24);
+/// The maximum downtime after which the wall clock is trusted immediately at startup.
+const DOWNTIME_MAX: Duration = Duration::from_hours(24);
 
-/// Reads the machine's clocks; clones are the same clock. Monotonic time counts from when this was made.
+/// Reads the system clocks. Clones share their state. Monotonic time counts from the creation of the clock.
 #[derive(Clone, Debug)]
 pub struct Clock {
     start: Instant,
-    reckoning: Arc<Mutex<Reckoning>>,
+    trusted_time: Arc<Mutex<TrustedTime>>,
 }
 
 impl Clock {
@@ -37,19 +38,19 @@ impl Clock {
     pub fn start() -> Self {
         Clock {
             start: Instant::now(),
-            reckoning: Arc::new(Mutex::new(Reckoning::new(wall(), Monotonic::default()))),
+            trusted_time: Arc::new(Mutex::new(TrustedTime::new(wall(), Monotonic::default()))),
         }
     }
 
-    /// Has the wall clock held against what time it was when the node last knew it, before anything goes by ages.
-    pub fn hold_against(&self, known: KnownTime) {
-        *self.reckoning() = Reckoning::resumed(known, self.monotonic());
+    /// Restores the last recorded time, against which the wall clock is checked. Call it before any age-based deletion.
+    pub fn resume_from(&self, known: KnownTime) {
+        *self.trusted_time() = TrustedTime::resumed(known, self.monotonic());
     }
 
-    /// What time it is as far as this node knows, for its next start.
+    /// Returns the trusted time to record for the next startup.
     #[must_use]
     pub fn known(&self) -> KnownTime {
-        self.reckoning().known(wall(), self.monotonic())
+        self.trusted_time().known(wall(), self.monotonic())
     }
 
     #[must_use]
@@ -57,23 +58,23 @@ impl Clock {
         Monotonic::from_start(self.start.elapsed())
     }
 
-    /// Wall-clock time; a machine whose clock stands before 1970 reads as 1970.
+    /// Returns the wall-clock time. A time before 1970 is returned as 1970.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         wall()
     }
 
-    /// The time by which things are too old: never ahead of what has passed since the node started.
+    /// Returns the trusted time for age-based deletion. It does not run ahead of the time elapsed since startup.
     #[must_use]
     pub fn for_ages(&self) -> Timestamp {
-        self.reckoning().at(wall(), self.monotonic())
+        self.trusted_time().at(wall(), self.monotonic())
     }
 
-    fn reckoning(&self) -> MutexGuard<'_, Reckoning> {
-        self.reckoning.lock().unwrap_or_else(PoisonError::into_inner)
+    fn trusted_time(&self) -> MutexGuard<'_, TrustedTime> {
+        self.trusted_time.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How far the wall clock is ahead of that time.
+    /// Returns how far the wall clock is ahead of the trusted time.
     #[must_use]
     pub fn doubted(&self) -> Duration {
         let (now, for_ages) = (wall(), self.for_ages());
@@ -88,22 +89,22 @@ fn wall() -> Timestamp {
     Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
-/// Where the wall clock would stand if nobody had set it.
+/// The time that the wall clock would show if it had not jumped.
 #[derive(Debug)]
-struct Reckoning {
+struct TrustedTime {
     wall: Timestamp,
     monotonic: Monotonic,
-    /// How far the wall clock may be ahead of that and be believed at once.
+    /// The largest forward jump that is trusted immediately.
     ahead_max: Duration,
-    /// Since when the wall clock differs.
+    /// The time at which the jump was detected.
     doubted_since: Option<Monotonic>,
-    /// For how long it had differed when the node started.
+    /// How long the wall clock had been untrusted before the node started.
     doubted_before: Duration,
 }
 
-impl Reckoning {
+impl TrustedTime {
     fn new(wall: Timestamp, monotonic: Monotonic) -> Self {
-        Reckoning {
+        TrustedTime {
             wall,
             monotonic,
             ahead_max: DIFFERENCE_MAX,
@@ -112,16 +113,17 @@ impl Reckoning {
         }
     }
 
-    /// Goes on where an earlier run of the node ended, which is not known to have been long ago.
+    /// Resumes from the time recorded by the previous run, assuming no downtime.
     fn resumed(known: KnownTime, monotonic: Monotonic) -> Self {
-        Reckoning {
-            ahead_max: OFF_MAX,
+        TrustedTime {
+            ahead_max: DOWNTIME_MAX,
             doubted_before: known.doubted_for,
-            ..Reckoning::new(known.time, monotonic)
+            ..TrustedTime::new(known.time, monotonic)
         }
     }
 
-    /// Takes a look at both clocks. Where the wall clock was set back it is believed at once: by it things are younger.
+    /// Updates the state from both clocks and returns the trusted time. A backward jump applies immediately, because it
+    /// only makes data appear younger.
     fn at(&mut self, wall: Timestamp, monotonic: Monotonic) -> Timestamp {
         let passed = i64::try_from(monotonic.since(self.monotonic).as_millis()).unwrap_or(i64::MAX);
         let expected = Timestamp::from_millis(self.wall.millis().saturating_add(passed));
@@ -133,16 +135,16 @@ impl Reckoning {
             DIFFERENCE_MAX
         };
         if Duration::from_millis(difference_ms.unsigned_abs()) <= difference_max {
-            *self = Reckoning::new(wall, monotonic);
+            *self = TrustedTime::new(wall, monotonic);
             return wall;
         }
         let since = *self.doubted_since.get_or_insert_with(|| {
-            tell_of_doubt(difference_ms, self.ahead_max);
+            warn_of_jump(difference_ms, self.ahead_max);
             monotonic
         });
-        if self.doubted_before.saturating_add(monotonic.since(since)) >= DOUBT {
-            info!(difference_ms, "the wall clock is believed");
-            *self = Reckoning::new(wall, monotonic);
+        if self.doubted_before.saturating_add(monotonic.since(since)) >= DISTRUST_PERIOD {
+            info!(difference_ms, "the wall clock is trusted again");
+            *self = TrustedTime::new(wall, monotonic);
             return wall;
         }
         self.wall = expected;
@@ -161,17 +163,18 @@ impl Reckoning {
     }
 }
 
-fn tell_of_doubt(difference_ms: i64, ahead_max: Duration) {
-    if difference_ms > 0 && ahead_max == OFF_MAX {
+fn warn_of_jump(difference_ms: i64, ahead_max: Duration) {
+    if difference_ms > 0 && ahead_max == DOWNTIME_MAX {
         warn!(
             ahead_ms = difference_ms,
-            "the wall clock is far ahead of when this node ran last: nothing is deleted by its time before it has stood for a \
-             day; if it is right, a start without the files {KNOWN_TIME_FILE} in the log directories believes it at once"
+            "the wall clock is far ahead of this node's last recorded time; retention ignores the jump for 24 hours; \
+             if the clock is correct, stop the node and delete {KNOWN_TIME_FILE} from each log directory to skip the \
+             wait"
         );
     } else {
         warn!(
             difference_ms,
-            "the wall clock was set: nothing is deleted by its time before it has stood for a day"
+            "the wall clock jumped; retention uses the earlier of the old and new clock for 24 hours"
         );
     }
 }
@@ -183,18 +186,18 @@ mod tests {
     const HOUR: i64 = 3_600_000;
     const START: i64 = 1_000_000 * HOUR;
 
-    /// The reckoning when the clocks show these hours since the start, looked at in this order.
+    /// Returns the trusted time for each pair of clock readings, in hours since the start.
     fn reckon(looks: &[(i64, i64)]) -> Vec<i64> {
         reckon_by(
-            Reckoning::new(Timestamp::from_millis(START), Monotonic::default()),
+            TrustedTime::new(Timestamp::from_millis(START), Monotonic::default()),
             looks,
         )
     }
 
-    fn reckon_by(mut reckoning: Reckoning, looks: &[(i64, i64)]) -> Vec<i64> {
+    fn reckon_by(mut trusted_time: TrustedTime, looks: &[(i64, i64)]) -> Vec<i64> {
         let looks = looks.iter().map(|(wall, passed)| {
             let monotonic = Monotonic::from_start(Duration::from_hours(u64::try_from(*passed).unwrap()));
-            let at = reckoning.at(Timestamp::from_millis(START + wall * HOUR), monotonic);
+            let at = trusted_time.at(Timestamp::from_millis(START + wall * HOUR), monotonic);
             (at.millis() - START) / HOUR
         });
         looks.collect()
@@ -226,17 +229,17 @@ mod tests {
     #[test]
     fn a_clock_that_is_set_back_is_believed_at_once_and_is_not_ahead_when_it_is_set_right() {
         assert_eq!(reckon(&[(10, 10), (-38, 12), (14, 14)]), [10, -38, 14]);
-        // Unless it has stood there for a day: then that is the time.
+        // After a day the new time is trusted.
         assert_eq!(reckon(&[(10, 10), (-38, 12), (-14, 36), (38, 38)]), [10, -38, -14, -12]);
     }
 
-    /// As [`reckon`], for a node that ended at the start with a clock doubted for some hours.
+    /// Like [`reckon`], for a node that stopped at hour 0 after distrusting its clock for `doubted_hours`.
     fn resume(doubted_hours: u64, looks: &[(i64, i64)]) -> Vec<i64> {
         let known = KnownTime {
             time: Timestamp::from_millis(START),
             doubted_for: Duration::from_hours(doubted_hours),
         };
-        reckon_by(Reckoning::resumed(known, Monotonic::default()), looks)
+        reckon_by(TrustedTime::resumed(known, Monotonic::default()), looks)
     }
 
     #[test]
@@ -248,17 +251,17 @@ mod tests {
     #[test]
     fn a_clock_that_is_further_ahead_when_the_node_starts_has_to_stand_for_a_day() {
         assert_eq!(resume(0, &[(1_000, 0), (1_023, 23), (1_024, 24)]), [0, 23, 1_024]);
-        // Set right meanwhile, two hours after the node had ended.
+        // The clock has been corrected to two hours after the node stopped.
         assert_eq!(resume(0, &[(1_000, 0), (7, 5), (8, 6)]), [0, 7, 8]);
     }
 
     #[test]
     fn a_doubt_goes_on_over_a_restart() {
         assert_eq!(resume(20, &[(1_000, 0), (1_003, 3), (1_004, 4)]), [0, 3, 1_004]);
-        let mut reckoning = Reckoning::new(Timestamp::from_millis(START), Monotonic::default());
+        let mut trusted_time = TrustedTime::new(Timestamp::from_millis(START), Monotonic::default());
         let jumped = Timestamp::from_millis(START + 1_000 * HOUR);
         let mut known = |hours| {
-            let known = reckoning.known(jumped, Monotonic::from_start(Duration::from_hours(hours)));
+            let known = trusted_time.known(jumped, Monotonic::from_start(Duration::from_hours(hours)));
             ((known.time.millis() - START) / HOUR, known.doubted_for)
         };
         assert_eq!(known(1), (1, Duration::ZERO));
@@ -273,9 +276,9 @@ mod tests {
 
     #[test]
     fn a_minute_is_what_clocks_are_set_by() {
-        let mut reckoning = Reckoning::new(Timestamp::from_millis(START), Monotonic::default());
+        let mut trusted_time = TrustedTime::new(Timestamp::from_millis(START), Monotonic::default());
         let mut at = |wall: i64| {
-            reckoning
+            trusted_time
                 .at(Timestamp::from_millis(START + wall), Monotonic::default())
                 .millis()
                 - START

@@ -1,7 +1,7 @@
-//! The way to the active controller.
+//! The broker's client for the active controller.
 //!
-//! Broker and quorum do not know each other: the binary hands in whatever reaches the controller, in process where this
-//! node has both roles.
+//! The broker and quorum crates do not depend on each other. The binary supplies the channel, which is in-process when
+//! the node has both roles.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,12 +10,12 @@ use std::sync::Arc;
 use model::Offset;
 use protocol::{Request, Response};
 
-/// Why the controller has not answered.
+/// The reason why the controller did not respond.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ControllerError {
     #[error("the controller is not active")]
     NotActive,
-    #[error("the controller did not answer in time")]
+    #[error("the request to the controller timed out")]
     Timeout,
     #[error("the controller is shutting down")]
     Stopped,
@@ -23,12 +23,12 @@ pub enum ControllerError {
 
 pub type ControllerFuture = Pin<Box<dyn Future<Output = Result<Response, ControllerError>> + Send>>;
 
-/// Reaches the active controller with a request of the given version.
+/// Sends requests of a given version to the active controller.
 pub trait ControllerChannel: Send + Sync + 'static {
     fn call(&self, request: Request, version: i16) -> ControllerFuture;
 
-    /// Where the committed metadata log ends as far as the controller has told: what it has answered lies below. `None`
-    /// where that is not known here.
+    /// Returns the last known committed end offset of the metadata log, or `None` if it is unknown. The records of all
+    /// completed requests are below this offset.
     fn committed_end(&self) -> Option<Offset>;
 }
 
@@ -42,7 +42,7 @@ impl ControllerClient {
         ControllerClient(channel)
     }
 
-    /// This broker's own request, in the latest version.
+    /// Sends a request of this broker, using the latest version.
     pub(crate) async fn call(&self, request: Request) -> Result<Response, ControllerError> {
         let version = *request.api_key().stable_versions().end();
         self.0.call(request, version).await
@@ -53,7 +53,7 @@ impl ControllerClient {
         self.0.committed_end()
     }
 
-    /// A client's request, in the client's version.
+    /// Forwards a client's request, using the client's version.
     pub(crate) async fn forward(&self, request: Request, version: i16) -> Result<Response, ControllerError> {
         self.0.call(request, version).await
     }

@@ -1,4 +1,4 @@
-//! The coordinators on this node: shells around the shards of `coordinator`.
+//! The coordinators on this node: I/O wrappers around the shards of the `coordinator` crate.
 
 mod group_coordinator;
 mod groups;

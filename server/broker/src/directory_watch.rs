@@ -1,7 +1,8 @@
-//! What becomes of a log directory that fails: its partitions are offline, the controller is told, and where none is left
-//! that takes records, or the controllers' log lay in it, the node cannot go on.
+//! Handles log directory failures. The partitions of a failed directory go offline and the controller is notified. The
+//! node stops if no writable directory remains or if the failed directory holds the metadata log.
 //!
-//! A directory that became read-only is not told to the controller: its partitions are led on, for those who read.
+//! A directory that becomes read-only is not reported to the controller. The broker keeps leading its partitions to
+//! serve reads.
 
 use std::sync::Arc;
 
@@ -14,12 +15,12 @@ use crate::lifecycle;
 use crate::node::Broker;
 use crate::partitions::FailedDirectory;
 
-/// Watches for as long as the task lives. `fail` is told why the node cannot go on.
+/// Watches for failures until the task is aborted. Sends the reason for a fatal failure to `fail`.
 pub(crate) async fn keep_watch(broker: Arc<Broker>, fail: watch::Sender<Option<String>>) {
     loop {
         broker.directories().failed().await;
         let work = broker.clone();
-        // The locks of partitions may be held by appends that wait for a disk.
+        // Appends that are blocked on a disk may hold partition locks.
         let Ok(failed) = tokio::task::spawn_blocking(move || take_offline(&work)).await else {
             return;
         };
@@ -31,12 +32,12 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>, fail: watch::Sender<Option<S
         if failed.iter().any(|failed| failed.failure.kind == FailureKind::Dead)
             && timeout(
                 broker.settings().log.directory_failure_timeout,
-                lifecycle::tell_of_failure(&broker),
+                lifecycle::report_failed_directories(&broker),
             )
             .await
             .is_err()
         {
-            let why = "the controller could not be told in time that a log directory has failed";
+            let why = "timed out reporting a failed log directory to the controller";
             fail.send_replace(Some(why.to_owned()));
             return;
         }
@@ -57,14 +58,14 @@ fn take_offline(broker: &Arc<Broker>) -> Vec<FailedDirectory> {
         match failed.failure.kind {
             FailureKind::Dead => error!(%directory, cause, partitions, "the log directory is offline"),
             FailureKind::ReadOnly => {
-                warn!(%directory, cause, partitions, "the log directory takes no records any more")
+                warn!(%directory, cause, partitions, "the log directory is read-only and no longer accepts records")
             }
         }
     }
     failed
 }
 
-/// Why the node cannot go on without this directory, if it cannot.
+/// Returns the reason if the failure of this directory is fatal for the node.
 fn why_fatal(broker: &Broker, failed: &FailedDirectory) -> Option<String> {
     let (directory, cause) = (failed.path.display(), &failed.failure.cause);
     if failed.holds_metadata {

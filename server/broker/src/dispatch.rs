@@ -1,4 +1,4 @@
-//! From a request to its handler: the one table of what this broker serves.
+//! Routes requests to their handlers. This is the only table of the APIs that the broker supports.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use crate::handlers::{
 };
 use crate::node::Broker;
 
-/// A broker as its clients see it.
-pub struct ClientDoor {
+/// Dispatches client requests to the broker's handlers.
+pub struct BrokerDispatch {
     broker: Arc<Broker>,
     versions: Vec<ApiVersionRange>,
 }
 
-impl ClientDoor {
+impl BrokerDispatch {
     #[must_use]
     pub fn new(broker: Arc<Broker>) -> Self {
         let plain = ApiVersionRange::plain;
@@ -58,11 +58,11 @@ impl ClientDoor {
         ];
         versions.extend(groups::VERSIONS.map(|(api_key, range)| plain(api_key, range)));
         versions.sort_by_key(|range| range.api_key.code());
-        ClientDoor { broker, versions }
+        BrokerDispatch { broker, versions }
     }
 }
 
-impl Dispatch for ClientDoor {
+impl Dispatch for BrokerDispatch {
     fn api_versions(&self) -> &[ApiVersionRange] {
         &self.versions
     }
@@ -71,7 +71,7 @@ impl Dispatch for ClientDoor {
         match request {
             Request::Produce(request) => Box::pin(async move {
                 let answer = produce::handle(&self.broker, vec![(context, request)]).await.pop();
-                answer.expect("each request has an answer")
+                answer.expect("each request has a response")
             }),
             request => Box::pin(async move { self.answer(&context, request).await }),
         }
@@ -83,7 +83,7 @@ impl Dispatch for ClientDoor {
     }
 }
 
-impl ClientDoor {
+impl BrokerDispatch {
     async fn answer(&self, context: &RequestContext, request: Request) -> Answer {
         let broker = &self.broker;
         match request {
@@ -107,7 +107,7 @@ impl ClientDoor {
             | Request::AlterPartitionReassignments(_)
             | Request::ListPartitionReassignments(_)
             | Request::DescribeQuorum(_) => forwarded::handle(broker, context, request).await,
-            // The connection has let through only what is in the table, and all that is left of it is the groups'.
+            // The connection admits only APIs from the table, and the remaining ones are group APIs.
             request => groups::handle(broker, context, request).await,
         }
     }

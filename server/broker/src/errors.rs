@@ -1,15 +1,15 @@
-//! What goes wrong below the handlers, as the codes and texts that clients see: the one place where errors become codes.
+//! Maps internal errors to the Kafka error codes and messages that clients see. No other module does this mapping.
 
 use model::record_batch::BatchError;
 use model::{ErrorCode, Offset};
 use storage::{AppendError, ReadError};
 
-/// Why a request, or one partition of it, is refused.
+/// The error for a request, or for one partition of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
-    /// Which records of a batch are at fault (index within the batch) and why (KIP-467).
+    /// The index within the batch and the error message of each invalid record (KIP-467).
     pub(crate) record_errors: Vec<(i32, String)>,
     pub(crate) log_start_offset: Option<Offset>,
 }
@@ -53,7 +53,7 @@ impl From<AppendError> for Refusal {
                 "decompressed records exceed the limit of {limit} bytes (max.decompressed.message.bytes)"
             )),
             (_, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp) => Some(describe(&error)),
-            // For the others the client has a text of its own, which says what to do.
+            // For the other codes, clients have their own message, which says what to do.
             _ => None,
         };
         let record_errors = match &error {
@@ -88,7 +88,7 @@ impl From<ReadError> for Refusal {
     }
 }
 
-/// An error with its causes, in one line.
+/// Formats an error and its causes on one line.
 pub(crate) fn describe(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

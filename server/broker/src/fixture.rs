@@ -1,4 +1,4 @@
-//! A broker for tests, on a directory of its own and without a controller.
+//! A test broker with its own directory and no controller.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ pub(crate) fn lead(
     partition
 }
 
-/// The leader of a partition with this log, and the only replica.
+/// Creates a partition with this log, whose leader is the only replica.
 pub(crate) fn leader(
     (topic, topic_id, index): (TopicName, TopicId, PartitionIndex),
     log: PartitionLog<LogDisk>,

@@ -1,7 +1,7 @@
-//! The handlers, a file an API, and what several of them need to say.
+//! The request handlers, one file per API, and the definitions they share.
 //!
-//! A handler keeps no state and calls no other handler. Its file's head tells versions and behaviour; its `VERSIONS` is
-//! what ApiVersions advertises.
+//! Handlers are stateless and do not call each other. Each file's module comment describes versions and behaviour.
+//! ApiVersions advertises each handler's `VERSIONS`.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ pub(crate) mod produce;
 
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
-/// Whether a topic belongs to the brokers themselves.
+/// Whether a topic is one of Kafka's internal topics.
 pub(crate) fn is_internal(topic: &TopicName) -> bool {
     INTERNAL_TOPICS.contains(&topic.as_str())
 }

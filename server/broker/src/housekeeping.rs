@@ -1,4 +1,4 @@
-//! What a broker does now and then: retention, checkpoints, syncs that are due by count or age.
+//! The broker's periodic tasks: retention, checkpoints, and syncs triggered by record count or age.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,18 +15,18 @@ use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::Partition;
 
-/// How often `flush.ms` and `flush.messages` are looked at, and recovery points that have moved far.
+/// The interval for checking `flush.ms`, `flush.messages` and recovery points that are due for a checkpoint.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the time is recorded. A start compares by days.
+/// The interval for recording the trusted time. The check at startup has a tolerance of one day.
 const KNOWN_TIME_INTERVAL: Duration = Duration::from_mins(10);
-/// How often a full disk is looked at.
+/// The interval for checking a full disk for free space.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a disk that stays full is named again.
+/// The interval for repeating the warning about a full disk.
 const FULL_DISK_REMINDER_INTERVAL: Duration = Duration::from_mins(5);
-/// How often retention runs while a disk is full, if it does not run more often anyway.
+/// The maximum interval between retention checks while a disk is full.
 const RETENTION_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(10);
 
-/// How many segments of a partition stay because of times in the future, where any does.
+/// The number of segments retained because of future timestamps, for each partition that has any.
 type FutureSegments = BTreeMap<(TopicId, PartitionIndex), usize>;
 
 pub(crate) fn spawn(broker: &Arc<Broker>, tasks: &mut JoinSet<()>) {
@@ -41,7 +41,7 @@ async fn keep_retention(broker: Arc<Broker>) {
     let mut future = FutureSegments::new();
     let mut since = Instant::now();
     let mut is_first = true;
-    // Before that no log is open.
+    // No log is open until the broker is unfenced.
     let mut views = broker.views();
     let is_open = views
         .wait_for(|view| view.shows(broker.id(), broker.epoch()))
@@ -57,26 +57,27 @@ async fn keep_retention(broker: Arc<Broker>) {
         (since, is_first) = (Instant::now(), false);
         future = match retain_all(&broker, future).await {
             Some(future) => future,
-            // The node is going down.
+            // The node is shutting down.
             None => return,
         };
     }
 }
 
-/// How long after the last retention, or after the start, the next one is due.
+/// Returns the delay from the last retention check, or from startup, to the next check.
 fn retention_wait(settings: &BrokerSettings, is_first: bool, is_full: bool) -> Duration {
     let interval = settings.log.retention_check_interval;
     match (is_first, is_full) {
-        // Nothing else may ever make room.
+        // Retention may be the only way to free space.
         (true, true) => Duration::ZERO,
-        // As at Kafka, a node that has just started has its hands free for a while (log.initial.task.delay.ms).
+        // As in Kafka, background work is delayed after startup (log.initial.task.delay.ms).
         (true, false) => settings.log.initial_task_delay + interval,
         (false, true) => interval.min(RETENTION_INTERVAL_WHEN_FULL),
         (false, false) => interval,
     }
 }
 
-/// Looks after full disks, whether there is room by now and what can be unlinked at once, and unlinks what is due.
+/// Unlinks files that are due for deletion. On a full disk, also rechecks the free space and unlinks pending files
+/// early.
 async fn keep_room(broker: Arc<Broker>) {
     let mut full_since = None;
     loop {
@@ -88,12 +89,13 @@ async fn keep_room(broker: Arc<Broker>) {
         let is_full = broker.directories().figures().full > 0;
         let tells = reminds(&mut full_since, is_full, Instant::now());
         if is_full {
-            on_pool(&broker, move |broker| broker.directories().look_for_room(tells)).await;
+            on_pool(&broker, move |broker| broker.directories().recheck_full_disks(tells)).await;
         }
     }
 }
 
-/// Whether it is time to name full disks again. `since` is when that was done last; that a disk fills is told where it does.
+/// Whether to repeat the full-disk warning. `since` is the time of the last warning. The first warning is logged by the
+/// code that detects the full disk.
 fn reminds(since: &mut Option<Instant>, is_full: bool, now: Instant) -> bool {
     let told = *since.get_or_insert(now);
     let is_due = is_full && now - told >= FULL_DISK_REMINDER_INTERVAL;
@@ -103,7 +105,8 @@ fn reminds(since: &mut Option<Instant>, is_full: bool, now: Instant) -> bool {
     is_due
 }
 
-/// Gives what it found of times in the future, to be held against what is found next.
+/// Applies retention to all partitions. Returns the counts of segments with future timestamps for comparison with the
+/// next run.
 async fn retain_all(broker: &Arc<Broker>, known: FutureSegments) -> Option<FutureSegments> {
     let broker = broker.clone();
     let work = tokio::task::spawn_blocking(move || {
@@ -116,7 +119,7 @@ async fn retain_all(broker: &Arc<Broker>, known: FutureSegments) -> Option<Futur
             }
             if segments > known.get(&key).copied().unwrap_or(0) {
                 warn!(topic = %partition.topic(), partition = %partition.index(), segments,
-                    "segments are not deleted by age: their records' times lie in the future");
+                    "time-based retention cannot delete segments whose record timestamps are in the future");
             }
         }
         let segments: usize = future.values().sum();
@@ -189,10 +192,10 @@ async fn keep_syncs(broker: Arc<Broker>) {
     }
 }
 
-/// What lies in the log directories and is not in the metadata is kept for the operator.
+/// Marks partition directories that are not in the metadata as stray and keeps them for the operator.
 pub(crate) fn set_strays_aside(broker: &Arc<Broker>) {
     if let Err(error) = broker.directories().set_strays_aside(&broker.view().image, broker.id()) {
-        error!(error = describe(&error), "strays not set aside");
+        error!(error = describe(&error), "cannot rename stray partition directories");
     }
     broker
         .directories()
@@ -201,11 +204,11 @@ pub(crate) fn set_strays_aside(broker: &Arc<Broker>) {
 
 fn write_checkpoints(broker: &Arc<Broker>) {
     if let Err(error) = broker.directories().write_checkpoints(&broker.partitions().all()) {
-        error!(error = describe(&error), "checkpoints not written");
+        error!(error = describe(&error), "cannot write checkpoints");
     }
 }
 
-/// Runs `work` on a thread that may wait for the disk; nothing where the node is going down.
+/// Runs `work` on the blocking pool. Does nothing if the node is shutting down.
 async fn on_pool(broker: &Arc<Broker>, work: impl FnOnce(&Arc<Broker>) + Send + 'static) {
     let broker = broker.clone();
     let _ = tokio::task::spawn_blocking(move || work(&broker)).await;

@@ -1,8 +1,8 @@
-//! The broker: a shell that answers clients and runs replicas and coordinators.
+//! The broker: serves client requests and runs replicas and coordinators.
 //!
-//! What is decided is decided in the crates below; here requests are taken apart, effects carried out and waits waited
-//! for. The broker knows its controller only by [`ControllerChannel`] and the cluster only by the images that it is
-//! handed.
+//! The lower-level crates make the decisions. This crate unpacks requests, executes effects and waits for their
+//! results. It reaches the controller only through [`ControllerChannel`] and learns about the cluster only from
+//! metadata images.
 
 mod assignments;
 mod background;
@@ -35,7 +35,7 @@ mod validation;
 pub use cleaner::{CleanerFigures, CompactionProgress, CompactionRound, CompactionState};
 pub use clock::Clock;
 pub use controller_client::{ControllerChannel, ControllerClient, ControllerError, ControllerFuture};
-pub use dispatch::ClientDoor;
+pub use dispatch::BrokerDispatch;
 pub use lifecycle::{Advertised, Registration, RegistrationError};
 pub use node::{Broker, BrokerParts, View};
 pub use partitions::{DirectoryFigures, LogDirectories, LogDirectoriesError, LogDisk};

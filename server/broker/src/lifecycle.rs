@@ -1,7 +1,7 @@
-//! A broker's life in its cluster: register, catch up, be unfenced, beat, and leave in order (KIP-631).
+//! The broker lifecycle: registration, catch-up, unfencing, heartbeats and controlled shutdown (KIP-631).
 //!
 //! ```text
-//! register ──> catch up (beat every 10 ms, fenced) ──> running (beat every 2 s) ──> want to shut down ──> leave
+//! register ──> catch up (fenced, heartbeat every 10 ms) ──> running (every 2 s) ──> request shutdown ──> stop
 //! ```
 
 use std::sync::Arc;
@@ -17,52 +17,52 @@ use tracing::{info, warn};
 
 use crate::node::Broker;
 
-/// How often a broker beats until it has caught up with the metadata log.
+/// The heartbeat interval until the broker has caught up with the metadata log.
 const CATCH_UP_BEAT: Duration = Duration::from_millis(10);
-/// How long to wait before a failed registration or beat is tried again.
+/// The delay before a failed registration or heartbeat is retried.
 const RETRY_WAIT: Duration = Duration::from_secs(2);
 /// `initial.broker.registration.timeout.ms`
 const REGISTRATION_WAIT_MAX: Duration = Duration::from_secs(60);
-/// How long a broker waits for leave to go; after that it goes without.
+/// The maximum wait for the controller to approve a shutdown. The broker then stops without approval.
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// A listener as other nodes and clients are told of it.
+/// A listener as advertised to other nodes and clients.
 #[derive(Clone, Debug)]
 pub struct Advertised {
     pub name: String,
     pub host: String,
     pub port: u16,
-    /// Kafka's number: 0 is plaintext.
+    /// Kafka's security protocol id. 0 is PLAINTEXT.
     pub security_protocol: i16,
 }
 
-/// What a broker tells the controller of itself.
+/// The data that a broker registers with the controller.
 #[derive(Clone, Debug)]
 pub struct Registration {
     /// New for each process.
     pub incarnation_id: Uuid,
     pub listeners: Vec<Advertised>,
-    /// Name, least and greatest level of each feature.
+    /// The name, minimum level and maximum level of each feature.
     pub features: Vec<(&'static str, i16, i16)>,
     pub rack: Option<String>,
     pub log_directories: Vec<Uuid>,
-    /// The epoch under which it was shut down in order; none after a crash.
+    /// The broker epoch at the last clean shutdown, or `None` after a crash.
     pub previous_broker_epoch: Option<i64>,
 }
 
-/// Why a broker does not become part of its cluster.
+/// The reason why a broker cannot join its cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistrationError {
-    #[error("the controller refused broker {broker_id}: {code}")]
+    #[error("the controller rejected the registration of broker {broker_id}: {code}")]
     Refused { broker_id: i32, code: ErrorCode },
     #[error("the controller did not register broker {broker_id} within {} s", REGISTRATION_WAIT_MAX.as_secs())]
     Timeout { broker_id: i32 },
 }
 
-/// Registers; returns the broker epoch.
+/// Registers the broker and returns its epoch.
 ///
 /// # Errors
-/// If the controller refuses for good, or does not answer in time.
+/// If the controller returns a non-retriable error, or registration times out.
 pub(crate) async fn register(broker: &Arc<Broker>, registration: &Registration) -> Result<i64, RegistrationError> {
     let broker_id = broker.id().get();
     let deadline = Instant::now() + REGISTRATION_WAIT_MAX;
@@ -77,7 +77,7 @@ pub(crate) async fn register(broker: &Arc<Broker>, registration: &Registration) 
                     info!(broker_id, broker_epoch = response.broker_epoch, "registered");
                     return Ok(response.broker_epoch);
                 }
-                // The former incarnation's session may have to end first.
+                // The session of the previous incarnation may have to expire first.
                 Some(ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
                     warn!(broker_id, code = response.error_code, "registration postponed");
                 }
@@ -129,7 +129,8 @@ fn registration_request(broker: &Arc<Broker>, registration: &Registration) -> Br
     }
 }
 
-/// Beats until the metadata log has been read up to the registration, then until the controller has lifted the fence.
+/// Sends heartbeats until the broker has applied the metadata log up to its registration, and then until it is
+/// unfenced.
 pub(crate) async fn catch_up(broker: &Arc<Broker>) {
     loop {
         let caught_up = beat(broker, true, false)
@@ -148,8 +149,8 @@ pub(crate) async fn catch_up(broker: &Arc<Broker>) {
     }
 }
 
-/// Beats for as long as the task lives.
-pub(crate) async fn keep_beating(broker: Arc<Broker>) {
+/// Sends heartbeats until the task is aborted.
+pub(crate) async fn send_heartbeats(broker: Arc<Broker>) {
     loop {
         sleep(broker.settings().heartbeat.interval).await;
         if beat(&broker, false, false)
@@ -158,20 +159,20 @@ pub(crate) async fn keep_beating(broker: Arc<Broker>) {
         {
             warn!(
                 broker_id = broker.id().get(),
-                "fenced by the controller or out of its reach"
+                "the broker is fenced or cannot reach the controller"
             );
         }
     }
 }
 
-/// Beats until the controller has heard which directories have failed.
-pub(crate) async fn tell_of_failure(broker: &Arc<Broker>) {
+/// Sends heartbeats until the controller has received the list of failed directories.
+pub(crate) async fn report_failed_directories(broker: &Arc<Broker>) {
     while beat(broker, false, false).await.is_none() {
         sleep(RETRY_WAIT).await;
     }
 }
 
-/// Asks for leave to go and waits until it is given, for a while.
+/// Requests a controlled shutdown and waits a limited time for approval.
 pub(crate) async fn leave(broker: &Arc<Broker>) {
     let deadline = Instant::now() + SHUTDOWN_WAIT_MAX;
     while Instant::now() < deadline {
@@ -183,7 +184,7 @@ pub(crate) async fn leave(broker: &Arc<Broker>) {
     }
 }
 
-/// One beat; `None` where it was not heard or refused.
+/// Sends one heartbeat. Returns `None` if it failed or was rejected.
 async fn beat(broker: &Arc<Broker>, want_fence: bool, want_shut_down: bool) -> Option<BrokerHeartbeatResponse> {
     let request = BrokerHeartbeatRequest {
         broker_id: broker.id().get(),
@@ -201,7 +202,7 @@ async fn beat(broker: &Arc<Broker>, want_fence: bool, want_shut_down: bool) -> O
             warn!(
                 broker_id = broker.id().get(),
                 code = response.error_code,
-                "heartbeat refused"
+                "heartbeat rejected"
             );
             None
         }

@@ -1,5 +1,5 @@
-//! Follows the metadata log: opens and deletes partitions, hands out leadership and settings, and shows the handlers the
-//! new image when all of that is done.
+//! Applies metadata updates: opens and deletes partitions, updates leadership and settings, and then publishes the new
+//! image to the handlers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,12 +18,12 @@ use crate::node::{Broker, View, texts};
 use crate::partitions::{LogDirectoriesError, LogDisk, Partition, PartitionParts, Placement};
 use crate::settings::log_options;
 
-/// For each directory, whatever is configured.
+/// The maximum number of recovery threads per directory, regardless of the configuration.
 const RECOVERY_THREADS_MAX: usize = 64;
-/// How many logs are synced at a time that a crash has left unsynced.
+/// The maximum number of logs synced in parallel after a crash.
 const SYNC_THREADS_MAX: usize = 64;
 
-/// Takes in one step of the metadata log. Opens logs, so it may wait for the disk.
+/// Applies one metadata update. May block on the disk, because it opens logs.
 pub(crate) fn apply(broker: &Arc<Broker>, delta: &Delta, image: Arc<Image>) {
     let view = View { image: image.clone() };
     let broker_changed = delta
@@ -34,11 +34,11 @@ pub(crate) fn apply(broker: &Arc<Broker>, delta: &Delta, image: Arc<Image>) {
         refresh_settings(broker, &view);
     }
     let mut gone = Vec::new();
-    // What is gone goes first: a topic of the same name may have been created since.
+    // Apply deletions first, because a topic may have been recreated with the same name.
     for (id, topic) in delta.topics.iter().filter(|(_, topic)| topic.removed) {
         remove_topic(broker, *id, topic, &mut gone);
     }
-    let mut led = Led::default();
+    let mut led = PartitionsToLead::default();
     for (id, topic) in delta.topics.iter().filter(|(_, topic)| !topic.removed) {
         if let Some(known) = image.topics.by_id(*id) {
             lead_partitions(broker, &image, known, &topic.partitions, &mut led);
@@ -49,25 +49,25 @@ pub(crate) fn apply(broker: &Arc<Broker>, delta: &Delta, image: Arc<Image>) {
     broker.set_view(view);
     broker.recovered().add(recovered);
     broker.assignments().release();
-    // While the log is still read up to this start of the broker, a topic that is not known yet is not gone.
+    // Until the broker has caught up, a topic that is missing from the image may still exist.
     let has_caught_up = broker.epoch() >= 0 && broker.metadata_offset() >= broker.epoch();
     if has_caught_up {
         let now = broker.clock().monotonic();
-        broker.directories().release_left(&image, broker.id(), now);
+        broker.directories().release_move_sources(&image, broker.id(), now);
     }
     if !gone.is_empty() {
         broker.groups().topics_deleted(&gone);
     }
 }
 
-/// The broker's own values have changed while it runs.
+/// Applies changes to the broker's dynamic configuration.
 fn refresh_settings(broker: &Arc<Broker>, view: &View) {
     match BrokerSettings::resolve(&broker.configs(view)) {
         Ok(settings) => broker.set_settings(settings),
-        // The controller has checked them; what it let through and this node cannot use stays as it was.
+        // The controller has validated the values. If this node still cannot use them, it keeps its current settings.
         Err(error) => warn!(
             error = describe(&error),
-            "the broker's dynamic configuration is not taken over"
+            "cannot apply the dynamic broker configuration"
         ),
     }
 }
@@ -79,7 +79,7 @@ fn remove_topic(broker: &Arc<Broker>, id: TopicId, topic: &TopicDelta, gone: &mu
     for partition in broker.partitions().remove_topic(id) {
         partition.delete();
     }
-    // Those without a leader here have a folder too.
+    // Partitions that this node does not lead also have a directory.
     let before = broker.view();
     let known = before.image.topics.by_id(id);
     let partitions = known.iter().flat_map(|known| &known.partitions);
@@ -91,38 +91,38 @@ fn remove_topic(broker: &Arc<Broker>, id: TopicId, topic: &TopicDelta, gone: &mu
         })
         .collect();
     if let Err(error) = broker.directories().forget(&places, id) {
-        warn!(topic = %topic.name, error = describe(&error), "the checkpoints still speak of a topic that is deleted");
+        warn!(topic = %topic.name, error = describe(&error), "cannot remove stale checkpoint entries for a deleted topic");
     }
     for place in &places {
         if let Err(error) = broker.directories().delete(place, id, broker.clock().monotonic()) {
-            error!(partition = %place, error = describe(&error), "log not deleted");
+            error!(partition = %place, error = describe(&error), "cannot delete the log");
         }
     }
     gone.push(topic.name.as_str().to_owned());
 }
 
-/// A partition that this node is to lead, and whose log is not open.
+/// A partition that this node must lead and whose log is not open.
 struct Unopened<'i> {
     topic: &'i TopicImage,
     index: PartitionIndex,
     partition: &'i PartitionImage,
-    /// The topic's.
+    /// The topic's settings.
     settings: Arc<TopicSettings>,
 }
 
-/// What a step of the metadata log gives this node to lead.
+/// The partitions that a metadata update assigns to this node as leader.
 #[derive(Default)]
-struct Led<'i> {
+struct PartitionsToLead<'i> {
     unopened: Vec<Unopened<'i>>,
-    /// Those that are led after an unclean election.
+    /// The partitions led after an unclean election.
     recovered: Vec<(TopicId, PartitionIndex)>,
 }
 
-impl Led<'_> {
-    /// Opens the logs, several at a time: after a crash each may have gigabytes to read again. Gives those that are led after
-    /// an unclean election.
+impl PartitionsToLead<'_> {
+    /// Opens the logs in parallel, because each may have gigabytes to recover after a crash. Returns the partitions led
+    /// after an unclean election.
     fn open(self, broker: &Arc<Broker>, image: &Image) -> Vec<(TopicId, PartitionIndex)> {
-        let Led {
+        let PartitionsToLead {
             unopened,
             mut recovered,
         } = self;
@@ -132,7 +132,7 @@ impl Led<'_> {
             per_directory * broker.directories().count(),
             |unopened| open_log(broker, image, unopened),
         );
-        // Reading takes a processor, but a sync only the disk, which does many of them at a time.
+        // Recovery needs CPU, but a sync only waits for the disk, which handles many in parallel.
         let unsynced = logs.iter().flatten().filter(|log| !log.is_synced()).count();
         let opened: Vec<_> = unopened.iter().map(|it| it.partition).zip(logs).collect();
         let replicas = in_parallel(opened, unsynced.min(SYNC_THREADS_MAX), |(partition, log)| {
@@ -151,7 +151,7 @@ impl Led<'_> {
                 }
                 Ok(()) => {}
                 Err(error) => {
-                    error!(topic = %topic.name, partition = %index, error = describe(&error), "log not opened");
+                    error!(topic = %topic.name, partition = %index, error = describe(&error), "cannot open the log");
                     broker.partitions().note_unopened(&topic.name, topic.id, *index);
                 }
             }
@@ -160,7 +160,7 @@ impl Led<'_> {
     }
 }
 
-/// What `act` makes of each item, in their order, on so many threads.
+/// Applies `act` to each item on up to `threads` threads and returns the results in order.
 fn in_parallel<T: Send, R: Send>(items: Vec<T>, threads: usize, act: impl Fn(T) -> R + Sync) -> Vec<R> {
     let threads = threads.min(items.len());
     if threads <= 1 {
@@ -176,7 +176,7 @@ fn in_parallel<T: Send, R: Send>(items: Vec<T>, threads: usize, act: impl Fn(T) 
         done
     };
     let mut done: Vec<(usize, R)> = std::thread::scope(|scope| {
-        // With fewer of them where the system gives no more.
+        // Use fewer threads if the system cannot start more.
         let worker = || {
             std::thread::Builder::new()
                 .name("recovery".to_owned())
@@ -202,7 +202,7 @@ fn lead_partitions<'i>(
     image: &Image,
     topic: &'i Arc<TopicImage>,
     changed: &BTreeSet<PartitionIndex>,
-    led: &mut Led<'i>,
+    led: &mut PartitionsToLead<'i>,
 ) {
     let mut settings = None;
     for index in changed {
@@ -228,7 +228,7 @@ fn lead_partitions<'i>(
                 partition.in_sync_replicas.len(),
             );
             if topic.name.as_str() == OFFSETS_TOPIC {
-                // Nobody may have led it in between, and the groups were given up.
+                // The partition may have been leaderless in between, which stopped its coordinator.
                 broker.groups().start(running);
             }
         } else {
@@ -247,7 +247,8 @@ fn lead_partitions<'i>(
     }
 }
 
-/// A partition of this node that nobody leads: its directory may be offline, or its log have come to lie in another one.
+/// Locates the log of a leaderless local partition. Its directory may be offline, or the log may be in another
+/// directory.
 fn look_for_leaderless(broker: &Arc<Broker>, topic: &TopicImage, index: PartitionIndex, partition: &PartitionImage) {
     if broker.partitions().get(topic.id, index).is_some() {
         return;
@@ -265,18 +266,18 @@ fn look_for_leaderless(broker: &Arc<Broker>, topic: &TopicImage, index: Partitio
                 topic = %topic.name,
                 partition = %index,
                 directory = %assigned,
-                "log not opened: it lies in none of the log directories that are in use"
+                "cannot open the log: it is not in any online log directory"
             ),
             Err(error) => {
-                error!(topic = %topic.name, partition = %index, error = describe(&error), "log not looked for");
+                error!(topic = %topic.name, partition = %index, error = describe(&error), "cannot locate the log");
             }
         }
     }
     broker.partitions().note_unopened(&topic.name, topic.id, index);
 }
 
-/// Tries again to open the logs that could not be opened before: the disk may have room by now. Of the attempts, counted from 1,
-/// ever fewer are told, lest a log that waits for an operator fills that of the node.
+/// Retries the logs that failed to open, because the disk may have free space now. `attempt` counts from 1. Failures
+/// are logged at growing intervals, so that a persistent failure does not flood the node's log.
 pub(crate) fn open_unopened(broker: &Arc<Broker>, attempt: u32) {
     let image = broker.view().image;
     let mut failed = None;
@@ -300,7 +301,7 @@ pub(crate) fn open_unopened(broker: &Arc<Broker>, attempt: u32) {
         let replica = opened.and_then(|log| lead(log, partition));
         match replica.and_then(|replica| run(broker, &unopened, replica)) {
             Ok(()) => {
-                info!(topic = %topic.name, partition = %index, "log opened after all");
+                info!(topic = %topic.name, partition = %index, "log opened on retry");
                 broker.recovered().add([(id, index)]);
             }
             Err(error) => failed = Some(error),
@@ -312,12 +313,12 @@ pub(crate) fn open_unopened(broker: &Arc<Broker>, attempt: u32) {
         warn!(
             logs,
             error = describe(&error),
-            "logs that are led here are still not opened"
+            "still cannot open some logs that this broker leads"
         );
     }
 }
 
-/// Opens the log of a partition that this node is to lead. Waits for the disk.
+/// Opens the log of a partition that this node must lead. Blocks on the disk.
 fn open_log(
     broker: &Broker,
     image: &Image,
@@ -350,12 +351,12 @@ fn open_log(
     Ok(log)
 }
 
-/// Makes what a log holds durable, and leads with it.
+/// Syncs the log and creates its leader replica.
 fn lead(log: PartitionLog<LogDisk>, partition: &PartitionImage) -> Result<Replica<LogDisk>, LogDirectoriesError> {
     Ok(Replica::lead(log, partition.leader_epoch)?)
 }
 
-/// Lets clients at a partition whose log is open.
+/// Starts serving a partition whose log is open.
 fn run(broker: &Arc<Broker>, unopened: &Unopened<'_>, replica: Replica<LogDisk>) -> Result<(), LogDirectoriesError> {
     let Unopened {
         topic,
@@ -376,12 +377,12 @@ fn run(broker: &Arc<Broker>, unopened: &Unopened<'_>, replica: Replica<LogDisk>)
     });
     broker.partitions().add(running.clone());
     if let Err(error) = broker.directories().resume_move(&running.place(), topic.id) {
-        warn!(topic = %topic.name, partition = %index, error = describe(&error), "a move of the log is not gone on with");
+        warn!(topic = %topic.name, partition = %index, error = describe(&error), "cannot resume the log move");
     }
-    if let Some(lies_in) = broker.directories().directory_of(&running.place(), topic.id)?
-        && lies_in != assigned
+    if let Some(current_directory) = broker.directories().directory_of(&running.place(), topic.id)?
+        && current_directory != assigned
     {
-        broker.assignments().add(topic.id, index, lies_in);
+        broker.assignments().add(topic.id, index, current_directory);
     }
     if topic.name.as_str() == OFFSETS_TOPIC {
         broker.groups().start(running);
@@ -397,13 +398,13 @@ fn settings_of(broker: &Broker, image: &Image, topic: &TopicImage) -> Arc<TopicS
 fn placement(assigned: DirectoryId, partition: &PartitionImage) -> Placement {
     match assigned {
         id if !id.is_reserved() => Placement::At(id),
-        // Each start of a broker elects the leaders of its partitions anew.
+        // Every broker restart triggers new leader elections, so epoch 0 means a new partition.
         _ if partition.leader_epoch == LeaderEpoch::new(0) => Placement::Anywhere,
         _ => Placement::WhereItWas,
     }
 }
 
-/// Topics whose own values changed, or all of them where the broker's did.
+/// Reconfigures the topics whose configuration changed, or all topics if the broker configuration changed.
 fn refresh_topics(broker: &Arc<Broker>, image: &Image, changed: &BTreeSet<ConfigResource>, all: bool) {
     for topic in image.topics.iter() {
         let resource = ConfigResource::topic(topic.name.as_str());
@@ -421,7 +422,7 @@ fn refresh_topics(broker: &Arc<Broker>, image: &Image, changed: &BTreeSet<Config
     }
 }
 
-/// A draw from 0 up to 1 that a partition keeps for life.
+/// Returns a pseudo-random number in `0.0..1.0` that is constant for a partition.
 fn jitter(topic: TopicId, partition: PartitionIndex) -> f64 {
     let mixed = topic
         .as_bytes()

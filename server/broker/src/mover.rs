@@ -1,11 +1,13 @@
-//! Moves partitions to other log directories of the node: one thread, one copy at a time, the oldest wish first (KIP-113).
+//! Moves partitions between the node's log directories (KIP-113). One thread copies one log at a time, oldest request
+//! first.
 //!
-//! - Pieces are copied at `replica.alter.log.dirs.io.max.bytes.per.second`, without the partition's lock. The cleaner leaves
-//!   the partition alone meanwhile; retention does not.
-//! - When little is missing, the rest is copied and the log exchanged under the partition's lock: producers wait for that.
-//! - A move that cannot go on, because a disk fails or gets full, ends with a line in the log; the partition goes on where
-//!   it is. One that waits, for the cleaner or until the controller knows of the last move, lets others go first.
-//! - The thread ends before the logs are closed. What was on its way is begun anew by the next start.
+//! - Data is copied at `replica.alter.log.dirs.io.max.bytes.per.second` without holding the partition lock. Compaction
+//!   pauses during the copy, but retention continues.
+//! - When the copy has nearly caught up, the rest is copied and the log is replaced under the partition lock. Producers
+//!   block during this step.
+//! - If a disk fails or fills up, the move is cancelled and logged, and the partition stays in its directory.
+//! - A move that waits for the cleaner, or for the controller to record the previous move, yields to other moves.
+//! - The thread stops before the logs are closed. Unfinished moves start over at the next startup.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,28 +20,29 @@ use crate::background::Background;
 use crate::budget::Budget;
 use crate::errors::describe;
 use crate::node::Broker;
-use crate::partitions::{LogDisk, MoveEnd, Partition, WantedMove};
+use crate::partitions::{LogDisk, MoveError, Partition, RequestedMove};
 
-/// What is copied at a time, at most.
+/// The maximum bytes copied per step.
 const PIECE_BYTES_MAX: usize = 1 << 20;
-/// What is copied at a time, at least, however low the rate is.
+/// The minimum bytes copied per step, regardless of the rate.
 const PIECE_BYTES_MIN: usize = 4 << 10;
-/// No faster than this, whatever is configured: the disks have other work.
+/// The maximum rate, regardless of the configuration. It leaves disk bandwidth for other work.
 const BYTES_PER_SECOND_MAX: f64 = 256.0 * 1024.0 * 1024.0;
-/// So much may lie unsynced in the copy of a segment.
+/// The maximum unsynced bytes in the copy of a segment.
 const UNSYNCED_BYTES_MAX: usize = 16 << 20;
-/// When so little is missing the exchange is tried.
+/// The lag in bytes at which the mover tries to replace the log.
 const CLOSE_BYTES: u64 = 512 << 10;
-/// So much may be copied while producers wait: more than [`CLOSE_BYTES`], for records come while a sync ends.
+/// The maximum bytes copied while producers are blocked. Larger than [`CLOSE_BYTES`], because records keep arriving
+/// during the last sync.
 const HELD_BYTES_MAX: u64 = 16 << 20;
-/// So much stays free on the disk that a log moves to.
+/// The minimum free space to leave on the target disk.
 const ROOM_BYTES_MIN: u64 = 64 << 20;
-/// Before it is looked again whether a move can go on that has to wait.
+/// The delay before a waiting move is checked again.
 const WAIT: Duration = Duration::from_millis(50);
-/// Before it is looked again whether there is anything to do, if nobody says so.
+/// The interval at which an idle mover checks for work without being woken.
 const IDLE_WAIT: Duration = Duration::from_secs(1);
 
-/// The thread.
+/// The mover thread and its rate limit.
 pub(crate) struct Mover {
     thread: Background,
     budget: Budget,
@@ -54,12 +57,12 @@ impl Default for Mover {
     }
 }
 
-/// How a move's turn went.
+/// The result of one attempt at a move.
 enum Turn {
     Moved,
-    /// It has to wait for something.
+    /// The move must wait.
     NotYet,
-    /// The node goes down.
+    /// The node is shutting down.
     Stopped,
 }
 
@@ -68,12 +71,12 @@ pub(crate) fn start(broker: &Arc<Broker>) {
 }
 
 impl Mover {
-    /// There is something to do.
+    /// Signals that there is work.
     pub(crate) fn wake(&self) {
         self.thread.wake();
     }
 
-    /// Ends the thread, in the middle of a copy if need be, and waits for that.
+    /// Stops and joins the thread, interrupting any running copy.
     pub(crate) fn stop(&self) {
         self.thread.stop();
     }
@@ -93,22 +96,22 @@ fn run(broker: &Arc<Broker>) {
             directories.give_up(&moving);
             continue;
         };
-        partition.standing().moving = true;
+        partition.cleaning_state().moving = true;
         let turn = take_turn(broker, &partition, &moving);
-        partition.standing().moving = false;
+        partition.cleaning_state().moving = false;
         let (topic, index, target) = (&moving.place.topic, moving.place.partition, moving.future.parent());
         let target = target.map(|path| path.display().to_string()).unwrap_or_default();
         match turn {
             Ok(Turn::Moved) => info!(%topic, partition = %index, directory = target, "the log has moved"),
             Ok(Turn::NotYet) => directories.postpone(&moving),
             Ok(Turn::Stopped) => return,
-            Err(MoveEnd::GivenUp) => {
-                debug!(%topic, partition = %index, directory = target, "the log is not moved any more");
+            Err(MoveError::GivenUp) => {
+                debug!(%topic, partition = %index, directory = target, "log move cancelled");
                 directories.give_up(&moving);
             }
             Err(error) => {
                 let error = describe(&error);
-                warn!(%topic, partition = %index, directory = target, error, "the log is not moved: it stays where it is");
+                warn!(%topic, partition = %index, directory = target, error, "log move failed; the log stays in its current directory");
                 directories.give_up(&moving);
             }
         }
@@ -118,16 +121,16 @@ fn run(broker: &Arc<Broker>) {
     }
 }
 
-fn take_turn(broker: &Arc<Broker>, partition: &Arc<Partition>, moving: &WantedMove) -> Result<Turn, MoveEnd> {
+fn take_turn(broker: &Arc<Broker>, partition: &Arc<Partition>, moving: &RequestedMove) -> Result<Turn, MoveError> {
     let mover = broker.mover();
-    if partition.standing().busy || !is_known_to_controller(broker, moving) {
+    if partition.cleaning_state().busy || !is_known_to_controller(broker, moving) {
         return Ok(match mover.thread.pause(WAIT) {
             true => Turn::Stopped,
             false => Turn::NotYet,
         });
     }
     let Some(disk) = broker.directories().target_disk(moving) else {
-        return Err(MoveEnd::DirectoryFailed);
+        return Err(MoveError::DirectoryFailed);
     };
     let future = moving.future.clone();
     let copy_to = disk.clone();
@@ -137,18 +140,18 @@ fn take_turn(broker: &Arc<Broker>, partition: &Arc<Partition>, moving: &WantedMo
             return Ok(Turn::Stopped);
         }
         let now = broker.clock().now();
-        let exchanged = partition.rehouse(|replica| {
+        let exchanged = partition.replace_log(|replica| {
             let directories = broker.directories();
             let log = directories.exchange(moving, &mut copying, replica, HELD_BYTES_MAX, now)?;
             Ok((log, ()))
         });
         match exchanged {
-            None => return Err(MoveEnd::GivenUp),
-            // More has come meanwhile.
-            Some(Err(MoveEnd::Exchange(ExchangeError::Copy(CopyError::Behind(_))))) => {}
+            None => return Err(MoveError::GivenUp),
+            // More records arrived in the meantime.
+            Some(Err(MoveError::Exchange(ExchangeError::Copy(CopyError::Behind(_))))) => {}
             Some(Err(error)) => return Err(error),
             Some(Ok(())) => {
-                if let Some(directory) = broker.directories().lies_in(&moving.place) {
+                if let Some(directory) = broker.directories().current_directory(&moving.place) {
                     let index = moving.place.partition;
                     broker.assignments().tell(moving.topic_id, index, directory);
                 }
@@ -158,37 +161,38 @@ fn take_turn(broker: &Arc<Broker>, partition: &Arc<Partition>, moving: &WantedMo
     }
 }
 
-/// What the controller believes counts where a directory is missing after a crash, so one move is over before the next.
-fn is_known_to_controller(broker: &Broker, moving: &WantedMove) -> bool {
+/// Whether the controller has recorded the log's current directory. Recovery relies on that assignment if a directory
+/// is missing after a crash, so it must be recorded before the next move.
+fn is_known_to_controller(broker: &Broker, moving: &RequestedMove) -> bool {
     let image = broker.view().image;
     let topic = image.topics.by_id(moving.topic_id);
     let partition = topic.and_then(|topic| topic.partitions.get(&moving.place.partition));
     let known = partition.map(|partition| partition.directory_of(broker.id()));
-    known.is_some() && known == broker.directories().lies_in(&moving.place)
+    known.is_some() && known == broker.directories().current_directory(&moving.place)
 }
 
-/// Copies until little is missing, and syncs that. False if the thread is to end.
+/// Copies until the copy has nearly caught up, then syncs it. Returns false if the thread must stop.
 fn catch_up(
     broker: &Broker,
     partition: &Partition,
-    moving: &WantedMove,
+    moving: &RequestedMove,
     (copying, disk): (&mut Copying<LogDisk>, &LogDisk),
-) -> Result<bool, MoveEnd> {
+) -> Result<bool, MoveError> {
     let mover = broker.mover();
     let mut unsynced = 0;
     loop {
         if !broker.directories().is_wanted(moving) {
-            return Err(MoveEnd::GivenUp);
+            return Err(MoveError::GivenUp);
         }
         if !partition.is_writable() {
-            return Err(MoveEnd::DirectoryFailed);
+            return Err(MoveError::DirectoryFailed);
         }
         let rate = broker.settings().log.move_bytes_per_second;
         let rate = rate.map_or(BYTES_PER_SECOND_MAX, |rate| rate.min(BYTES_PER_SECOND_MAX));
         let piece = (rate as usize).clamp(PIECE_BYTES_MIN, PIECE_BYTES_MAX);
         let room = disk.room(disk.directory()).map_err(CopyError::from)?;
-        if !disk.takes_growth() || room.available_bytes < ROOM_BYTES_MIN + piece as u64 {
-            return Err(MoveEnd::NoRoom);
+        if !disk.accepts_new_data() || room.available_bytes < ROOM_BYTES_MIN + piece as u64 {
+            return Err(MoveError::NoRoom);
         }
         let progress = copying.step(piece)?;
         moving.note(&progress);

@@ -1,4 +1,4 @@
-//! The broker as its handlers see it: who it is, what it knows of the cluster, and the parts that do the work.
+//! The broker state shared by the handlers: its identity, its view of the cluster and its components.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -27,12 +27,12 @@ use crate::recovered::Recovered;
 use crate::scrubber::{DamageFigures, Scrubber};
 use crate::validation::BatchValidator;
 
-/// How long the controller may take to create a topic that a client has asked about.
+/// The timeout for automatic topic creation.
 const CREATION_WAIT_MS: i32 = 30_000;
-/// How long a client's request is held back for a topic that was created on its behalf to show here.
+/// The maximum time that a request waits for an automatically created topic to appear on this broker.
 const CREATION_FOLLOW_WAIT: Duration = Duration::from_secs(5);
 
-/// One moment of the cluster.
+/// A snapshot of the cluster metadata.
 #[derive(Clone, Default)]
 pub struct View {
     pub image: Arc<Image>,
@@ -49,13 +49,13 @@ impl View {
             .filter(|registration| !registration.fenced)
     }
 
-    /// Whether what a broker has of a partition lies in a directory of its that works.
+    /// Whether a broker's replica of a partition is in an online log directory.
     pub(crate) fn has_online_replica(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
         let directory = partition.directory_of(broker);
         self.image.cluster.has_online_directory(broker, directory)
     }
 
-    /// Whether that incarnation of a broker is unfenced. Its own logs are open where it shows this to itself.
+    /// Whether this incarnation of a broker is unfenced. Once a broker sees itself unfenced, its logs are open.
     pub(crate) fn shows(&self, id: BrokerId, epoch: i64) -> bool {
         self.live_broker(id)
             .is_some_and(|registration| registration.epoch.get() == epoch)
@@ -69,11 +69,11 @@ impl View {
     }
 }
 
-/// What a broker is made of.
+/// The dependencies of a broker.
 pub struct BrokerParts {
     pub cluster_id: String,
     pub clock: Clock,
-    /// What the configuration file, the environment and the command line say.
+    /// The values from the configuration file, the environment and the command line.
     pub static_configs: Configs,
     pub settings: BrokerSettings,
     pub controller: ControllerClient,
@@ -95,7 +95,7 @@ pub struct Broker {
     producer_ids: ProducerIds,
     recovered: Recovered,
     assignments: Assignments,
-    /// Segments that retention leaves because of times in the future, when it ran last.
+    /// The number of segments that the last retention check kept because of future timestamps.
     future_segments: AtomicU64,
     cleaner: Cleaner,
     scrubber: Scrubber,
@@ -204,7 +204,7 @@ impl Broker {
         &self.scrubber
     }
 
-    /// What of the logs is damaged, and how far that was looked for.
+    /// Returns the corruption and scrubber metrics.
     #[must_use]
     pub fn damage_figures(&self) -> DamageFigures {
         self.scrubber.figures(self)
@@ -214,39 +214,39 @@ impl Broker {
         &self.future_segments
     }
 
-    /// How retention stands with clocks: the segments that it leaves because of times in the future, and by how much this
-    /// machine's clock is ahead of what is believed of it.
+    /// Returns the number of segments retained because of future timestamps, and how far the wall clock is ahead of the
+    /// trusted time.
     #[must_use]
     pub fn retention_figures(&self) -> (u64, Duration) {
         (self.future_segments.load(Ordering::Relaxed), self.clock.doubted())
     }
 
-    /// What the disks of the log directories have done since the node started.
+    /// Returns the disk metrics of the log directories since the node started.
     #[must_use]
     pub fn directory_figures(&self) -> DirectoryFigures {
         self.directories.figures()
     }
 
-    /// How many partitions are led here and not served, because their logs are not open.
+    /// Returns the number of partitions that this broker leads but cannot serve because their logs are not open.
     #[must_use]
     pub fn unopened_partitions(&self) -> usize {
         self.partitions.unopened().len()
     }
 
-    /// What compaction has done since the node started.
+    /// Returns the compaction metrics since the node started.
     #[must_use]
     pub fn cleaner_figures(&self) -> CleanerFigures {
         self.cleaner.figures(self)
     }
 
-    /// How far each partition of a topic that this node leads is compacted; those that are not compacted are left out.
-    /// May wait for the disk.
+    /// Returns the compaction progress of each partition of a topic that this node leads. Partitions without compaction
+    /// are omitted. May block on the disk.
     #[must_use]
     pub fn compaction(&self, topic: &TopicName) -> BTreeMap<PartitionIndex, CompactionProgress> {
         self.cleaner.progress(self, topic)
     }
 
-    /// The features that this node can live with: name, least and greatest level.
+    /// Returns the name, minimum level and maximum level of each supported feature.
     pub(crate) fn supported_features(&self) -> &'static [(&'static str, i16, i16)] {
         &FeaturesImage::SUPPORTED
     }
@@ -268,24 +268,24 @@ impl Broker {
         self.view.send_replace(view);
     }
 
-    /// The view as it changes.
+    /// Subscribes to changes of the view.
     pub(crate) fn views(&self) -> watch::Receiver<View> {
         self.view.subscribe()
     }
 
-    /// The greatest metadata offset that this broker has applied; -1 before the first.
+    /// The highest metadata offset that this broker has applied, or -1 if there is none.
     pub(crate) fn metadata_offset(&self) -> i64 {
         self.view.borrow().image.end_offset.get() - 1
     }
 
-    /// Waits until the view is as wished, at most `wait`.
+    /// Waits up to `wait` for the view to satisfy the condition.
     pub(crate) async fn await_view(&self, wait: Duration, wished: impl Fn(&View) -> bool) {
         let mut views = self.view.subscribe();
         let reached = async { views.wait_for(|view| wished(view)).await.is_ok() };
         if tokio::time::timeout(wait, reached).await.is_err() {
             warn!(
                 wait_ms = wait.as_millis(),
-                "this broker has not followed the controller in time"
+                "timed out waiting for this broker to apply a metadata change"
             );
         }
     }
@@ -303,12 +303,12 @@ impl Broker {
         }
     }
 
-    /// What holds for a topic with these overrides.
+    /// Returns the effective settings of a topic with these overrides.
     pub(crate) fn topic_settings(&self, overrides: &BTreeMap<Text, Text>) -> TopicSettings {
         TopicSettings::resolve(&texts(overrides), &self.settings.load())
     }
 
-    /// Unlinks what is no longer part of a log of `topic`, after its `file.delete.delay.ms`.
+    /// Schedules files removed from a log of `topic` to be unlinked after its `file.delete.delay.ms`.
     pub(crate) fn unlink_later(&self, topic: &TopicName, files: Vec<PathBuf>) {
         let image = self.view().image;
         let settings = self.topic_settings(image.configs.of(&ConfigResource::topic(topic.as_str())));
@@ -316,7 +316,7 @@ impl Broker {
         self.directories.unlink_at(due, files);
     }
 
-    /// What [`Broker::next_producer_id`] is not to give out.
+    /// Returns the allocator, which tracks the ids that [`Broker::next_producer_id`] must skip.
     pub(crate) fn producer_ids(&self) -> &ProducerIds {
         &self.producer_ids
     }
@@ -327,13 +327,13 @@ impl Broker {
             .await
     }
 
-    /// Asks the controller for topics that clients have asked about; what comes of it shows when they ask again.
+    /// Asks the controller to create missing topics. Clients see the result when they retry.
     pub(crate) async fn create_missing_topics(&self, names: Vec<TopicName>) {
         self.create_topics(names.iter().map(|name| with_defaults(name.as_str())).collect())
             .await;
     }
 
-    /// Asks the controller for the topic of the groups, and waits until this broker has it.
+    /// Asks the controller to create the offsets topic and waits until it appears on this broker.
     pub(crate) async fn create_offsets_topic(&self) {
         if !self.create_topics(vec![with_defaults(OFFSETS_TOPIC)]).await {
             return;
@@ -345,7 +345,7 @@ impl Broker {
         self.await_view(CREATION_FOLLOW_WAIT, led).await;
     }
 
-    /// Whether all of them are there now, or will be as soon as this broker hears of it.
+    /// Creates topics. Returns whether all of them now exist on the controller.
     async fn create_topics(&self, topics: Vec<CreatableTopic>) -> bool {
         let request = CreateTopicsRequest {
             topics,
@@ -358,7 +358,7 @@ impl Broker {
                     info!(
                         topic = &*topic.name,
                         code = topic.error_code,
-                        "topic asked for on demand"
+                        "automatic topic creation requested"
                     );
                 }
                 let created = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
@@ -366,7 +366,7 @@ impl Broker {
             }
             Ok(_) => false,
             Err(error) => {
-                warn!(%error, "topics not created on demand");
+                warn!(%error, "automatic topic creation failed");
                 false
             }
         }
@@ -383,7 +383,7 @@ fn with_defaults(name: &str) -> CreatableTopic {
     }
 }
 
-/// A resource's values as the table of keys takes them.
+/// Converts a resource's configuration to the form that the key table uses.
 pub(crate) fn texts(values: &BTreeMap<Text, Text>) -> Configs {
     values
         .iter()

@@ -1,7 +1,7 @@
-//! The partitions that this node stores: by topic name and by topic id.
+//! The partitions stored on this node, indexed by topic name and topic id.
 //!
-//! Nothing here sees a request. Look-ups are many and changes few, so the map is behind a read-write lock that is never
-//! held across anything slow.
+//! This module does not handle requests. Lookups are frequent and changes are rare, so the map uses a read-write lock.
+//! The lock is never held during slow operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -18,10 +18,10 @@ mod partition;
 pub(crate) use fetch_wait::FetchWait;
 pub(crate) use flusher::Flusher;
 pub use loading::{DirectoryFigures, LogDirectories, LogDirectoriesError};
-pub(crate) use loading::{DirectoryState, FailedDirectory, FutureState, MoveEnd, Placement, WantedMove, shown};
+pub(crate) use loading::{DirectoryState, FailedDirectory, FutureState, MoveError, Placement, RequestedMove, shown};
 pub(crate) use partition::{Committed, FoundOffset, Partition, PartitionParts, Slice};
 
-/// What a log directory's disk is to the broker.
+/// The disk type of a log directory.
 pub type LogDisk = storage::GuardedDisk<storage::RealDisk>;
 
 /// The partitions of one topic.
@@ -34,8 +34,8 @@ struct Topic {
 struct Topics {
     by_name: BTreeMap<TopicName, Topic>,
     names: BTreeMap<Uuid, TopicName>,
-    /// Led by this node, but the disk did not let it open their logs: on a full one, say. Tried again now and then. And those
-    /// that nobody leads because their directory is offline.
+    /// Partitions that this node leads but could not open, for example on a full disk. They are retried periodically.
+    /// Also includes partitions that are leaderless because their directory is offline.
     unopened: BTreeSet<(Uuid, PartitionIndex)>,
 }
 
@@ -69,14 +69,14 @@ pub(crate) struct Partitions {
 
 impl Partitions {
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION where this node has no such partition, KAFKA_STORAGE_ERROR where it could not open it.
+    /// UNKNOWN_TOPIC_OR_PARTITION if this node has no such partition. KAFKA_STORAGE_ERROR if it could not open the log.
     pub(crate) fn by_name(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, Refusal> {
         let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
         topics.find(topics.by_name.get(topic), partition)
     }
 
     /// # Errors
-    /// As [`Partitions::by_name`]; UNKNOWN_TOPIC_ID where no topic has the id.
+    /// The errors of [`Partitions::by_name`], or UNKNOWN_TOPIC_ID if no topic has the id.
     pub(crate) fn by_id(&self, topic: Uuid, partition: i32) -> Result<Arc<Partition>, Refusal> {
         let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
         let name = topics.names.get(&topic).ok_or(ErrorCode::UnknownTopicId)?;
@@ -90,14 +90,14 @@ impl Partitions {
         topics.topic(name, id).partitions.insert(partition.index(), partition);
     }
 
-    /// The log of a partition that this node leads could not be opened.
+    /// Records that the log of a partition could not be opened.
     pub(crate) fn note_unopened(&self, topic: &TopicName, id: Uuid, index: PartitionIndex) {
         let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
         topics.topic(topic.clone(), id);
         topics.unopened.insert((id, index));
     }
 
-    /// It is not this node's to open any more.
+    /// Stops retrying a partition that this node no longer leads.
     pub(crate) fn forget_unopened(&self, id: Uuid, index: PartitionIndex) {
         let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
         topics.unopened.remove(&(id, index));
@@ -113,7 +113,7 @@ impl Partitions {
         !topics.unopened.is_empty()
     }
 
-    /// Takes a topic out; its partitions live on for as long as somebody holds them.
+    /// Removes a topic. Its partitions stay alive while references to them exist.
     pub(crate) fn remove_topic(&self, id: Uuid) -> Vec<Arc<Partition>> {
         let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
         topics.unopened.retain(|(topic, _)| *topic != id);

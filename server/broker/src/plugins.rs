@@ -1,11 +1,11 @@
-//! The plugins of this node: which modules and deployments the cluster has, and the tasks that run them.
+//! The plugin runtime of this node: the cluster's modules and deployments, and the tasks that run them.
 //!
 //! ```text
-//! __millstream_plugins ──► follower ──► modules: files, loaded where something uses them ─┐
-//! __millstream_deployments ──► follower ──► deployments ──► stream_tasks: supervisor ──► a task a partition
+//! __millstream_plugins ──► follower ──► modules: files, loaded while in use ──────────────┐
+//! __millstream_deployments ──► follower ──► deployments ──► stream_tasks: supervisor ──► one task per partition
 //! ```
-//! Always: what shows here has been read from the two topics; nothing else changes it. Nothing of this costs more than two
-//! waiting futures before the topics exist.
+//! All state comes from these two topics, and nothing else changes it. Until the topics exist, the only cost is two
+//! idle futures.
 
 mod check;
 mod deployments;
@@ -39,21 +39,21 @@ use running::NodePlugins;
 
 /// How long tasks may take to finish their step when the node stops.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
-/// Below the data directory: the modules as they were uploaded.
+/// The subdirectory of the data directory for uploaded modules.
 const MODULES_FOLDER: &str = "modules";
-/// Below the data directory: the local stores of tasks.
+/// The subdirectory of the data directory for the local stores of tasks.
 const STORES_FOLDER: &str = "stores";
 
-/// What a node's plugins are made of.
+/// The dependencies of the plugin runtime.
 pub struct PluginsParts {
-    /// In process: what concerns this node reaches its dispatch.
+    /// An in-process client. Requests for this node go directly to its dispatcher.
     pub client: Client,
     pub host: Arc<dyn Host>,
-    /// Where the node keeps its data: modules and local stores are folders in it.
+    /// The node's data directory, which contains the modules and local stores.
     pub data_directory: PathBuf,
 }
 
-/// The plugins of a node that runs.
+/// The plugin runtime of a running node.
 pub struct Plugins {
     running: Arc<NodePlugins>,
     followers: JoinSet<()>,
@@ -61,7 +61,7 @@ pub struct Plugins {
 }
 
 impl Plugins {
-    /// Begins to follow the topics of modules and deployments.
+    /// Starts following the module and deployment topics.
     #[must_use]
     pub fn start(broker: &Arc<Broker>, parts: PluginsParts) -> Self {
         let PluginsParts {
@@ -110,13 +110,14 @@ impl Plugins {
         }
     }
 
-    /// For those who show the plugins to users.
+    /// Returns the interface that the HTTP API uses to query plugins.
     #[must_use]
     pub fn running(&self) -> Arc<dyn RunningPlugins> {
         self.running.clone()
     }
 
-    /// Lets every task finish its step; who takes too long is cut off, and goes on from its last commit at the next start.
+    /// Lets every task finish its step. A task that takes too long is aborted and resumes from its last commit at the
+    /// next startup.
     pub async fn stop(mut self) {
         self.followers.shutdown().await;
         self.supervisor.stop(STOP_WAIT_MAX).await;

@@ -1,7 +1,8 @@
-//! Producer ids, drawn from a block that the controller has given to this broker (KIP-730).
+//! Allocates producer ids from blocks that the controller assigns to this broker (KIP-730).
 //!
-//! A metadata log that was replaced by an older copy gives blocks out a second time. An id that this broker's logs know would
-//! have its first batches taken for repeated ones, and acknowledged unwritten: such ids are passed over.
+//! If the metadata log is replaced by an older copy, the controller assigns blocks a second time. The first batches of
+//! a reused id would be treated as duplicates and acknowledged without being written. Ids that appear in this broker's
+//! logs are therefore skipped.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -13,14 +14,14 @@ use tracing::warn;
 
 use crate::controller_client::ControllerClient;
 
-/// So many ids are passed over at most. One further up was not given out but made up by a client.
+/// The maximum number of ids to skip. An id further ahead was invented by a client, not allocated.
 const IDS_PASSED_MAX: i64 = 1_000_000;
 
-/// What is left of the present block.
+/// The unused ids of the current block.
 #[derive(Default)]
 pub(crate) struct ProducerIds {
     block: Mutex<Block>,
-    /// Above all ids of the logs here.
+    /// An id higher than all ids in the local logs.
     unused_from: AtomicI64,
 }
 
@@ -31,13 +32,13 @@ struct Block {
 }
 
 impl ProducerIds {
-    /// Notes an id that a log knows.
+    /// Records an id that appears in a log.
     pub(crate) fn note_used(&self, id: ProducerId) {
         self.unused_from
             .fetch_max(id.get().saturating_add(1), Ordering::Relaxed);
     }
 
-    /// The next id; fetches a block where the present one is used up, and lets other callers wait meanwhile.
+    /// Returns the next id. If the block is exhausted, fetches a new one while other callers wait.
     pub(crate) async fn next(
         &self,
         controller: &ControllerClient,
@@ -52,7 +53,7 @@ impl ProducerIds {
                     let first = block.next;
                     warn!(
                         first,
-                        "the logs know producer ids that the controller gives out anew: passed over"
+                        "the controller allocated producer ids that already appear in the logs; skipping them"
                     );
                 }
             }
@@ -81,7 +82,7 @@ async fn fetch(controller: &ControllerClient, broker_id: i32, broker_epoch: i64)
         Ok(Response::AllocateProducerIds(response)) => response,
         Ok(_) => return Err(ErrorCode::UnknownServerError),
         Err(error) => {
-            warn!(%error, "no block of producer ids from the controller");
+            warn!(%error, "cannot request a producer id block from the controller");
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
     };
@@ -91,7 +92,7 @@ async fn fetch(controller: &ControllerClient, broker_id: i32, broker_epoch: i64)
             left: response.producer_id_len,
         }),
         code => {
-            warn!(?code, "the controller gave no block of producer ids");
+            warn!(?code, "the controller did not allocate a producer id block");
             Err(ErrorCode::CoordinatorLoadInProgress)
         }
     }
@@ -109,7 +110,7 @@ mod tests {
 
     const BLOCK: i32 = 10;
 
-    /// Gives out ids from 0 on.
+    /// Allocates ids starting at 0.
     #[derive(Default)]
     struct Controller(AtomicI64);
 
@@ -141,7 +142,7 @@ mod tests {
         assert_eq!(next().await, 5);
         ids.note_used(ProducerId::from_wire(34).unwrap());
         assert_eq!((next().await, next().await), (35, 36));
-        // Made up by a client.
+        // An id invented by a client.
         ids.note_used(ProducerId::from_wire(i64::MAX).unwrap());
         assert_eq!(next().await, 37);
     }

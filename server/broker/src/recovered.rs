@@ -1,8 +1,8 @@
-//! Tells the controller that a partition which it had elected uncleanly is back to normal (KIP-704): its leader here has
-//! opened the log and synced what it found.
+//! Reports to the controller that a partition has recovered from an unclean election (KIP-704). At that point the
+//! leader has opened and synced the log.
 //!
-//! A partition is told of once for each leadership. Where the controller has moved on meanwhile its answer is let be: the
-//! change is on its way to this broker and brings the partition here again, if it still has to be told of.
+//! A partition is reported once per leadership. An error caused by newer controller state is ignored: the metadata
+//! change will reach this broker and queue the partition again if necessary.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,22 +19,22 @@ use tracing::{info, warn};
 
 use crate::node::Broker;
 
-/// How long to wait before the controller is asked again.
+/// The delay before a request to the controller is retried.
 const RETRY_WAIT: Duration = Duration::from_secs(1);
-/// Partitions of one request.
+/// The maximum number of partitions per request.
 const PARTITIONS_MAX: usize = 1000;
 
-type Place = (TopicId, PartitionIndex);
+type PartitionKey = (TopicId, PartitionIndex);
 
-/// The partitions that are still to be told of; no more than this broker leads.
+/// The partitions not yet reported. Bounded by the number of partitions that this broker leads.
 #[derive(Default)]
 pub(crate) struct Recovered {
-    pending: Mutex<BTreeSet<Place>>,
+    pending: Mutex<BTreeSet<PartitionKey>>,
     something: Notify,
 }
 
 impl Recovered {
-    pub(crate) fn add(&self, places: impl IntoIterator<Item = Place>) {
+    pub(crate) fn add(&self, places: impl IntoIterator<Item = PartitionKey>) {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         pending.extend(places);
         if !pending.is_empty() {
@@ -42,7 +42,7 @@ impl Recovered {
         }
     }
 
-    fn take(&self) -> Vec<Place> {
+    fn take(&self) -> Vec<PartitionKey> {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         let next = pending.iter().nth(PARTITIONS_MAX).copied();
         let rest = next.map(|next| pending.split_off(&next)).unwrap_or_default();
@@ -50,8 +50,8 @@ impl Recovered {
     }
 }
 
-/// Tells the controller for as long as the task lives. One request is under way at a time.
-pub(crate) async fn keep_telling(broker: Arc<Broker>) {
+/// Reports partitions until the task is aborted, with one request in flight at a time.
+pub(crate) async fn report_to_controller(broker: Arc<Broker>) {
     loop {
         let places = broker.recovered().take();
         if places.is_empty() {
@@ -63,10 +63,10 @@ pub(crate) async fn keep_telling(broker: Arc<Broker>) {
             continue;
         };
         let again = match broker.controller().call(Request::from(request)).await {
-            Ok(Response::AlterPartition(response)) => refused_for_now(&response, &places),
+            Ok(Response::AlterPartition(response)) => partitions_to_retry(&response, &places),
             Ok(_) => places,
             Err(error) => {
-                warn!(%error, partitions = places.len(), "the controller was not told what has recovered");
+                warn!(%error, partitions = places.len(), "cannot report recovered partitions to the controller");
                 places
             }
         };
@@ -77,8 +77,13 @@ pub(crate) async fn keep_telling(broker: Arc<Broker>) {
     }
 }
 
-/// `None` where nothing of it has to be told any more.
-fn request(broker: BrokerId, broker_epoch: i64, image: &Image, places: &[Place]) -> Option<AlterPartitionRequest> {
+/// Builds the request. Returns `None` if no partition still needs to be reported.
+fn request(
+    broker: BrokerId,
+    broker_epoch: i64,
+    image: &Image,
+    places: &[PartitionKey],
+) -> Option<AlterPartitionRequest> {
     let mut topics: Vec<TopicData> = Vec::new();
     for (topic_id, index) in places {
         let partition = image
@@ -120,12 +125,12 @@ fn request(broker: BrokerId, broker_epoch: i64, image: &Image, places: &[Place])
     })
 }
 
-/// Those of `places` that the controller may take yet without a change of theirs.
-fn refused_for_now(response: &AlterPartitionResponse, places: &[Place]) -> Vec<Place> {
+/// Returns the partitions that failed with a retriable error.
+fn partitions_to_retry(response: &AlterPartitionResponse, places: &[PartitionKey]) -> Vec<PartitionKey> {
     if response.error_code != ErrorCode::None.code() {
         warn!(
             code = response.error_code,
-            "the controller does not take what has recovered"
+            "the controller rejected the report of recovered partitions"
         );
         return places.to_vec();
     }
@@ -136,10 +141,14 @@ fn refused_for_now(response: &AlterPartitionResponse, places: &[Place]) -> Vec<P
                 continue;
             };
             match ErrorCode::from_code(partition.error_code) {
-                Some(ErrorCode::None) => info!(topic_id = %topic.topic_id, partition = %index, "has recovered"),
-                // Another controller knows of more, or this broker is fenced for a while.
+                Some(ErrorCode::None) => {
+                    info!(topic_id = %topic.topic_id, partition = %index, "partition has recovered from an unclean election")
+                }
+                // The active controller has changed, or this broker is temporarily fenced.
                 Some(ErrorCode::NotController | ErrorCode::IneligibleReplica) => again.push((topic.topic_id, index)),
-                code => info!(topic_id = %topic.topic_id, partition = %index, ?code, "recovery not taken"),
+                code => {
+                    info!(topic_id = %topic.topic_id, partition = %index, ?code, "the controller rejected the partition's recovery report")
+                }
             }
         }
     }

@@ -1,4 +1,4 @@
-//! A broker from start to stop.
+//! Broker startup and shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,31 +22,31 @@ use crate::{cleaner, mover, scrubber};
 /// How often logs that could not be opened are tried again.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// One step of the metadata log, in order.
+/// One update from the metadata log. Updates arrive in order.
 pub type MetadataUpdate = (Arc<Delta>, Arc<Image>);
 
-/// Why a broker does not start.
+/// The reason why a broker cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
     Registration(#[from] RegistrationError),
     #[error("{0}")]
-    CannotGoOn(String),
+    Fatal(String),
 }
 
 /// A broker that is part of its cluster.
 pub struct RunningBroker {
     broker: Arc<Broker>,
     tasks: JoinSet<()>,
-    /// Says why the node can serve no longer: its log directories are gone, or the metadata log has ended.
+    /// The reason for a fatal failure: the log directories failed, or the metadata stream ended.
     failed: watch::Receiver<Option<String>>,
 }
 
-/// Registers, follows the metadata log and returns when the controller has lifted the fence and this node has followed that:
-/// its logs are open then, and clients can be served. The first that asks sees a cluster with a broker in it.
+/// Registers the broker and follows the metadata log. Returns when the broker sees itself unfenced. Its logs are then
+/// open, and the first client sees a cluster with a live broker.
 ///
 /// # Errors
-/// If the controller refuses the broker, or the metadata log ends meanwhile.
+/// If the controller rejects the broker, or the metadata stream ends during startup.
 pub async fn start(
     parts: BrokerParts,
     registration: Registration,
@@ -61,28 +61,28 @@ pub async fn start(
     broker.set_epoch(epoch);
     tokio::select! {
         () = lifecycle::catch_up(&broker) => {}
-        why = why_failed(&mut failed) => return Err(StartError::CannotGoOn(why)),
+        why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
     let strays = broker.clone();
     let _ = tokio::task::spawn_blocking(move || housekeeping::set_strays_aside(&strays)).await;
     tasks.spawn(broker.flusher().clone().run());
-    tasks.spawn(lifecycle::keep_beating(broker.clone()));
-    tasks.spawn(recovered::keep_telling(broker.clone()));
-    tasks.spawn(assignments::keep_telling(broker.clone()));
+    tasks.spawn(lifecycle::send_heartbeats(broker.clone()));
+    tasks.spawn(recovered::report_to_controller(broker.clone()));
+    tasks.spawn(assignments::report_to_controller(broker.clone()));
     housekeeping::spawn(&broker, &mut tasks);
     cleaner::start(&broker);
     scrubber::start(&broker);
     let mut views = broker.views();
     tokio::select! {
         shown = views.wait_for(|view| view.shows(broker.id(), epoch)) => drop(shown),
-        why = why_failed(&mut failed) => return Err(StartError::CannotGoOn(why)),
+        why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
     mover::start(&broker);
     info!(broker_id = %broker.id(), broker_epoch = epoch, "broker is running");
     Ok(RunningBroker { broker, tasks, failed })
 }
 
-/// Takes in the metadata log step by step, and between the steps opens what could not be opened before.
+/// Applies metadata updates in order. Between updates, retries the logs that failed to open.
 async fn follow(broker: Arc<Broker>, mut updates: mpsc::Receiver<MetadataUpdate>, fail: watch::Sender<Option<String>>) {
     let mut reopen = interval(REOPEN_INTERVAL);
     reopen.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -102,15 +102,15 @@ async fn follow(broker: Arc<Broker>, mut updates: mpsc::Receiver<MetadataUpdate>
             None => metadata_listener::open_unopened(&broker, attempt),
         });
         if let Err(error) = applied.await {
-            warn!(%error, "the metadata log cannot be followed any further");
+            warn!(%error, "cannot apply further metadata updates");
             break;
         }
     }
-    let why = "the metadata log cannot be followed any further".to_owned();
+    let why = "cannot apply further metadata updates".to_owned();
     fail.send_if_modified(|known| known.is_none().then(|| *known = Some(why)).is_some());
 }
 
-/// Returns when there is a reason.
+/// Waits for a fatal failure and returns its reason.
 async fn why_failed(failed: &mut watch::Receiver<Option<String>>) -> String {
     match failed.wait_for(Option::is_some).await {
         Ok(why) => why.clone().unwrap_or_default(),
@@ -124,20 +124,20 @@ impl RunningBroker {
         &self.broker
     }
 
-    /// Returns when the broker cannot go on, and why.
+    /// Waits for a fatal failure and returns its reason.
     pub async fn failed(&self) -> String {
         why_failed(&mut self.failed.clone()).await
     }
 
-    /// Asks the controller for leave to go. Clients may still be served meanwhile.
+    /// Requests a controlled shutdown. Clients may still be served in the meantime.
     pub async fn leave(&self) {
         lifecycle::leave(&self.broker).await;
     }
 
-    /// Closes every log in good order; gives the epoch under which that was done. Clients must not be served any more.
+    /// Closes all logs cleanly and returns the broker epoch. Stop serving clients first.
     ///
     /// # Errors
-    /// If a log could not be closed so: the directories must not be marked as clean then.
+    /// If a log cannot be closed cleanly. The directories must then not be marked as clean.
     pub async fn stop(mut self) -> Result<i64, LogDirectoriesError> {
         self.tasks.shutdown().await;
         let cleaning = self.broker.clone();

@@ -1,10 +1,11 @@
-//! Reads all logs through, again and again, in search of damage that nobody has come upon yet.
+//! The scrubber reads all logs repeatedly to find undetected corruption.
 //!
-//! - One thread, at `millstream.log.scrub.bytes.per.second`; what it finds is quarantined by storage.
-//! - A round goes over all partitions, segment by segment, and the next begins no sooner than a while after it. A node that
-//!   starts anew begins anew, when it has opened the logs that it leads: a round over the first few would leave the others
-//!   for a whole pause.
-//! - The thread ends before the logs are closed.
+//! - One thread reads at `millstream.log.scrub.bytes.per.second`. The storage layer quarantines the corruption it
+//!   finds.
+//! - A round covers all partitions, segment by segment, and is followed by a pause.
+//! - After a restart, scrubbing starts over once all led logs are open. An earlier round would leave the remaining logs
+//!   unchecked for a whole pause.
+//! - The thread stops before the logs are closed.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -19,14 +20,14 @@ use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::Partition;
 
-/// The least time from the end of a round to the next.
+/// The minimum time between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_secs(3600);
-/// Bytes between two waits.
+/// The bytes read between two throttling pauses.
 const PACE_BYTES: usize = 256 << 10;
-/// Before it is looked again whether the logs are open and there is anything to read.
+/// The delay before checking again whether there are open logs to read.
 const EMPTY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The thread and what it has done.
+/// The scrubber thread and its counters.
 pub(crate) struct Scrubber {
     thread: Background,
     bytes: AtomicU64,
@@ -45,24 +46,24 @@ impl Default for Scrubber {
     }
 }
 
-/// What of the logs is damaged, and how far that was looked for.
+/// Corruption and scrubber metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct DamageFigures {
     pub ranges: usize,
     pub partitions: usize,
     pub scrubbed_bytes: u64,
     pub scrub_rounds: u64,
-    /// Segments with damage that only the search came upon.
+    /// The segments in which the scrubber found previously unknown corruption.
     pub scrub_found: u64,
 }
 
-/// Starts the thread, where a rate is set.
+/// Starts the thread if a rate is configured.
 pub(crate) fn start(broker: &Arc<Broker>) {
     let Some(rate) = broker.settings().log.scrub_bytes_per_second else {
         return;
     };
     broker.scrubber().thread.start(broker, move |broker| {
-        // As retention does: a node that has just started has its hands free.
+        // Like retention, scrubbing is delayed after startup.
         let mut pause = broker.settings().log.initial_task_delay;
         while !broker.scrubber().thread.pause(pause) {
             pause = if broker.view().shows(broker.id(), broker.epoch()) && round(broker, rate) {
@@ -92,13 +93,13 @@ impl Scrubber {
         }
     }
 
-    /// Ends the thread, in the middle of a segment if need be, and waits for that.
+    /// Stops and joins the thread, interrupting the current segment.
     pub(crate) fn stop(&self) {
         self.thread.stop();
     }
 }
 
-/// Goes over all partitions once; false if there was nothing to read.
+/// Scrubs all partitions once. Returns false if there was nothing to read.
 fn round(broker: &Arc<Broker>, rate: u64) -> bool {
     let scrubber = broker.scrubber();
     let (mut unpaid, mut has_read) = (0, false);
@@ -116,7 +117,7 @@ fn round(broker: &Arc<Broker>, rate: u64) -> bool {
     has_read
 }
 
-/// Checks the next segment of a partition; where the one behind it begins, `None` if there is none.
+/// Checks the next segment of a partition. Returns the offset to continue from, or `None` if no segment is left.
 fn step(broker: &Broker, partition: &Partition, from: Offset, rate: u64, unpaid: &mut usize) -> Option<Offset> {
     if partition.is_offline() {
         return None;
@@ -142,7 +143,7 @@ fn step(broker: &Broker, partition: &Partition, from: Offset, rate: u64, unpaid:
             Some(scrubbed.next)
         }
         Err(error) => {
-            warn!(topic = %partition.topic(), partition = %partition.index(), error = describe(&error), "log not scrubbed");
+            warn!(topic = %partition.topic(), partition = %partition.index(), error = describe(&error), "cannot scrub the log");
             None
         }
     }

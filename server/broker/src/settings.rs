@@ -1,4 +1,4 @@
-//! From the table of keys to what the parts of a broker go by.
+//! Converts broker and topic settings to the options of the broker's components.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ pub(crate) fn group_config(settings: &BrokerSettings) -> GroupConfig {
     }
 }
 
-/// `jitter` is a draw from 0 up to 1: how much of `segment.jitter.ms` a partition rolls earlier, so that those that
-/// were created together do not roll together.
+/// `jitter`, in `0.0..1.0`, is the fraction of `segment.jitter.ms` by which the partition rolls early. It keeps
+/// partitions that were created together from rolling at the same time.
 pub(crate) fn log_options(topic: &TopicSettings, broker: &BrokerSettings, jitter: f64) -> LogOptions {
     LogOptions {
         segment_size_bytes: topic.segment_bytes,
@@ -62,7 +62,7 @@ pub(crate) fn log_options(topic: &TopicSettings, broker: &BrokerSettings, jitter
     }
 }
 
-/// A compacted topic's segment is left early enough for its records not to pass `max.compaction.lag.ms`.
+/// A compacted topic rolls its segments early enough to meet `max.compaction.lag.ms`.
 fn segment_ms(topic: &TopicSettings) -> i64 {
     let lag = topic.max_compaction_lag.filter(|_| topic.cleanup_policy.compact);
     millis(lag.map_or(topic.segment, |lag| lag.min(topic.segment)))

@@ -1,16 +1,16 @@
-//! The windowed processors' tasks: one for each partition of a processor's input that this node leads.
+//! The tasks of windowed processors. There is one task for each input partition that this node leads.
 //!
 //! ```text
-//! supervisor: what is deployed × what this node leads ──► starts, pauses and stops runs
+//! supervisor: deployments × partitions led by this node ──► starts, pauses and stops runs
 //! run:        restore ──► fetch ──► rows ──► streams::Task (off the async threads) ──► effects
 //!                ▲                                                                       │
-//!                └── anything that fails ◄── results, dead letters ──► changelog batch ──┘
+//!                └────── any failure ◄────── results, dead letters ──► changelog batch ──┘
 //! ```
 //! Invariants:
-//! - of one partition of a processor at most one run exists: the next starts when the last has ended;
-//! - a step's commits are carried out in order, each results first and changelog last; where one cannot be, the task is
-//!   thrown away and restored;
-//! - nothing that a plugin does ends more than its own task.
+//! - Each partition of a processor has at most one run. The next run starts after the previous one has ended.
+//! - The commits of a step are executed in order, each with the results first and the changelog last. If a commit
+//!   fails, the task is discarded and restored.
+//! - A plugin failure stops only its own task.
 
 mod back_off;
 mod board;

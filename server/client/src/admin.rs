@@ -1,7 +1,7 @@
-//! What operators do: look at the cluster, make and change topics, configurations, offsets and groups.
+//! Admin operations on the cluster, topics, configurations, offsets and groups.
 //!
-//! Each call is one operation with a typed outcome. What may be repeated without harm is repeated while errors may pass;
-//! an unknown topic or group is an answer, not something to wait for.
+//! Each call performs one operation and returns a typed result. Operations that are safe to repeat are retried on
+//! transient errors. An unknown topic or group fails immediately.
 
 mod cluster;
 mod configs;
@@ -26,7 +26,7 @@ use protocol::{Request, Response};
 use crate::retry::Retry;
 use crate::{CallContext, Client, Error, Target};
 
-/// Takes the variant out of an answer, or returns the error that the answer is of another kind.
+/// Extracts the expected response variant, or returns an error if the response belongs to another API.
 macro_rules! answer_of {
     ($response:expr, $api:ident) => {
         match $response {
@@ -38,7 +38,7 @@ macro_rules! answer_of {
 pub(crate) use answer_of;
 
 impl Client {
-    /// Calls until an answer comes for which `read` has no error that may pass.
+    /// Sends the request and parses the response with `read`, retrying on transient errors.
     async fn administer<T>(
         &self,
         context: &CallContext,
@@ -50,15 +50,15 @@ impl Client {
         let mut retry = Retry::within(self.options().call_wait_max);
         loop {
             let result = match self.call(context, target.clone(), request.clone()).await {
-                Ok(response) => read(response).inspect_err(|error| self.doubt(&target, error)),
+                Ok(response) => read(response).inspect_err(|error| self.invalidate_route(&target, error)),
                 Err(error) => Err(error),
             };
             match result {
-                Err(error) if may_pass(&error) => {
+                Err(error) if is_transient(&error) => {
                     if !retry.pause().await {
                         return Err(error);
                     }
-                    tracing::debug!(%error, "trying again");
+                    tracing::debug!(%error, "retrying");
                 }
                 done => return done,
             }
@@ -66,7 +66,7 @@ impl Client {
     }
 }
 
-fn may_pass(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     let is_answer = matches!(
         error.code(),
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId | ErrorCode::RequestTimedOut

@@ -1,13 +1,13 @@
-//! Who answers a request, and how it gets there.
+//! Sends a request to the node that is responsible for it.
 //!
 //! ```text
 //!   call(context, target, request)
 //!        │ routing: target → node
-//!        ├── this node ──► its dispatch, as a value, at the greatest version that it serves
-//!        └── another  ──► pool ──► network::Peer, encoded at the greatest common version
+//!        ├── this node ──► its dispatch, unencoded, at the highest version that it supports
+//!        └── another  ──► pool ──► network::Peer, encoded at the highest common version
 //! ```
-//! A call is one attempt. Whoever knows that an operation may be repeated repeats it; a failure here only makes sure that
-//! the next attempt asks again who is responsible.
+//! A call is a single attempt. The caller retries if the operation is safe to repeat. A failure only invalidates the
+//! cached route, so that the next attempt looks it up again.
 
 mod pool;
 #[cfg(test)]
@@ -27,18 +27,18 @@ use crate::Error;
 use crate::routing::Routing;
 use pool::{Lane, Pool};
 
-/// OffsetFetch and OffsetCommit speak of topics by id alone from version 10 on. Those who commit name topics, and a name
-/// stays valid when a topic is deleted and created again.
+/// From version 10, OffsetFetch and OffsetCommit identify topics only by id. This client uses names, which stay valid
+/// when a topic is recreated.
 const OFFSETS_BY_NAME_VERSION_MAX: i16 = 9;
-/// An exchange keeps to its limit by itself and gives up a connection that does not answer; the limit of the whole call
-/// must not forestall it.
+/// Extra time for the overall call timeout. The request's own timeout must fire first, because it discards the
+/// unresponsive connection.
 const LIMIT_SLACK: Duration = Duration::from_millis(100);
 
-/// On whose behalf a call is made.
+/// The identity of the caller.
 #[derive(Clone, Debug)]
 pub struct CallContext {
     pub principal: Principal,
-    /// Where the one behind the call sits, for the node's log; the loopback address where nobody does.
+    /// The caller's address, for the node's log. Internal callers use the loopback address.
     pub client_address: SocketAddr,
 }
 
@@ -57,17 +57,17 @@ impl CallContext {
     }
 }
 
-/// How a client behaves.
+/// Client settings.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What nodes log and count calls under.
+    /// The client id shown in node logs and metrics.
     pub client_id: String,
-    /// The listener whose rules and addresses hold for calls in process.
+    /// The listener whose settings and addresses apply to in-process calls.
     pub listener: Arc<str>,
-    /// How long one call may take, not counting a wait that the request itself asks for; and how long an operation goes
-    /// on trying.
+    /// The timeout of one call, excluding any wait that the request specifies. Also limits how long an operation is
+    /// retried.
     pub call_wait_max: Duration,
-    /// How old the knowledge of topics and brokers may get (`metadata.max.age.ms`).
+    /// The maximum age of cached metadata (`metadata.max.age.ms`).
     pub metadata_age_max: Duration,
 }
 
@@ -82,13 +82,14 @@ impl Default for Options {
     }
 }
 
-/// Whom a request concerns.
+/// The logical destination of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Target {
-    /// Whoever is at hand: this node, or one that can be reached.
+    /// The local node, or any reachable broker.
     AnyBroker,
     Broker(BrokerId),
-    /// Whoever takes requests to the controller. Brokers of a KRaft cluster all do, so in process it is this node.
+    /// A broker that forwards requests to the controller. Every KRaft broker does, so an in-process client uses the
+    /// local node.
     Controller,
     LeaderOf(TopicPartition),
     CoordinatorOf(GroupId),
@@ -100,7 +101,7 @@ struct Local {
     correlation: AtomicI32,
 }
 
-/// Access to a cluster. Clones share connections and knowledge.
+/// A handle to a cluster. Clones share connections and cached metadata.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -114,7 +115,7 @@ struct Inner {
     routing: Routing,
 }
 
-/// Where a call goes.
+/// The resolved destination of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Route {
     Local,
@@ -122,17 +123,17 @@ pub(crate) enum Route {
 }
 
 impl Client {
-    /// A client outside the cluster, which it enters by any of `bootstrap` (`host:port` each).
+    /// Connects to a cluster through any of the `bootstrap` addresses (`host:port`).
     ///
     /// # Errors
-    /// If none of them can be reached.
+    /// If no address is reachable.
     pub async fn connect(bootstrap: &[String], options: Options) -> Result<Self, Error> {
         let client = Client::build(bootstrap.to_vec(), None, options);
         client.any_broker().await?;
         Ok(client)
     }
 
-    /// The client of a node itself: what concerns `broker_id` is handed to `node`.
+    /// Creates a client inside a node. Requests for `broker_id` go directly to `node`.
     #[must_use]
     pub fn in_process(node: Arc<dyn Dispatch>, broker_id: BrokerId, options: Options) -> Self {
         let local = Local {
@@ -170,19 +171,19 @@ impl Client {
         self.inner.local.as_ref().map(|local| local.id)
     }
 
-    /// Sends a request to its target and hands back the answer, whatever that says.
+    /// Sends a request and returns the response without checking its error codes.
     ///
     /// # Errors
-    /// If nobody is responsible, the node cannot be reached or does not serve the request, or the time is over.
+    /// If the target cannot be resolved or reached, the node does not support the request, or the call times out.
     pub async fn call(&self, context: &CallContext, target: Target, request: Request) -> Result<Response, Error> {
         let wait = self.inner.options.call_wait_max + asked_wait(&request);
         self.call_within(context, target, request, wait).await
     }
 
-    /// The same with a limit of the caller's own for the whole of it.
+    /// Like [`Client::call`], with an explicit overall timeout.
     ///
     /// # Errors
-    /// As [`Client::call`].
+    /// See [`Client::call`].
     pub async fn call_within(
         &self,
         context: &CallContext,
@@ -205,14 +206,14 @@ impl Client {
             }),
         };
         if let Err(error) = &result {
-            self.doubt(&target, error);
+            self.invalidate_route(&target, error);
         }
         result
     }
 
-    /// Forgets who was responsible if `error`, an answer's or a call's, speaks against it.
-    pub(crate) fn doubt(&self, target: &Target, error: &Error) {
-        if !error.doubts_routing() {
+    /// Invalidates the cached route to `target` if `error` suggests that it is stale.
+    pub(crate) fn invalidate_route(&self, target: &Target, error: &Error) {
+        if !error.invalidates_route() {
             return;
         }
         match target {
@@ -251,7 +252,7 @@ impl Client {
         Ok(Route::Remote(node.address()))
     }
 
-    /// This node, or the first that can be connected to among those known and those to begin with.
+    /// Returns the local node, or the first reachable address among the known and bootstrap brokers.
     pub(crate) async fn any_broker(&self) -> Result<Route, Error> {
         if self.inner.local.is_some() {
             return Ok(Route::Local);
@@ -275,7 +276,7 @@ impl Client {
         })
     }
 
-    /// One exchange with a node that has been chosen.
+    /// Sends one request on a resolved route.
     pub(crate) async fn exchange(
         &self,
         context: &CallContext,
@@ -285,7 +286,7 @@ impl Client {
     ) -> Result<Response, Error> {
         match (route, &self.inner.local) {
             (Route::Local, Some(local)) => {
-                let what = format!("{:?} in process", request.api_key());
+                let what = format!("in-process {:?} request", request.api_key());
                 let call = local.call(context, &self.inner.options, request);
                 let answer = timeout(wait, call).await;
                 answer.map_err(|_| Error::Timeout { what, waited: wait })?
@@ -333,7 +334,7 @@ impl Local {
     }
 }
 
-/// The greatest version that this crate speaks where that is not the codec's.
+/// The highest API version that this client uses, if lower than the codec's.
 pub(crate) fn version_max(api_key: ApiKey) -> i16 {
     match api_key {
         ApiKey::OffsetFetch | ApiKey::OffsetCommit => OFFSETS_BY_NAME_VERSION_MAX,
@@ -341,7 +342,7 @@ pub(crate) fn version_max(api_key: ApiKey) -> i16 {
     }
 }
 
-/// How long a request lets the node wait before it answers.
+/// How long the request allows the node to delay its response.
 fn asked_wait(request: &Request) -> Duration {
     let asked_ms = match request {
         Request::Fetch(fetch) => fetch.max_wait_ms,
@@ -351,7 +352,7 @@ fn asked_wait(request: &Request) -> Duration {
     Duration::from_millis(u64::try_from(asked_ms).unwrap_or(0))
 }
 
-/// Answers leave a connection in the order of its requests, so one that may take long needs a connection to itself.
+/// Responses on a connection keep the request order, so a request that may block needs its own connection.
 fn lane(request: &Request) -> Lane {
     match request {
         Request::Fetch(fetch) if fetch.max_wait_ms > 0 => Lane::Exclusive,

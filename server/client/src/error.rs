@@ -1,4 +1,4 @@
-//! Why something that was asked for did not happen.
+//! Client errors and their classification.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use model::{BrokerId, ErrorCode, Offset, TopicPartition};
 use network::CallError;
 use protocol::ApiKey;
 
-/// What went wrong with a call or with what is built on calls.
+/// An error from a client operation.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A node answered, and its answer is an error.
+    /// The node returned an error code.
     #[error("{what}: {code}{}", said(message.as_deref()))]
     Refused {
         what: String,
         code: ErrorCode,
-        /// What the node said beside the code.
+        /// The node's error message.
         message: Option<String>,
     },
     #[error("calling broker at {address}")]
@@ -30,26 +30,26 @@ pub enum Error {
         #[source]
         source: Option<CallError>,
     },
-    #[error("this node does not serve {0:?}")]
+    #[error("the node does not support {0:?}")]
     Unsupported(ApiKey),
-    #[error("{what} took longer than {} ms", waited.as_millis())]
+    #[error("{what} timed out after {} ms", waited.as_millis())]
     Timeout { what: String, waited: Duration },
     #[error("broker {0} is not in the cluster's metadata")]
     UnknownBroker(BrokerId),
-    #[error("the answer to {api_key:?} lacks {lacking}")]
+    #[error("the {api_key:?} response is missing {lacking}")]
     MalformedAnswer { api_key: ApiKey, lacking: String },
-    #[error("the node ended the exchange instead of answering {0:?}")]
+    #[error("the node sent no response to {0:?}")]
     Closed(ApiKey),
-    /// Nobody leads the partition and nobody will: the brokers that keep it are there, but its log is not.
+    /// The partition cannot get a leader: its brokers are live, but its log is offline.
     #[error("{partition} has no leader: {}", missing_log(*broker, directories))]
     Offline {
         partition: TopicPartition,
         broker: BrokerId,
-        /// Those of the broker that have failed, if it says.
+        /// The broker's failed log directories, if reported.
         directories: Vec<String>,
     },
-    /// Reading from where no record is and none will be.
-    #[error("offset {offset} of {partition} lies outside its log, which goes from {log_start} to {log_end}")]
+    /// The requested offset is outside the log.
+    #[error("offset {offset} of {partition} is outside the log, which starts at {log_start} and ends at {log_end}")]
     OutOfRange {
         partition: TopicPartition,
         offset: Offset,
@@ -78,12 +78,12 @@ fn missing_log(broker: BrokerId, directories: &[String]) -> String {
         more => format!("one of the log directories {}", more.join(", ")),
     };
     format!(
-        "its log lies in {failed} of broker {broker}, which is offline; it is back once that is repaired and the broker restarted"
+        "its log is in {failed} of broker {broker}, and that directory is offline; repair it and restart the broker"
     )
 }
 
 impl Error {
-    /// An answer's error code as a result: `what` was tried, and it either worked or was refused.
+    /// Converts a response's error code to a result. `what` describes the operation.
     pub(crate) fn check(code: i16, message: Option<&str>, what: impl FnOnce() -> String) -> Result<(), Error> {
         if code == ErrorCode::None.code() {
             return Ok(());
@@ -105,7 +105,7 @@ impl Error {
         }
     }
 
-    /// The protocol's word for what happened: that of the node's answer, or the one that fits best.
+    /// The error code from the response, or the closest match for a client-side error.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -127,7 +127,7 @@ impl Error {
         }
     }
 
-    /// What a node said beside its error code.
+    /// The node's error message, if any.
     #[must_use]
     pub fn message(&self) -> Option<&str> {
         match self {
@@ -136,8 +136,8 @@ impl Error {
         }
     }
 
-    /// Whether the same call may do better in a moment. Kafka calls a corrupt message retriable, for what was damaged on
-    /// its way can be sent again; what is damaged where it is kept stays so.
+    /// Whether a retry may succeed. Kafka marks CORRUPT_MESSAGE as retriable for corruption in transit. It is not
+    /// retriable here, because corruption on disk persists.
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
@@ -164,7 +164,7 @@ impl Error {
         }
     }
 
-    /// Whether the node may have done what it was asked although no answer says so.
+    /// Whether the node may have executed the request despite the error.
     #[must_use]
     pub fn leaves_outcome_open(&self) -> bool {
         match self {
@@ -181,8 +181,8 @@ impl Error {
         }
     }
 
-    /// Whether the routing that led to the node is worth asking for again.
-    pub(crate) fn doubts_routing(&self) -> bool {
+    /// Whether the cached route may be stale.
+    pub(crate) fn invalidates_route(&self) -> bool {
         match self {
             Error::Refused { code, .. } => matches!(
                 code,

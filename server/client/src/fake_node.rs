@@ -1,5 +1,4 @@
-//! A node for tests: a small cluster of one broker in memory, strict where a client could cheat, that can be told to fail
-//! in the middle of things.
+//! An in-memory broker for tests. It checks client requests strictly and supports fault injection.
 
 mod groups;
 mod log;
@@ -29,16 +28,16 @@ use log::Log;
 
 pub(crate) const NODE_ID: i32 = 1;
 
-/// What becomes of the next request of an API instead of its answer.
+/// A fault injected into the next request of an API.
 #[derive(Clone, Debug)]
 pub(crate) enum Fault {
-    /// Refused in each of its parts, and nothing done.
+    /// Returns the error for every item without executing the request.
     Refuse(ErrorCode),
-    /// Done, and then refused all the same.
+    /// Executes the request, then returns the error.
     RefuseAfter(ErrorCode),
-    /// The exchange ends without an answer, and nothing is done.
+    /// Closes the connection without executing the request.
     Close,
-    /// Done, and the exchange ends without an answer.
+    /// Executes the request, then closes the connection without a response.
     CloseAfter,
 }
 
@@ -56,7 +55,7 @@ pub(crate) struct State {
     pub(crate) faults: BTreeMap<ApiKey, VecDeque<Fault>>,
     /// API, version and principal of every request, in order.
     pub(crate) asked: Vec<(ApiKey, i16, String)>,
-    /// What a batch may have at most.
+    /// The maximum batch size.
     pub(crate) batch_bytes_max: Option<usize>,
     /// A log directory that has failed, with all partitions in it.
     pub(crate) failed_directory: Option<String>,
@@ -83,7 +82,7 @@ pub(crate) fn partition(name: &str, index: i32) -> TopicPartition {
 }
 
 impl FakeNode {
-    /// A node with one topic, `first`, of so many partitions.
+    /// Creates a node with one topic, `first`, that has `count` partitions.
     pub(crate) fn with_partitions(count: usize) -> Arc<Self> {
         let node = FakeNode {
             versions: ApiKey::ALL
@@ -138,7 +137,7 @@ impl FakeNode {
         self.state().faults.entry(api_key).or_default().extend(faults);
     }
 
-    /// How often an API was asked.
+    /// The number of requests received for an API.
     pub(crate) fn asked(&self, api_key: ApiKey) -> usize {
         self.state().asked.iter().filter(|(key, _, _)| *key == api_key).count()
     }
@@ -148,7 +147,7 @@ impl FakeNode {
         self.state().topics[&topic("first")].partitions[index].values()
     }
 
-    /// Says that there may be something new to fetch.
+    /// Wakes pending fetches.
     pub(crate) fn wake(&self) {
         self.appended.notify_waiters();
     }
@@ -240,7 +239,7 @@ impl FakeNode {
             let appended = self.appended.notified();
             if !self.state().has_records_for(fetch) {
                 let wait = Duration::from_millis(u64::try_from(fetch.max_wait_ms).unwrap_or(0));
-                // Over or not, what there is now is the answer.
+                // Respond with the current data, whether or not the wait timed out.
                 let _ = tokio::time::timeout(wait, appended).await;
             }
         }

@@ -1,7 +1,7 @@
-//! Reads records: once from one partition, or on and on from several.
+//! Reads records, either once from one partition or continuously from several.
 //!
-//! A position only moves forward: over records that were handed out, and over what is not for readers (control batches,
-//! aborted transactions, gaps that compaction left).
+//! The read position only moves forward. It advances past returned records, control batches, aborted transactions and
+//! gaps left by compaction.
 
 mod decode;
 mod fetch;
@@ -19,35 +19,35 @@ use crate::admin::OffsetSpec;
 use crate::retry::Retry;
 use crate::{CallContext, Client, Error, Target};
 use decode::Decoded;
-use fetch::{PartitionAnswer, Wanted};
+use fetch::{PartitionAnswer, PartitionFetch};
 
 pub use tail::{Chunk, OutOfRange, Tail, TailOptions};
 
-/// What the records of one batch may take when they are decompressed.
+/// The maximum decompressed size of one batch.
 const BATCH_DECOMPRESSED: DecompressionLimit = DecompressionLimit::bytes(64 * 1024 * 1024);
-/// How long an interrupted read goes on trying when nobody waits for records.
+/// How long a failed read is retried, even if the caller does not wait for records.
 const RETRY_WAIT: Duration = Duration::from_secs(10);
 
-/// Where to begin.
+/// The position at which reading starts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
     Offset(Offset),
-    /// With the first record that is still there.
+    /// The log start offset.
     Earliest,
-    /// With the next record that comes.
+    /// The end of the log.
     Latest,
-    /// With the first record whose timestamp is this or later; where there is none, with the next that comes.
+    /// The first record at or after this timestamp, or the end of the log if there is none.
     Time(Timestamp),
-    /// With as many records before the end (as offsets count), or the first that is still there.
+    /// This many offsets before the end, but not before the log start offset.
     Last(u64),
 }
 
-/// Which records a reader sees.
+/// The isolation level of a reader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Isolation {
     #[default]
     ReadUncommitted,
-    /// Neither open nor aborted transactions.
+    /// Hides records of open and aborted transactions.
     ReadCommitted,
 }
 
@@ -60,11 +60,11 @@ impl Isolation {
     }
 }
 
-/// How much one fetch may bring and how long it may wait for a first record.
+/// The size limits and maximum wait of one fetch.
 #[derive(Clone, Debug)]
 pub struct FetchLimits {
     pub records_max: usize,
-    /// Of batches as they are stored; a first batch that is larger comes whole.
+    /// Measured in stored batch bytes. The first batch is returned even if it is larger.
     pub bytes_max: usize,
     pub wait: Duration,
     pub isolation: Isolation,
@@ -81,25 +81,25 @@ impl Default for FetchLimits {
     }
 }
 
-/// What a fetch brought.
+/// The result of a fetch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fetched {
     pub records: Vec<Record>,
-    /// Where to read on.
+    /// The next offset to read.
     pub next: Offset,
-    /// The end of what readers of this isolation can see: the high watermark, or the last stable offset.
+    /// The high watermark or the last stable offset, depending on the isolation level.
     pub end: Offset,
-    /// The first offset that is still there; `None` if the leader did not say.
+    /// The log start offset, if the leader reported it.
     pub log_start: Option<Offset>,
 }
 
 impl Client {
-    /// Reads records of a partition from `start` on. Comes back with the first ones there are, or with none when
-    /// [`FetchLimits::wait`] is over.
+    /// Reads a partition from `start`. Returns as soon as records are available, or with no records after
+    /// [`FetchLimits::wait`].
     ///
     /// # Errors
-    /// [`Error::OutOfRange`] if `start` is an offset outside the log, [`Error::Batch`] if what is stored is damaged, and
-    /// those of [`Client::call`].
+    /// [`Error::OutOfRange`] if `start` is outside the log, [`Error::Batch`] if a stored batch is corrupt, or an error
+    /// from [`Client::call`].
     pub async fn fetch(
         &self,
         context: &CallContext,
@@ -113,7 +113,7 @@ impl Client {
         let mut was_unknown = false;
         loop {
             let left = until.saturating_duration_since(Instant::now());
-            let wanted = Wanted {
+            let wanted = PartitionFetch {
                 partition: partition.clone(),
                 position,
                 bytes_max: limits.bytes_max,
@@ -123,7 +123,7 @@ impl Client {
                 Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
                     return Err(self.out_of_range(context, partition, position).await?);
                 }
-                // Once may be stale knowledge; twice, and it is not there.
+                // The first error may come from stale metadata. The second confirms that the topic does not exist.
                 Err(error) if is_unknown_topic(&error) && was_unknown => return Err(error),
                 Err(error) if error.is_retriable() && retry.pause().await => {
                     was_unknown |= is_unknown_topic(&error);
@@ -149,7 +149,7 @@ impl Client {
     async fn fetch_one(
         &self,
         context: &CallContext,
-        wanted: Wanted,
+        wanted: PartitionFetch,
         wait: Duration,
         limits: &FetchLimits,
     ) -> Result<PartitionAnswer, Error> {
@@ -160,13 +160,13 @@ impl Client {
             .await?;
         let answer = answers.into_iter().find(|(of, _)| *of == partition);
         let (_, answer) = answer.ok_or_else(|| fetch::lacking(&partition))?;
-        answer.inspect_err(|error| self.doubt(&Target::LeaderOf(partition), error))
+        answer.inspect_err(|error| self.invalidate_route(&Target::LeaderOf(partition), error))
     }
 
-    /// The offset at which `start` lies now.
+    /// Resolves `start` to an offset.
     ///
     /// # Errors
-    /// Those of [`Client::list_offset`].
+    /// An error from [`Client::list_offset`].
     pub async fn position(
         &self,
         context: &CallContext,
@@ -195,7 +195,7 @@ impl Client {
         }
     }
 
-    /// The error for a position outside the log, with the log's bounds; `Err` if those cannot be found out.
+    /// Builds the out-of-range error with the log's bounds. Returns `Err` if the bounds cannot be fetched.
     async fn out_of_range(
         &self,
         context: &CallContext,

@@ -1,12 +1,13 @@
-//! A consumer in a group, by the classic protocol: it joins, reads what it is assigned, commits, and makes room when the
-//! group rebalances.
+//! A consumer group member that uses the classic protocol. It joins, reads its assigned partitions, commits offsets and
+//! releases the partitions on a rebalance.
 //!
 //! ```text
 //!   join ──► sync ──► assigned: tail from the committed offsets ──► records ──► commit
 //!    ▲                    │ heartbeat says: rebalance                            │
 //!    └──── commit ◄───────┴──────────────────────────────────────────────────────┘
 //! ```
-//! Delivery is at least once: what was handed out and not committed comes again, to this member or to another.
+//! Delivery is at least once. Records that were returned but not committed are delivered again, to this member or to
+//! another.
 
 pub mod assignor;
 mod heartbeat;
@@ -27,15 +28,15 @@ use crate::fetcher::{OutOfRange, Start, Tail, TailOptions};
 use crate::retry::retrying;
 use crate::{CallContext, Chunk, Client, Error, Target};
 use assignor::Assignor;
-use heartbeat::{Heartbeat, Pulse};
+use heartbeat::{GenerationEnd, Heartbeat};
 use membership::Membership;
 
 pub(crate) use wire::assigned_partitions;
 
-/// How many times a member joins again before it gives up on a group that never comes to rest.
+/// The maximum number of join attempts while a group keeps rebalancing.
 const JOINS_MAX: u32 = 100;
 
-/// Where to begin in a partition that the group has no offset for.
+/// The start position in a partition without a committed offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Reset {
     Earliest,
@@ -43,24 +44,24 @@ pub enum Reset {
     Latest,
 }
 
-/// How a member takes part.
+/// Settings of a group member.
 #[derive(Clone, Debug)]
 pub struct GroupMemberOptions {
     pub group: GroupId,
     pub topics: BTreeSet<TopicName>,
     /// `group.instance.id`: a static member keeps its partitions over a restart.
     pub instance_id: Option<String>,
-    /// How long the group waits for a sign of life.
+    /// How long the coordinator waits for a heartbeat.
     pub session_timeout: Duration,
     pub heartbeat_interval: Duration,
-    /// How long the others wait for a member that has to join again, and how long this one may go without asking for
-    /// records before it leaves (`max.poll.interval.ms`).
+    /// How long the group waits for this member to rejoin. The member also leaves if it is not polled for this long
+    /// (`max.poll.interval.ms`).
     pub rebalance_timeout: Duration,
     /// In the order of preference.
     pub assignors: Vec<Assignor>,
     pub reset: Reset,
-    /// Commit what was handed out this often, and when partitions are given back; `None`: only by
-    /// [`GroupMember::commit`].
+    /// The auto-commit interval. Offsets are also committed when partitions are revoked. With `None`, only
+    /// [`GroupMember::commit`] commits.
     pub auto_commit: Option<Duration>,
     pub tail: TailOptions,
 }
@@ -83,18 +84,18 @@ impl GroupMemberOptions {
     }
 }
 
-/// What a member is told.
+/// An event returned by [`GroupMember::next`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupEvent {
-    /// Reading these from now on, and no others.
+    /// The member's new, complete assignment.
     Assigned(BTreeSet<TopicPartition>),
-    /// Records of one partition, in their order. Without records: its end was reached.
+    /// Records of one partition, in order. An empty list signals the end of the partition.
     Records {
         partition: TopicPartition,
         records: Vec<Record>,
-        /// Where the partition is read on.
+        /// The next offset to read.
         next: Offset,
-        /// The end of what can be read.
+        /// The end offset visible at the reader's isolation level.
         end: Offset,
     },
 }
@@ -107,13 +108,13 @@ pub struct GroupMember {
     options: GroupMemberOptions,
     member_id: String,
     joined: Option<Joined>,
-    /// The next offset of each partition that records were handed out from.
+    /// The next offset of each partition that has returned records.
     positions: BTreeMap<TopicPartition, Offset>,
     committed: BTreeMap<TopicPartition, Offset>,
     commit_at: Instant,
 }
 
-/// One generation, for as long as it lasts.
+/// The member's state in the current generation.
 struct Joined {
     membership: Membership,
     heartbeat: Heartbeat,
@@ -121,7 +122,7 @@ struct Joined {
 }
 
 impl GroupMember {
-    /// A member that joins when it is first asked for records.
+    /// Creates a member. It joins the group when it is first polled.
     #[must_use]
     pub fn new(client: Client, context: CallContext, options: GroupMemberOptions) -> Self {
         GroupMember {
@@ -142,13 +143,13 @@ impl GroupMember {
         &self.member_id
     }
 
-    /// Waits for what comes next. Records that were handed out before count as dealt with: they may be committed.
+    /// Waits for the next event. Previously returned records count as processed and may be committed.
     ///
-    /// Cancel safe: when the future is dropped before it is ready, nothing is lost.
+    /// This method is cancel safe.
     ///
     /// # Errors
-    /// What the coordinator or a leader refuses for good, as a lack of rights or an unknown topic; and those of
-    /// [`Client::call`].
+    /// A fatal error from the coordinator or a leader, such as an authorization failure or an unknown topic, or an
+    /// error from [`Client::call`].
     pub async fn next(&mut self) -> Result<GroupEvent, Error> {
         loop {
             let Some(joined) = &mut self.joined else {
@@ -159,8 +160,8 @@ impl GroupMember {
             let commit_at = self.options.auto_commit.map(|_| self.commit_at);
             let chunk = tokio::select! {
                 biased;
-                pulse = joined.heartbeat.next() => {
-                    self.end_generation(pulse?).await;
+                reason = joined.heartbeat.next() => {
+                    self.end_generation(reason?).await;
                     continue;
                 }
                 () = sleep_until(commit_at) => {
@@ -187,11 +188,11 @@ impl GroupMember {
         }
     }
 
-    /// Commits the positions after all records that were handed out.
+    /// Commits the offsets after all returned records.
     ///
     /// # Errors
-    /// REBALANCE_IN_PROGRESS, ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID if the partitions may have gone to another member:
-    /// they come again; and those of [`Client::call`].
+    /// REBALANCE_IN_PROGRESS, ILLEGAL_GENERATION or UNKNOWN_MEMBER_ID if the partitions may have been reassigned. The
+    /// records are then delivered again. Other errors come from [`Client::call`].
     pub async fn commit(&mut self) -> Result<(), Error> {
         let moved: BTreeMap<_, _> = self
             .positions
@@ -209,18 +210,18 @@ impl GroupMember {
         Ok(())
     }
 
-    /// Takes back what was handed out from `partition` at `offset` and above: it will not be committed, and comes again
-    /// in a later generation.
+    /// Marks the records of `partition` from `offset` as unprocessed. They are not committed, and a later generation
+    /// delivers them again.
     pub fn take_back(&mut self, partition: &TopicPartition, offset: Offset) {
         if let Some(position) = self.positions.get_mut(partition) {
             *position = (*position).min(offset);
         }
     }
 
-    /// Commits, if that is done by itself, and leaves the group, which then shares the partitions out anew.
+    /// Commits if auto-commit is enabled, then leaves the group, which triggers a rebalance.
     ///
     /// # Errors
-    /// As [`GroupMember::commit`].
+    /// See [`GroupMember::commit`].
     pub async fn leave(mut self) -> Result<(), Error> {
         if self.options.auto_commit.is_some() {
             self.commit().await?;
@@ -230,7 +231,7 @@ impl GroupMember {
         };
         drop(joined.heartbeat);
         if self.options.instance_id.is_some() {
-            // A static member comes back under its instance id; its partitions wait for it.
+            // A static member keeps its partitions, so that it can rejoin with its instance id.
             return Ok(());
         }
         self.client
@@ -238,7 +239,7 @@ impl GroupMember {
             .await
     }
 
-    /// Joins, resolves where to read, and begins to.
+    /// Joins the group, resolves the start offsets and starts reading.
     async fn join(&mut self) -> Result<BTreeSet<TopicPartition>, Error> {
         let mut attempts = 0;
         let membership = loop {
@@ -296,16 +297,16 @@ impl GroupMember {
             .collect())
     }
 
-    /// Gives the partitions back; the next call joins again.
-    async fn end_generation(&mut self, pulse: Pulse) {
+    /// Releases the partitions. The next poll rejoins the group.
+    async fn end_generation(&mut self, reason: GenerationEnd) {
         if self.options.auto_commit.is_some()
-            && pulse == Pulse::Rebalance
+            && reason == GenerationEnd::Rebalance
             && let Err(error) = self.commit().await
         {
-            // Who takes over reads again what could not be committed.
-            tracing::warn!(group_id = %self.options.group, member_id = %self.member_id, %error, "not committed");
+            // The next owner reads the uncommitted records again.
+            tracing::warn!(group_id = %self.options.group, member_id = %self.member_id, %error, "failed to commit offsets before the rebalance");
         }
-        if let Pulse::Expelled(code) = pulse {
+        if let GenerationEnd::Expelled(code) = reason {
             self.forget_member_if_unknown(code);
         }
         self.joined = None;
@@ -320,7 +321,7 @@ impl GroupMember {
     async fn commit_when_due(&mut self) -> Result<(), Error> {
         self.schedule_commit();
         match self.commit().await {
-            // The heartbeat will say so, too, and then the member joins again.
+            // The heartbeat reports the same error and triggers the rejoin.
             Err(error) if is_about_generation(&error) => Ok(()),
             done => done,
         }
@@ -347,13 +348,13 @@ impl GroupMember {
             Error::check(row.error_code, None, || {
                 format!("committing offsets of group {}", self.options.group)
             })
-            .inspect_err(|error| self.client.doubt(&target, error))?;
+            .inspect_err(|error| self.client.invalidate_route(&target, error))?;
         }
         Ok(())
     }
 }
 
-/// Whether the group has moved on without this member, who can only join again.
+/// Whether the member's generation is stale, so that it must rejoin.
 fn is_about_generation(error: &Error) -> bool {
     matches!(
         error.code(),

@@ -1,9 +1,8 @@
-//! One way in: typed calls to any node of a cluster, and what is built on them — a producer, a fetcher, a group member
-//! and administration.
+//! A Kafka client: typed requests to any node, a producer, a fetcher, a group member and admin operations.
 //!
-//! A [`Client`] lives inside a node ([`Client::in_process`]: calls for that node reach its dispatch without being
-//! encoded) or outside ([`Client::connect`]). Everything here works against any broker from Kafka 3.0 on, ours included,
-//! and acts as the principal of the [`CallContext`] that it is given.
+//! A [`Client`] runs inside a node ([`Client::in_process`]) or outside the cluster ([`Client::connect`]). In-process
+//! requests for the local node are not encoded. The client works with Millstream and with Kafka 3.0 or later. Each call
+//! acts as the principal of its [`CallContext`].
 
 pub mod admin;
 pub mod call;

@@ -1,17 +1,18 @@
-//! Writes records: chooses their partitions, gathers them into batches, and delivers each batch once (KIP-98).
+//! An idempotent producer (KIP-98). It partitions records, batches them and delivers each batch once.
 //!
 //! ```text
-//!   send ──► partitioner ──► lane of its partition ──► one batch in flight ──► leader, acks=all
-//!                             │ what comes meanwhile        │
-//!                             └─ makes the next batch ◄─────┘
+//!   send ──► partitioner ──► lane (partition queue) ──► one batch in flight ──► leader, acks=all
+//!                             │ records queued meanwhile     │
+//!                             └─ form the next batch ◄───────┘
 //! ```
 //! Invariants:
-//! - A lane has at most one batch in flight, so its sequence needs no repair and order is that of the calls.
-//! - A batch is sent again with the bytes it had, so a leader that has it answers with its first offset.
-//! - When the fate of a batch stays open, the producer id is given up: what follows cannot be taken for what was lost.
-//! - All records of a call have one deadline. Where a partition is given up, what a call still has for it fails, too: no
-//!   record is written without those that the call brought before it.
-//! - What waits is bounded by [`ProducerOptions::buffer_bytes_max`]; a sender waits for room.
+//! - A lane has at most one batch in flight. Sequences never need adjusting, and records keep the order of the calls.
+//! - A retry sends identical bytes, so a leader that already has the batch returns its original offset.
+//! - If the outcome of a batch is unknown, the producer id is discarded. Later batches then cannot be mistaken for
+//!   duplicates.
+//! - All records of a call share one deadline. If delivery to a partition is abandoned, the call's remaining records
+//!   for it fail too, so none is written without its predecessors.
+//! - [`ProducerOptions::buffer_bytes_max`] limits the queued records. A sender waits while the buffer is full.
 
 mod delivery;
 mod lane;
@@ -35,26 +36,26 @@ use delivery::Identities;
 use lane::{Collector, Lane, Pending};
 use partitioner::Sticky;
 
-/// What a record costs beside its bytes: its place in queues, and in a batch.
+/// The overhead of a record in queues and in a batch.
 const RECORD_OVERHEAD_BYTES: usize = 64;
-/// The buffer is counted in pieces of this size.
+/// The unit of buffer accounting.
 const PERMIT_BYTES: usize = 1024;
 /// How many lanes are kept when they are empty.
 const LANES_IDLE_MAX: usize = 10_000;
-/// How many records one call may bring.
+/// The maximum number of records in one call.
 const SEND_RECORDS_MAX: usize = 1_000_000;
 
-/// How a producer behaves.
+/// Producer settings.
 #[derive(Clone, Debug)]
 pub struct ProducerOptions {
     pub compression: Compression,
-    /// Records are gathered up to this size before compression; a record that is larger goes alone.
+    /// The maximum batch size before compression. A larger record is sent alone.
     pub batch_bytes_max: usize,
-    /// How long a record may take from the call that brings it to the last attempt (`delivery.timeout.ms`).
+    /// The time limit from the send call to the last attempt (`delivery.timeout.ms`).
     pub delivery_wait_max: Duration,
-    /// How much may wait for delivery (`buffer.memory`).
+    /// The maximum size of undelivered records (`buffer.memory`).
     pub buffer_bytes_max: usize,
-    /// Whether an unknown topic may be created, where the cluster does that.
+    /// Whether to create unknown topics, if the cluster allows it.
     pub auto_create_topics: bool,
 }
 
@@ -73,9 +74,9 @@ impl Default for ProducerOptions {
 /// A record to be written.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ProduceRecord {
-    /// `None`: by the key as Java's producer chooses, and without a key wherever there is room.
+    /// `None` hashes the key as the Java producer does, or uses the sticky partition if there is no key.
     pub partition: Option<PartitionIndex>,
-    /// `None`: now.
+    /// `None` uses the current time.
     pub timestamp: Option<Timestamp>,
     pub key: Option<Bytes>,
     /// `None`: a tombstone.
@@ -95,24 +96,24 @@ impl ProduceRecord {
     }
 }
 
-/// A record that is written: every in-sync replica has it.
+/// A record that all in-sync replicas have acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Acknowledged {
     pub partition: PartitionIndex,
     pub offset: Offset,
-    /// The record's own, or the time of the append where the topic says so.
+    /// The record's timestamp, or the append time if the topic uses `LogAppendTime`.
     pub timestamp: Timestamp,
 }
 
-/// Why a record is not written, or not known to be.
+/// The error for a record that was not acknowledged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{code}{}", message.as_deref().map(|message| format!(" ({message})")).unwrap_or_default())]
 pub struct RecordError {
     pub code: ErrorCode,
     pub message: Option<Arc<str>>,
-    /// Where it was to go; `None` if it never came to a choice.
+    /// The target partition, if one was selected.
     pub partition: Option<PartitionIndex>,
-    /// Whether it may be in the log all the same.
+    /// Whether the record may have been written despite the error.
     pub outcome_open: bool,
 }
 
@@ -120,14 +121,14 @@ impl RecordError {
     fn not_sent_in_time(partition: PartitionIndex) -> Self {
         RecordError {
             code: ErrorCode::RequestTimedOut,
-            message: Some("its time was over before it could be sent".into()),
+            message: Some("the delivery timeout expired before the record was sent".into()),
             partition: Some(partition),
             outcome_open: false,
         }
     }
 }
 
-/// What became of one record.
+/// The delivery result of one record.
 pub type Outcome = Result<Acknowledged, RecordError>;
 
 /// An idempotent producer that acts for one principal. Clones share its sequences.
@@ -162,16 +163,15 @@ impl Producer {
         Producer { inner: Arc::new(inner) }
     }
 
-    /// Writes records to a topic and waits until the fate of each is known; outcomes stand in the order of the records.
-    /// Records of one partition keep their order, also between calls that start one after the other. A caller that
-    /// stops waiting does not take back what it has brought.
+    /// Writes records to a topic and returns their results in the same order. Records for one partition keep their
+    /// order, including across successive calls. Cancelling the call does not withdraw queued records.
     ///
     /// # Errors
-    /// If the topic is unknown or may not be looked at, or there are too many records; then none is written.
+    /// If the topic is unknown, access is denied or there are too many records. Nothing is written in these cases.
     pub async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Error> {
         if records.len() > SEND_RECORDS_MAX {
             return Err(Error::Invalid(format!(
-                "{} records in one call, at most {SEND_RECORDS_MAX} are taken",
+                "cannot send {} records in one call: the limit is {SEND_RECORDS_MAX}",
                 records.len()
             )));
         }
@@ -181,8 +181,8 @@ impl Producer {
         for (index, record) in records.into_iter().enumerate() {
             let at = (collector.clone(), index);
             match self.inner.choose(&found, &record).and_then(|partition| {
-                let hopeless = collector.hopeless(partition);
-                hopeless.map_or(Ok(partition), Err)
+                let abort_reason = collector.abort_reason(partition);
+                abort_reason.map_or(Ok(partition), Err)
             }) {
                 Err(error) => collector.settle(index, Err(error)),
                 Ok(partition) => match timeout_at(deadline, self.inner.make_room(&record)).await {
@@ -232,7 +232,7 @@ impl Inner {
         }
     }
 
-    /// Waits until the buffer has room; a record that is larger than the whole of it takes all.
+    /// Waits for buffer space. A record larger than the buffer reserves all of it.
     async fn make_room(&self, record: &ProduceRecord) -> OwnedSemaphorePermit {
         let total = (self.options.buffer_bytes_max / PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let wanted = record.size_bytes().div_ceil(PERMIT_BYTES).clamp(1, total);
@@ -277,7 +277,8 @@ impl Inner {
             return lane.clone();
         }
         if lanes.len() >= LANES_IDLE_MAX {
-            // A lane that nobody else holds is empty; with it goes its place in the sequence, so the id goes, too.
+            // An unreferenced lane is empty. Evicting it loses its sequence number, so the producer id must be
+            // discarded too.
             lanes.retain(|_, lane| Arc::strong_count(lane) > 1);
             self.identities.give_up_current();
         }

@@ -1,4 +1,4 @@
-//! When to try again: after a pause that doubles, until a deadline.
+//! Retries with exponential backoff until a deadline.
 
 use std::future::Future;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::Error;
 const PAUSE_FIRST: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The attempts that are left.
+/// The retry deadline and current backoff.
 #[derive(Debug)]
 pub(crate) struct Retry {
     deadline: Instant,
@@ -41,7 +41,7 @@ impl Retry {
     }
 }
 
-/// Attempts something until it works, fails for good or `wait` is over; then the last error stands.
+/// Retries until success, a fatal error or the end of `wait`, and returns the last result.
 pub(crate) async fn retrying<T, F>(wait: Duration, mut attempt: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
@@ -53,7 +53,7 @@ where
                 if !retry.pause().await {
                     return Err(error);
                 }
-                tracing::debug!(%error, "trying again");
+                tracing::debug!(%error, "retrying");
             }
             done => return done,
         }

@@ -1,8 +1,7 @@
-//! What the client knows of the cluster: brokers, topics with the leaders of their partitions, and coordinators of groups.
+//! The client's metadata cache: brokers, topics, partition leaders and group coordinators.
 //!
-//! Knowledge is asked for when it is needed, kept until it is too old or an answer speaks against it, and never taken for
-//! more than a hint: the node that is asked checks again. So it may be shared between principals; what it leads to is
-//! authorized where it is done.
+//! Entries are fetched on demand and kept until they expire or an error invalidates them. They are only hints: the
+//! target node validates and authorizes each request. Principals can therefore share the cache.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,14 +19,14 @@ use tokio::time::Instant;
 
 use crate::{CallContext, Client, Error};
 
-/// How many topics are remembered; more throw out the one that was asked for longest ago.
+/// The maximum number of cached topics. The oldest entry is evicted first.
 const TOPICS_MAX: usize = 20_000;
-/// How many groups' coordinators are remembered.
+/// The maximum number of cached group coordinators.
 const COORDINATORS_MAX: usize = 20_000;
 /// FindCoordinator's key type for consumer groups.
 const KEY_TYPE_GROUP: i8 = 0;
 
-/// A broker, and where it listens.
+/// A broker and its address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Node {
     pub id: BrokerId,
@@ -54,13 +53,13 @@ impl fmt::Display for Node {
     }
 }
 
-/// A topic and its partitions, in the order of their numbers.
+/// A topic and its partitions, sorted by index.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topic {
     pub name: TopicName,
     /// Zero where the cluster is too old to have topic ids.
     pub id: TopicId,
-    /// Whether the cluster keeps its own records there, as in `__consumer_offsets`.
+    /// Whether the topic is internal, like `__consumer_offsets`.
     pub internal: bool,
     pub partitions: Vec<Partition>,
 }
@@ -76,7 +75,7 @@ impl Topic {
     }
 }
 
-/// A partition and the brokers that keep it.
+/// A partition and its replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Partition {
     pub index: PartitionIndex,
@@ -89,8 +88,8 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// A broker that has lost the log, where all that keep the partition are live and have: a broker that is away may come
-    /// back with it by itself.
+    /// Returns a replica's broker if all replicas are offline on live brokers. A broker that is down does not count,
+    /// because it may return with the log.
     fn without_log(&self, brokers: &Brokers) -> Option<BrokerId> {
         let is_lost = |id: &BrokerId| self.offline_replicas.contains(id) && brokers.nodes.contains_key(id);
         self.replicas
@@ -100,7 +99,7 @@ impl Partition {
     }
 }
 
-/// The brokers and what is said of the whole cluster.
+/// The cached brokers and controller id.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Brokers {
     pub(crate) nodes: BTreeMap<BrokerId, Node>,
@@ -108,7 +107,7 @@ pub(crate) struct Brokers {
 }
 
 #[derive(Default)]
-struct Known {
+struct MetadataCache {
     brokers: Option<(Arc<Brokers>, Instant)>,
     topics: BTreeMap<TopicName, (Arc<Topic>, Instant)>,
     coordinators: BTreeMap<GroupId, BrokerId>,
@@ -116,8 +115,8 @@ struct Known {
 
 pub(crate) struct Routing {
     age_max: Duration,
-    known: Mutex<Known>,
-    /// Held by the one who asks, so that many who miss the same thing ask once.
+    known: Mutex<MetadataCache>,
+    /// Held during a metadata request, so that concurrent cache misses cause one request.
     asking: tokio::sync::Mutex<()>,
 }
 
@@ -130,7 +129,7 @@ impl Routing {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, MetadataCache> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -187,7 +186,7 @@ impl Routing {
         self.known().brokers = None;
     }
 
-    /// Where the known brokers listen, however old the knowledge.
+    /// The addresses of the cached brokers, even if the entry has expired.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let known = self.known();
         known
@@ -199,10 +198,10 @@ impl Routing {
 }
 
 impl Client {
-    /// A topic as it was when it was last looked at, at most [`crate::Options::metadata_age_max`] ago.
+    /// Returns a topic's metadata, cached for at most [`crate::Options::metadata_age_max`].
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION if there is none, and those of [`Client::call`].
+    /// UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
     pub async fn topic(&self, context: &CallContext, name: &TopicName) -> Result<Arc<Topic>, Error> {
         if let Some(topic) = self.routing().topic(name) {
             return Ok(topic);
@@ -214,7 +213,7 @@ impl Client {
         self.ask_topic(context, name, false).await
     }
 
-    /// Asks for a topic and remembers it; with `create`, a cluster that creates topics on demand creates it.
+    /// Fetches and caches a topic's metadata. `create` allows automatic topic creation.
     pub(crate) async fn ask_topic(
         &self,
         context: &CallContext,
@@ -238,7 +237,7 @@ impl Client {
         Ok(self.routing().learn_topic(topic_from(row, name.clone())))
     }
 
-    /// Metadata of the given topics, or all; what it says of brokers is remembered.
+    /// Fetches metadata for the given topics, or for all, and caches the broker list.
     pub(crate) async fn ask_metadata(
         &self,
         context: &CallContext,
@@ -254,7 +253,7 @@ impl Client {
         let Response::Metadata(response) = response else {
             return Err(unexpected(ApiKey::Metadata));
         };
-        Error::check(response.error_code, None, || "asking for metadata".to_owned())?;
+        Error::check(response.error_code, None, || "requesting metadata".to_owned())?;
         self.routing().learn_brokers(Brokers {
             nodes: response
                 .brokers
@@ -267,7 +266,7 @@ impl Client {
         Ok(response)
     }
 
-    /// Asks whoever is at hand, without using what is known of the cluster.
+    /// Sends a request to any reachable broker, without a routing lookup.
     async fn ask_any(&self, context: &CallContext, request: Request) -> Result<Response, Error> {
         let wait = self.options().call_wait_max;
         let route = self.any_broker().await?;
@@ -286,10 +285,10 @@ impl Client {
         Ok(self.routing().brokers().unwrap_or_default())
     }
 
-    /// Every broker that the cluster's metadata names.
+    /// Lists the brokers in the cluster metadata.
     ///
     /// # Errors
-    /// Those of [`Client::call`].
+    /// An error from [`Client::call`].
     pub async fn nodes(&self, context: &CallContext) -> Result<Vec<Node>, Error> {
         Ok(self.brokers(context).await?.nodes.values().cloned().collect())
     }
@@ -308,15 +307,15 @@ impl Client {
         Ok(self.brokers(context).await?.controller)
     }
 
-    /// The leader of a partition.
+    /// Returns the leader of a partition.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE while there is none, [`Error::Offline`] where there will be none, and
-    /// those of [`Client::call`].
+    /// UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, [`Error::Offline`] if no leader can be elected, or an error
+    /// from [`Client::call`].
     pub async fn leader(&self, context: &CallContext, partition: &TopicPartition) -> Result<BrokerId, Error> {
         let mut topic = self.topic(context, &partition.topic).await?;
         if topic.partition(partition.partition).is_none() {
-            // It may have been added since.
+            // The partition may have been added after the topic was cached.
             self.routing().forget_topic(&partition.topic);
             topic = self.topic(context, &partition.topic).await?;
         }
@@ -375,11 +374,11 @@ impl Client {
     }
 }
 
-/// The answer is one to another request: a fault of the node, or of the codec.
+/// The error for a response of another API, which indicates a bug in the node or the codec.
 pub(crate) fn unexpected(api_key: ApiKey) -> Error {
     Error::MalformedAnswer {
         api_key,
-        lacking: "its own kind".to_owned(),
+        lacking: "a body of the expected type".to_owned(),
     }
 }
 

@@ -1,13 +1,13 @@
-//! Consumer groups: who is a member, what the members were assigned, and how far they have read.
+//! Consumer groups: membership, assignments and committed offsets.
 //!
-//! [`GroupShard`] is one partition of `__consumer_offsets`. Two kinds of state live in it:
-//! - Replicated state (offsets, and which groups exist) follows "decide, append, then replay": a record takes effect
-//!   when it is committed, on the leader by [`shard`] and after a failover by replay, through the same function.
-//! - A rebalance of the classic protocol (who has joined, who waits, which timers run) is local: a coordinator that
-//!   takes over does not know it, and does not need to. What a rebalance ends in, the generation with its members and
-//!   assignments, is written as one record before any member learns its assignment.
+//! [`GroupShard`] is one partition of `__consumer_offsets`. It holds two kinds of state:
+//! - Replicated state covers offsets and the existence of groups. A record takes effect when it is committed. The same
+//!   function in [`shard`] applies it on the leader and during replay after a failover.
+//! - Local state covers a classic rebalance in progress: joined members, pending requests and timers. A new coordinator
+//!   does not need it. The resulting generation, members and assignments are written as one record before any member
+//!   receives its assignment.
 //!
-//! One file holds one request or decision: the classic protocol in [`classic`], offsets beside it.
+//! Each request or decision has its own file. The classic protocol is in [`classic`].
 
 pub(crate) mod classic;
 pub mod config;

@@ -1,10 +1,10 @@
-//! Coordinators: group membership and offsets as state that is replayed from a log.
+//! Coordinators: group membership and offsets as state replayed from a log.
 //!
-//! A coordinator is one partition of an internal topic. What it decides it appends to that partition, and what it
-//! promises to a client it promises only when the appended records are committed. Here are the decisions; the shell that
-//! owns the partition's log, the clock and the sockets drives them through the trait [`shard::Shard`].
+//! A coordinator owns one partition of an internal topic. It appends each decision to that partition and confirms it to
+//! the client only after the records are committed. The broker owns the log, the clock and the sockets, and drives this
+//! crate through [`shard::Shard`].
 //!
-//! The crate is deterministic: times, random bytes and the cluster's topics are arguments.
+//! The crate is deterministic: time, random bytes and the cluster's topics are arguments.
 
 pub mod group;
 pub mod pending;

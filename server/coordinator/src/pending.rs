@@ -1,7 +1,7 @@
-//! Records that a transaction wrote into a coordinator's log, held back until its marker says whether they count (KIP-98).
+//! Buffers transactional records of a coordinator's log until their commit or abort marker arrives (KIP-98).
 //!
-//! A committed record counts as of its own place in the log, not as of the marker's: where a later one of the same key
-//! counts already, it is superseded. What a transaction wrote that has no marker counts for nothing.
+//! A committed record takes effect at its own offset, not at the marker's. It is dropped if a later record with the
+//! same key is already applied. Records without a marker have no effect.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use model::{Offset, ProducerId};
 
 use crate::shard::Record;
 
-/// No more records are held back at a time.
+/// The maximum number of buffered records.
 const RECORDS_MAX: usize = 1 << 20;
 
-/// More records of open transactions than are held back.
+/// Open transactions exceed the limit on buffered records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("more than {RECORDS_MAX} records belong to transactions that have not ended")]
+#[error("open transactions hold more than {RECORDS_MAX} records")]
 pub struct TooManyPending;
 
 /// The open transactions of one partition.
@@ -25,11 +25,10 @@ pub struct PendingTransactions {
 }
 
 impl PendingTransactions {
-    /// Takes in the record at `offset`, written within a transaction of `producer` or outside of any. Gives it back if it
-    /// counts at once.
+    /// Buffers the record if it belongs to a transaction of `producer`. Otherwise returns it to be applied immediately.
     ///
     /// # Errors
-    /// If too many wait already.
+    /// If the buffer is full.
     pub fn record(
         &mut self,
         producer: Option<ProducerId>,
@@ -48,7 +47,7 @@ impl PendingTransactions {
         Ok(None)
     }
 
-    /// The transaction of `producer` ends. Gives the records that count now, in their order.
+    /// Ends the transaction of `producer` and returns the records to apply, in order.
     pub fn end(&mut self, producer: ProducerId, commits: bool) -> Vec<Record> {
         let records = self.by_producer.remove(&producer).unwrap_or_default();
         self.records -= records.len();
@@ -61,7 +60,7 @@ impl PendingTransactions {
         records.into_iter().map(|(_, record)| record).collect()
     }
 
-    /// How many records wait.
+    /// The number of buffered records.
     #[must_use]
     pub fn len(&self) -> usize {
         self.records
@@ -72,7 +71,7 @@ impl PendingTransactions {
         self.records == 0
     }
 
-    /// Forgets what stands before `offset` under the record's key.
+    /// Drops buffered records with the same key before `offset`.
     fn supersede(&mut self, record: &Record, offset: Offset) {
         if self.records == 0 {
             return;
@@ -97,8 +96,8 @@ mod tests {
         }
     }
 
-    /// Puts a line of `producer key value` (a producer of `-` for none), `commit producer` or `abort producer` after the
-    /// other into the log; returns the values in the order in which they count.
+    /// Replays lines of the form `producer key value` (`-` for no producer), `commit producer` or `abort producer`.
+    /// Returns the applied values in order.
     fn counted(log: &[&'static str]) -> Vec<String> {
         let mut pending = PendingTransactions::default();
         let mut counted = Vec::new();

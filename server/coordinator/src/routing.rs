@@ -1,9 +1,9 @@
-//! Which partition of an internal topic coordinates a key.
+//! Maps a key to the internal topic partition that coordinates it.
 
 use model::PartitionIndex;
 
-/// The partition of `__consumer_offsets` that holds a group: the absolute value of the JVM's `String.hashCode` over the
-/// id's UTF-16 units (0 for the one value that has none), modulo the topic's partition count.
+/// Returns a group's partition of `__consumer_offsets`: the absolute value of Java's `String.hashCode` (0 for
+/// `i32::MIN`), modulo the partition count.
 ///
 /// # Panics
 /// If `partitions` is not positive.

@@ -1,19 +1,20 @@
-//! One partition of a coordinator's topic as a deterministic state machine, and how a shell drives it.
+//! One partition of a coordinator's topic as a deterministic state machine that the broker drives.
 //!
 //! ```text
-//!   log ──replay──▶ ┌───────┐ ──Append{write, records}──▶ log ──appended(write, end)──┐
-//!   request─handle─▶ │ shard │ ──Respond{token, response}─▶ client                      │
-//!   clock ─on_tick─▶ └───────┘ ◀───────────committed(high watermark)────────────────────┘
+//!   log ──replay───▶ ┌───────┐ ──Append{write, records}──▶ log ──appended(write, end)──┐
+//!   request─handle─▶ │ shard │ ──Respond{token, response}─▶ client                     │
+//!   clock ─on_tick─▶ └───────┘ ◀───────────committed(high watermark)───────────────────┘
 //! ```
 //!
-//! Rules between shell and shard:
-//! - Effects are carried out in the order in which they come. Each `Append` is reported once, by [`Shard::appended`] or by
-//!   [`Shard::append_failed`]; requests and ticks may come in between.
-//! - A write may be split over several batches, between records: every prefix of a write is a valid log.
-//! - A token is the shell's name for a caller who waits. Each token that was handed in is answered exactly once, unless
-//!   the shard is dropped; [`Shard::resign`] answers all that still wait.
-//! - A shell that gives up waiting for a caller answers it by itself and ignores the later answer. It must not report a
-//!   write as failed that could still be in the log: when that is unknown, the shard is resigned and loaded again.
+//! The contract between broker and shard:
+//! - The broker executes effects in order. It reports each `Append` once, by [`Shard::appended`] or
+//!   [`Shard::append_failed`]. Requests and ticks may arrive in between.
+//! - A write may be split into several batches at record boundaries. Every prefix of a write is a valid log.
+//! - A token identifies a pending request. Each token gets exactly one response, unless the shard is dropped.
+//!   [`Shard::resign`] responds to all pending requests.
+//! - If a request times out, the broker responds itself and ignores the shard's later response.
+//! - The broker must not report a write as failed if it could be in the log. If that is unknown, it resigns and reloads
+//!   the shard.
 
 use bytes::Bytes;
 use model::{ErrorCode, Monotonic, Offset, Timestamp};
@@ -25,44 +26,44 @@ pub struct Now {
     pub monotonic: Monotonic,
 }
 
-/// The shell's name for a caller who waits for an answer; unique within a shard's life.
+/// The broker's id for a pending request. Unique within the lifetime of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// The shard's name for records that it asked the shell to append.
+/// The shard's id for a requested append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WriteId(pub u64);
 
-/// A record of the partition as it stands in the log; no value deletes the key.
+/// An encoded log record. A `None` value is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     pub key: Bytes,
     pub value: Option<Bytes>,
 }
 
-/// What the shell has to do for the shard.
+/// An action that the broker executes for the shard.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect<Response> {
-    /// Append the records, in order and behind everything appended before.
+    /// Append the records in order, after all earlier appends.
     Append { write: WriteId, records: Vec<Record> },
-    /// Answer the caller.
+    /// Send a response.
     Respond { token: Token, response: Response },
 }
 
-/// What replaying a record did.
+/// The result of replaying a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replayed {
     Applied,
-    /// A key of a type that this version does not know; it is left alone, as Kafka does.
+    /// The key type is unknown. The record is skipped, as in Kafka.
     Unknown {
         record_type: i16,
     },
 }
 
-/// A record that cannot be what it says it is. The partition must not be served from a log that holds one.
+/// A malformed record. A partition that contains one must not be served.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    #[error("record key of {0} bytes has no type")]
+    #[error("record key of {0} bytes is too short to contain a type")]
     KeyTooShort(usize),
     #[error("cannot decode the {what} of a record")]
     Decode {
@@ -74,14 +75,14 @@ pub enum ReplayError {
 
 /// One partition of a coordinator's topic.
 pub trait Shard {
-    /// A request with all that is needed to decide on it.
+    /// A request with its context.
     type Call<'a>;
     type Response;
 
-    /// Takes in a record of the log, oldest first, while the partition is being loaded.
+    /// Applies one record during loading. Records arrive in log order.
     ///
     /// # Errors
-    /// If the record is of a known type and cannot be decoded.
+    /// If a record of a known type cannot be decoded.
     fn replay(&mut self, record: &Record) -> Result<Replayed, ReplayError>;
 
     /// All records up to the high watermark have been replayed: timers start, requests may come.
@@ -94,15 +95,15 @@ pub trait Shard {
 
     fn on_tick(&mut self, now: Now, effects: &mut Vec<Effect<Self::Response>>);
 
-    /// The write is in the log; `end` is the offset behind its last record.
+    /// Reports that the write is in the log. `end` is the offset after its last record.
     fn appended(&mut self, write: WriteId, end: Offset);
 
-    /// Nothing of the write is in the log: the decision is taken back and whoever waits for it is told `error`.
+    /// Reports that no part of the write is in the log. The shard rolls it back and fails its requests with `error`.
     fn append_failed(&mut self, write: WriteId, error: ErrorCode, now: Now, effects: &mut Vec<Effect<Self::Response>>);
 
     /// Everything below `high_watermark` is committed: writes up to it take effect and their callers are answered.
     fn committed(&mut self, high_watermark: Offset, now: Now, effects: &mut Vec<Effect<Self::Response>>);
 
-    /// The partition is led by another broker now: all callers that wait are told `error`. The shard is done.
+    /// Reports lost leadership. All pending requests fail with `error`, and the shard must not be used again.
     fn resign(&mut self, error: ErrorCode, effects: &mut Vec<Effect<Self::Response>>);
 }

@@ -1,10 +1,10 @@
-//! Deadlines by key: one per key, in order of time, ties in the order in which they were set.
+//! Timers with one deadline per key. They fire in deadline order, and ties fire in the order in which they were set.
 
 use std::collections::BTreeMap;
 
 use model::Monotonic;
 
-/// A deadline and the number of its setting, which tells a timer from its successor under the same key.
+/// A deadline and a sequence number that distinguishes successive timers with the same key.
 type Due = (Monotonic, u64);
 
 #[derive(Debug)]
@@ -23,7 +23,7 @@ impl<Key: Ord + Clone> Timers<Key> {
         }
     }
 
-    /// Sets the key's deadline, in place of the one it had.
+    /// Sets or replaces the key's deadline.
     pub(crate) fn set(&mut self, key: Key, deadline: Monotonic) {
         self.cancel(&key);
         self.settings += 1;
@@ -42,7 +42,7 @@ impl<Key: Ord + Clone> Timers<Key> {
         self.by_due.keys().next().map(|(deadline, _)| *deadline)
     }
 
-    /// What is due at `now`, as it stands before any of it is acted on: what the actions set waits for the next tick.
+    /// Returns a snapshot of the timers due at `now`. Timers set while handling them wait for the next tick.
     pub(crate) fn due(&self, now: Monotonic) -> Vec<(Key, Due)> {
         self.by_due
             .range(..=(now, u64::MAX))
@@ -50,7 +50,7 @@ impl<Key: Ord + Clone> Timers<Key> {
             .collect()
     }
 
-    /// Takes a timer out; false if it has been cancelled or set again since.
+    /// Removes a timer. Returns false if it was cancelled or reset.
     pub(crate) fn take(&mut self, key: &Key, due: Due) -> bool {
         if self.by_key.get(key) != Some(&due) {
             return false;

@@ -1,4 +1,4 @@
-//! Bodies of requests: taken within limits of size, time and memory, and then parsed where they lie.
+//! Reads request bodies within size, time and memory limits, and parses them in place.
 
 mod encoding;
 
@@ -24,27 +24,27 @@ use crate::problem::Problem;
 
 const JSON: &str = "application/json";
 const WASM: &str = "application/wasm";
-/// The most that a body without records may have.
+/// Maximum size of a body that contains no records.
 const SMALL_BYTES_MAX: usize = 256 * 1024;
 
-/// A body that brings records: as large as the door takes.
+/// A body with records, limited only by the configured body size.
 pub(crate) type RecordsBody = JsonBody<{ usize::MAX }>;
-/// A body that says what to do.
+/// The body of an administrative request.
 pub(crate) type SmallBody = JsonBody<SMALL_BYTES_MAX>;
 
-/// The body of a request that says it is JSON. It counts against the memory for bodies until it is dropped.
+/// A JSON request body. It counts against the body memory limit until it is dropped.
 pub(crate) struct JsonBody<const BYTES_MAX: usize> {
     pub(crate) bytes: Bytes,
     _memory: BodyMemory,
 }
 
 impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
-    /// The whole body as one object; what is borrowed points into [`JsonBody::bytes`].
+    /// Parses the body as one object. Borrowed fields point into [`JsonBody::bytes`].
     pub(crate) fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<T, Problem> {
         let first = self.bytes.iter().find(|byte| !byte.is_ascii_whitespace());
         if matches!(first, Some(b'[')) {
-            // Serde would take the members in their order.
-            return Err(Problem::invalid("the body has to be a JSON object"));
+            // Serde would accept an array and assign the fields by position.
+            return Err(Problem::invalid("the request body must be a JSON object"));
         }
         serde_json::from_slice(&self.bytes).map_err(|error| {
             let code = match error.classify() {
@@ -54,7 +54,7 @@ impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
             Problem::new(
                 StatusCode::BAD_REQUEST,
                 code,
-                format!("the body cannot be read: {error}"),
+                format!("cannot parse the request body: {error}"),
             )
         })
     }
@@ -65,7 +65,7 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
 
     async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         if essence(&request).is_none_or(|said| !said.eq_ignore_ascii_case(JSON)) {
-            return Err(unsupported("this request wants a body of type application/json"));
+            return Err(unsupported("the content type must be application/json"));
         }
         let limit = gateway.limits.body_bytes_max.min(BYTES_MAX);
         check_announced(&request, limit)?;
@@ -84,7 +84,7 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
     }
 }
 
-/// A module that is uploaded. It has one of the few places for modules until it is dropped.
+/// An uploaded module. It holds an upload permit until it is dropped.
 pub(crate) struct ModuleBody {
     pub(crate) bytes: Bytes,
     _memory: BodyMemory,
@@ -95,7 +95,7 @@ impl FromRequest<Gateway> for ModuleBody {
 
     async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         if essence(&request).is_none_or(|said| !said.eq_ignore_ascii_case(WASM)) {
-            return Err(unsupported("this request wants a body of type application/wasm"));
+            return Err(unsupported("the content type must be application/wasm"));
         }
         let announced = announced_bytes(&request);
         check_announced(&request, MODULE_BYTES_MAX)?;
@@ -116,12 +116,12 @@ impl FromRequest<Gateway> for ModuleBody {
     }
 }
 
-/// The room is taken at once, so that growing does not take it twice; what is never written costs no memory.
+/// Allocates the buffer up front, because growing it would double the peak. Unwritten pages use no memory.
 async fn gather_module(mut body: Body, announced: Option<u64>) -> Result<Bytes, Problem> {
     let room = announced.and_then(|length| usize::try_from(length).ok());
     let mut bytes = BytesMut::with_capacity(room.unwrap_or(MODULE_BYTES_MAX));
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Problem::invalid(format!("the body broke off: {error}")))?;
+        let frame = frame.map_err(|error| Problem::invalid(format!("cannot read the request body: {error}")))?;
         let Ok(piece) = frame.into_data() else { continue };
         if bytes.len() + piece.len() > MODULE_BYTES_MAX {
             return Err(too_large(MODULE_BYTES_MAX));
@@ -131,7 +131,7 @@ async fn gather_module(mut body: Body, announced: Option<u64>) -> Result<Bytes, 
     Ok(bytes.freeze())
 }
 
-/// The type that the body is said to have, without parameters.
+/// The content type without its parameters.
 fn essence(request: &Request) -> Option<&str> {
     let said = request.headers().get(CONTENT_TYPE)?.to_str().ok()?;
     said.split(';').next().map(str::trim)
@@ -151,12 +151,12 @@ fn check_announced(request: &Request, limit: usize) -> Result<(), Problem> {
     }
 }
 
-/// Takes the body as it comes, each piece only while there is room for it.
+/// Reads the body and charges each chunk to the body memory limit.
 async fn gather(mut body: Body, gateway: &Gateway, limit: usize) -> Result<(Bytes, BodyMemory), Problem> {
     let mut bytes = BytesMut::new();
     let mut memory = BodyMemory::shared(gateway);
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Problem::invalid(format!("the body broke off: {error}")))?;
+        let frame = frame.map_err(|error| Problem::invalid(format!("cannot read the request body: {error}")))?;
         let Ok(piece) = frame.into_data() else { continue };
         if bytes.len() + piece.len() > limit {
             return Err(too_large(limit));
@@ -211,7 +211,7 @@ fn unsupported(detail: impl Into<String>) -> Problem {
 }
 
 fn timed_out() -> Problem {
-    let detail = "the body did not arrive in time";
+    let detail = "timed out reading the request body";
     Problem::new(StatusCode::REQUEST_TIMEOUT, "request_timeout", detail)
 }
 
@@ -224,11 +224,11 @@ fn too_large(limit: usize) -> Problem {
 }
 
 fn overloaded() -> Problem {
-    let detail = "too many bodies are being taken at present";
+    let detail = "too many request bodies are in flight; retry later";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail).retryable()
 }
 
-/// Reads a list that has no more than `MAX` items, so that a small body cannot become much in memory.
+/// Deserializes a list of at most `MAX` items, so that a small body cannot cause a large allocation.
 pub(crate) fn at_most<'de, D, T, const MAX: usize>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     D: Deserializer<'de>,

@@ -1,8 +1,7 @@
-//! The plugins between a topic and those who read and write it by HTTP.
+//! Runs a topic's serde and partitioner plugins for HTTP reads and writes.
 //!
-//! A call takes the items of many records, never one, and runs on a thread that may wait. Instances are kept for the next
-//! request, so many for each topic and role; they are made for one binding and dropped when it changes. A call that traps
-//! is made again with each half of its items until the bad one is alone: the others are served.
+//! Each call handles a batch of records on a blocking thread. Instances are pooled per topic and role, and dropped when
+//! the binding changes. A call that traps is bisected until the bad item is isolated, so the other items succeed.
 
 mod parts;
 mod pool;
@@ -26,12 +25,12 @@ pub(crate) use parts::ItemError;
 use parts::in_parts;
 use pool::{Binding, Pool};
 
-/// How many calls into plugins are made at the same time, over all topics.
+/// Maximum concurrent plugin calls across all topics.
 const CALLS_MAX: usize = 8;
-/// For how many topics and roles instances are kept; past it, those that nobody uses are dropped.
+/// Number of pools at which unused pools are dropped.
 const POOLS_MAX: usize = 64;
 
-/// What a plugin does for a topic.
+/// The role of a plugin bound to a topic.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Role {
     KeySerde,
@@ -42,7 +41,7 @@ pub(crate) enum Role {
 impl Role {
     pub(crate) const ALL: [Role; 3] = [Role::KeySerde, Role::ValueSerde, Role::Partitioner];
 
-    /// The name of the field that binds it.
+    /// The name of the JSON field for this role.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Role::KeySerde => "key_serde",
@@ -73,7 +72,7 @@ impl Role {
         }
     }
 
-    /// Makes an instance and drops it: whether that can be done. Waits for the disk, and may compile.
+    /// Checks that an instance starts. Blocks on disk I/O and may compile the module.
     pub(crate) fn start(
         self,
         plugins: &dyn RunningPlugins,
@@ -92,11 +91,11 @@ impl Role {
     }
 }
 
-/// A topic, and what a plugin does for it.
-type Place = (TopicName, Role);
+/// Identifies a pool by topic and role.
+type PoolKey = (TopicName, Role);
 
-/// What the plugins of one topic and role have measured.
-pub(crate) type Measured = (Place, Vec<(SeriesName, Measurement)>);
+/// The plugin metrics of one topic and role.
+pub(crate) type Measured = (PoolKey, Vec<(SeriesName, Measurement)>);
 
 pub(crate) struct Coders {
     plugins: Arc<dyn RunningPlugins>,
@@ -105,9 +104,9 @@ pub(crate) struct Coders {
     partitioners: Pools<dyn Partitioner>,
 }
 
-struct Pools<T: ?Sized>(Mutex<BTreeMap<Place, Arc<Pool<T>>>>);
+struct Pools<T: ?Sized>(Mutex<BTreeMap<PoolKey, Arc<Pool<T>>>>);
 
-/// A plugin as it was bound at one time: who asks in several steps asks the same one.
+/// A snapshot of a binding, so that all steps of a request use the same plugin.
 #[derive(Clone, Debug)]
 pub(crate) struct Bound {
     topic: TopicName,
@@ -115,10 +114,10 @@ pub(crate) struct Bound {
     binding: Binding,
 }
 
-/// A plugin that is bound and cannot be called at all.
+/// A bound plugin cannot be called.
 #[derive(Debug, thiserror::Error)]
-#[error("the {} of topic {topic} cannot be run: {reason}", role.name())]
-pub(crate) struct Unusable {
+#[error("cannot run the {} of topic {topic}: {reason}", role.name())]
+pub(crate) struct PluginUnavailable {
     topic: TopicName,
     role: Role,
     reason: String,
@@ -134,7 +133,7 @@ impl Coders {
         }
     }
 
-    /// What is bound to the topic in this role now.
+    /// The topic's current binding for this role.
     pub(crate) fn bound(&self, topic: &TopicName, role: Role) -> Option<Bound> {
         let plugins = self.plugins.topic_plugins(topic)?;
         let binding = Binding {
@@ -148,12 +147,12 @@ impl Coders {
         })
     }
 
-    /// The bytes to be stored for what was sent, in order.
+    /// Encodes items for storage, in order.
     pub(crate) async fn encode(
         &self,
         bound: &Bound,
         items: Vec<Datum>,
-    ) -> Result<Vec<Result<Bytes, ItemError>>, Unusable> {
+    ) -> Result<Vec<Result<Bytes, ItemError>>, PluginUnavailable> {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
         let encode = move |serde: &mut (dyn Serde + 'static)| {
             let sizes: Vec<usize> = items.iter().map(datum_bytes).collect();
@@ -162,12 +161,12 @@ impl Coders {
         self.call(&self.serdes, bound, encode).await
     }
 
-    /// What readers see of what is stored, in order.
+    /// Decodes stored items, in order.
     pub(crate) async fn decode(
         &self,
         bound: &Bound,
         items: Vec<Bytes>,
-    ) -> Result<Vec<Result<Datum, ItemError>>, Unusable> {
+    ) -> Result<Vec<Result<Datum, ItemError>>, PluginUnavailable> {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
         let decode = move |serde: &mut (dyn Serde + 'static)| {
             let sizes: Vec<usize> = items.iter().map(Bytes::len).collect();
@@ -176,13 +175,13 @@ impl Coders {
         self.call(&self.serdes, bound, decode).await
     }
 
-    /// The partitions that rows go to, in order, where the plugin makes a choice.
+    /// The partition of each row, or `None` if the plugin makes no choice.
     pub(crate) async fn partition(
         &self,
         bound: &Bound,
         topic: &Topic,
         rows: Vec<NewRow>,
-    ) -> Result<Vec<Result<Option<PartitionIndex>, ItemError>>, Unusable> {
+    ) -> Result<Vec<Result<Option<PartitionIndex>, ItemError>>, PluginUnavailable> {
         let offline = topic.partitions.iter().filter(|partition| partition.leader.is_none());
         let told = partitioner::Topic {
             name: topic.name.clone(),
@@ -213,12 +212,12 @@ impl Coders {
         pools: &Pools<T>,
         bound: &Bound,
         work: impl FnOnce(&mut T) -> R + Send + 'static,
-    ) -> Result<R, Unusable> {
+    ) -> Result<R, PluginUnavailable> {
         let pool = pools.of(bound);
         let place = pool.room().acquire_owned().await;
         let turn = self.calls.clone().acquire_owned().await;
         let plugins = self.plugins.clone();
-        // Who no longer waits for the answer leaves the call to its end, and its place with it.
+        // If the request is cancelled, the call still finishes and holds its permits until then.
         let done = blocking(move || {
             let _held = (place, turn);
             pool.with(&*plugins, work)
@@ -228,7 +227,7 @@ impl Coders {
             Ok(Err(error)) => error.to_string(),
             Err(problem) => problem.detail().to_owned(),
         };
-        Err(Unusable {
+        Err(PluginUnavailable {
             topic: bound.topic.clone(),
             role: bound.role,
             reason,
@@ -237,7 +236,7 @@ impl Coders {
 }
 
 impl<T: ?Sized + pool::Instance> Pools<T> {
-    /// The pool of this binding; one of another binding is let go.
+    /// Returns the pool for this binding, replacing the pool of any other binding.
     fn of(&self, bound: &Bound) -> Arc<Pool<T>> {
         let place = (bound.topic.clone(), bound.role);
         let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -277,7 +276,7 @@ impl NewRow {
     }
 }
 
-/// Rows have no offsets yet: they are counted from 0.
+/// Numbers the rows from 0, because they have no offsets yet.
 fn batch(rows: &[NewRow], range: Range<usize>) -> Batch {
     let mut builder = BatchBuilder::new(0, PartitionIndex::new(0), Offset::new(0));
     for (offset, row) in (0..).zip(&rows[range]) {
@@ -291,7 +290,7 @@ fn batch(rows: &[NewRow], range: Range<usize>) -> Batch {
                 row.value.as_deref(),
                 headers,
             )
-            .expect("the rows of a request are fewer and smaller than a batch may have");
+            .expect("the rows of one request fit in a batch");
     }
     builder.finish()
 }
@@ -299,7 +298,9 @@ fn batch(rows: &[NewRow], range: Range<usize>) -> Batch {
 fn within(choice: Option<PartitionIndex>, partitions: u32) -> Result<Option<PartitionIndex>, String> {
     match choice {
         Some(chosen) if u32::try_from(chosen.get()).is_ok_and(|chosen| chosen < partitions) => Ok(choice),
-        Some(chosen) => Err(format!("partition {chosen} is chosen, there are {partitions}")),
+        Some(chosen) => Err(format!(
+            "partition {chosen} does not exist; the partition count is {partitions}"
+        )),
         None => Ok(None),
     }
 }

@@ -1,6 +1,6 @@
-//! How far compacted topics are compacted, as a topic's description shows it.
+//! Compaction status in topic descriptions.
 //!
-//! The door does not know the logs: whoever opens it hands it a [`Compaction`] to ask.
+//! The gateway has no access to logs, so its caller provides a [`Compaction`] callback.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,26 +9,27 @@ use model::{PartitionIndex, TopicName};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// Tells how far each compacted partition that this node leads is compacted. May wait for the disk.
+/// Returns the status of each compacted partition that this node leads. May block on disk I/O.
 pub type Compaction = Arc<dyn Fn(&TopicName) -> BTreeMap<PartitionIndex, PartitionCompaction> + Send + Sync>;
 
-/// How far a partition is compacted; only there if its topic is compacted and the node that is asked leads it.
+/// Compaction status of a partition. Present only if the topic is compacted and this node leads the partition.
 #[derive(Clone, PartialEq, Debug, Serialize, ToSchema)]
 pub struct PartitionCompaction {
     pub state: CompactionState,
-    /// Why a round failed, or why it cannot be compacted.
+    /// The reason a compaction round failed or the partition is uncleanable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// How much is dirty; null if nobody can say.
+    /// The data not yet compacted, or null if unknown.
     #[schema(required)]
     pub backlog: Option<CompactionBacklog>,
-    /// The last round that came to its end since the node started.
+    /// The last round completed since the node started.
     #[schema(required)]
     pub last_round: Option<CompactionRound>,
 }
 
-/// `idle`: too little is dirty; `due`: it waits for its turn; `failed`: a round has failed and will be tried again;
-/// `uncleanable`: it is left alone until the node starts anew; `disabled`: the node does not compact at all.
+/// Compaction state. `idle`: too little data is dirty. `due`: waiting for the cleaner. `cleaning`: a round is running.
+/// `failed`: a round failed and will be retried. `uncleanable`: skipped until the node restarts. `disabled`: compaction
+/// is turned off on this node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CompactionState {
@@ -40,32 +41,32 @@ pub enum CompactionState {
     Disabled,
 }
 
-/// How much of a partition is dirty.
+/// The data in a partition that is not yet compacted.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, ToSchema)]
 pub struct CompactionBacklog {
-    /// Below this offset it is clean.
+    /// The log is compacted below this offset.
     pub first_dirty: i64,
-    /// Below this offset it can be cleaned now.
+    /// The log can currently be compacted below this offset.
     pub cleanable_end: i64,
     pub clean_bytes: u64,
-    /// The bytes of the dirty part that can be cleaned now.
+    /// Dirty bytes that can be compacted now.
     pub dirty_bytes: u64,
-    /// The dirty share of these two, from 0 to 1; above `min.cleanable.dirty.ratio` it is due.
+    /// `dirty_bytes / (clean_bytes + dirty_bytes)`, from 0 to 1. Compaction is due above `min.cleanable.dirty.ratio`.
     pub dirty_ratio: f64,
-    /// The bytes that cannot be cleaned yet: the active segment, what is younger than `min.compaction.lag.ms`, not
-    /// committed, or of an open transaction.
+    /// Bytes that cannot be compacted yet: the active segment, records newer than `min.compaction.lag.ms`, uncommitted
+    /// records and open transactions.
     pub held_back_bytes: u64,
 }
 
-/// A round over a partition that came to its end.
+/// A completed compaction round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
 pub struct CompactionRound {
-    /// When it ended, in milliseconds since 1970.
+    /// End time in milliseconds since the Unix epoch.
     pub ended: i64,
     pub duration_ms: u64,
-    /// The bytes of the segments that it looked at.
+    /// Size of the processed segments before the round.
     pub bytes_before: u64,
-    /// What is left of them.
+    /// Size of the processed segments after the round.
     pub bytes_after: u64,
     pub records_removed: u64,
 }

@@ -1,18 +1,19 @@
-//! Where a reader stands in several partitions, as one short text: `next` of a JSON answer, and the id of a streamed event.
+//! Encodes a reader's offsets as a short string, used for `next` in JSON responses and for event ids.
 //!
 //! ```text
 //!   5,7,0        partition 0 at offset 5, 1 at 7, 2 at 0
 //!   3:9          partition 3 at offset 9
 //!   1:4,8,5:0    partition 1 at 4, 2 at 8, 5 at 0
 //! ```
-//! A number without a partition belongs to the one after the last. Readers hand the text back as they got it.
+//!
+//! An offset without a partition number belongs to the next partition. Clients send the string back unchanged.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use model::{Offset, PartitionIndex};
 
-/// How many partitions one read may span.
+/// Maximum partitions per read.
 pub(crate) const PARTITIONS_MAX: usize = 1000;
 
 /// The next offset of each partition.
@@ -34,7 +35,7 @@ pub(crate) fn write(positions: &Positions) -> String {
     text
 }
 
-/// `None` if the text is none of ours.
+/// Returns `None` if the string is not a valid cursor.
 pub(crate) fn read(text: &str) -> Option<Positions> {
     let mut positions = Positions::new();
     let mut expected = Some(0);
@@ -56,7 +57,7 @@ pub(crate) fn read(text: &str) -> Option<Positions> {
     Some(positions)
 }
 
-/// Digits only: no sign, no blank.
+/// Accepts digits only, without a sign or spaces.
 fn number(text: &str) -> Option<i64> {
     let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     is_plain.then(|| text.parse().ok()).flatten()

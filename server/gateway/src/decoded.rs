@@ -1,7 +1,7 @@
-//! What readers of a topic see of its keys and values: in a format, or as the topic's serde shows them.
+//! Renders keys and values in the requested format or through the topic's serde.
 //!
-//! Nothing is hidden: what a serde refuses, breaks at or answers wrongly is shown as the bytes that are stored, with the
-//! reason beside it.
+//! If a serde rejects an item, traps or returns an invalid result, the response contains the stored bytes and the
+//! reason.
 
 use bytes::Bytes;
 use model::TopicName;
@@ -9,16 +9,16 @@ use plugin::serde::{Datum, Part};
 use serde_json::value::RawValue;
 
 use crate::coders::{Coders, ItemError, Role};
-use crate::format::{Format, Shown};
+use crate::format::{Format, Rendered};
 
-/// Keys or values of records, in order.
+/// Renders the keys or the values of records, in order.
 pub(crate) async fn show_part(
     coders: &Coders,
     topic: &TopicName,
     part: Part,
     wanted: Option<Format>,
     stored: Vec<Option<Bytes>>,
-) -> Vec<Shown> {
+) -> Vec<Rendered> {
     let format = match (wanted, part) {
         (Some(format), _) => format,
         (None, Part::Key) => Format::Text,
@@ -31,14 +31,14 @@ pub(crate) async fn show_part(
     };
     let items: Vec<Bytes> = stored.iter().flatten().cloned().collect();
     if items.is_empty() {
-        return stored.iter().map(|_| Shown::default()).collect();
+        return stored.iter().map(|_| Rendered::default()).collect();
     }
     match coders.decode(&bound, items).await {
         Ok(decoded) => {
             let mut decoded = decoded.into_iter();
             let mut show = |stored: Bytes| match decoded.next() {
                 Some(answer) => show(&stored, answer),
-                None => Shown::bytes(&stored, "the serde gave no answer".to_owned()),
+                None => Rendered::bytes(&stored, "the serde returned no result".to_owned()),
             };
             let shown = stored
                 .into_iter()
@@ -46,26 +46,26 @@ pub(crate) async fn show_part(
             shown.collect()
         }
         Err(error) => {
-            let show = |stored: Bytes| Shown::bytes(&stored, error.to_string());
+            let show = |stored: Bytes| Rendered::bytes(&stored, error.to_string());
             stored
                 .into_iter()
-                .map(|stored| stored.map_or_else(Shown::default, show))
+                .map(|stored| stored.map_or_else(Rendered::default, show))
                 .collect()
         }
     }
 }
 
-fn show(stored: &Bytes, decoded: Result<Datum, ItemError>) -> Shown {
+fn show(stored: &Bytes, decoded: Result<Datum, ItemError>) -> Rendered {
     match decoded {
         Ok(Datum::Json(text)) => match serde_json::from_str::<&RawValue>(&text) {
-            Ok(json) => Shown::json(json.to_owned()),
-            Err(error) => Shown::bytes(stored, format!("what the serde gives is not JSON: {error}")),
+            Ok(json) => Rendered::json(json.to_owned()),
+            Err(error) => Rendered::bytes(stored, format!("the serde's output is not JSON: {error}")),
         },
-        Ok(Datum::Text(text)) => Shown::text(&text),
-        Ok(Datum::Raw(bytes)) => Shown::bytes(
+        Ok(Datum::Text(text)) => Rendered::text(&text),
+        Ok(Datum::Raw(bytes)) => Rendered::bytes(
             &bytes,
-            "the serde gives bytes that are neither JSON nor text".to_owned(),
+            "the serde returned bytes that are neither JSON nor text".to_owned(),
         ),
-        Err(error) => Shown::bytes(stored, error.to_string()),
+        Err(error) => Rendered::bytes(stored, error.to_string()),
     }
 }

@@ -1,8 +1,8 @@
-//! The write side of what is deployed: records of the two topics, in turn, each followed by this node before the answer.
+//! Writes changes to the modules topic and the deployments topic.
 //!
-//! Changes of one node are made one after the other. Each begins with what the topics held at that time and ends when the
-//! node's own plugins have seen it, so that a change never builds on a state that another of this node's had replaced.
-//! Who needs both turns takes that of modules first.
+//! A node makes one change at a time. It first catches up with the topics, then writes, and responds once it has
+//! applied the new records. A change therefore always sees this node's earlier changes. Code that needs both locks
+//! takes the modules lock first.
 
 mod topics;
 
@@ -22,46 +22,46 @@ use crate::problem::{Problem, RecordProblem};
 
 pub(crate) use topics::{delete_changelog, prepare_topics};
 
-/// How long this node may take to see a record that was written.
+/// Maximum wait for this node to apply a written record.
 const FOLLOW_WAIT_MAX: Duration = Duration::from_secs(15);
-/// How many records are under way at a time: pieces of modules are large, and records of others wait behind them.
+/// Maximum records in flight. Module chunks are large and delay other requests' records.
 const RECORDS_AT_ONCE: usize = 8;
 /// Both topics have one partition.
 const PARTITION: PartitionIndex = PartitionIndex::new(0);
 
-/// Whose turn it is.
+/// Locks that serialize changes to modules and deployments.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
+pub(crate) struct ChangeLocks {
     pub(crate) modules: Mutex<()>,
     pub(crate) deployments: Mutex<()>,
 }
 
-/// One of the two topics.
+/// The modules topic or the deployments topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kept {
+pub(crate) enum InternalTopic {
     Modules,
     Deployments,
 }
 
-impl Kept {
+impl InternalTopic {
     fn topic(self) -> TopicName {
         let name = match self {
-            Kept::Modules => PLUGINS_TOPIC,
-            Kept::Deployments => DEPLOYMENTS_TOPIC,
+            InternalTopic::Modules => PLUGINS_TOPIC,
+            InternalTopic::Deployments => DEPLOYMENTS_TOPIC,
         };
-        TopicName::new(name).expect("our own names are names")
+        TopicName::new(name).expect("internal topic names are valid")
     }
 
     fn followed(self, gateway: &Gateway) -> Offset {
         let followed = gateway.plugins.followed();
         match self {
-            Kept::Modules => followed.plugins,
-            Kept::Deployments => followed.deployments,
+            InternalTopic::Modules => followed.plugins,
+            InternalTopic::Deployments => followed.deployments,
         }
     }
 }
 
-/// Writes what is deployed for one who asks.
+/// Writes modules and deployments on behalf of a caller.
 pub(crate) struct Writer<'a> {
     pub(crate) gateway: &'a Gateway,
     context: &'a CallContext,
@@ -72,39 +72,43 @@ impl<'a> Writer<'a> {
         Writer { gateway, context }
     }
 
-    /// Comes back when this node has seen all that the topic holds now.
-    pub(crate) async fn catch_up(&self, kept: Kept) -> Result<(), Problem> {
+    /// Waits until this node has applied the topic up to its current end.
+    pub(crate) async fn catch_up(&self, internal_topic: InternalTopic) -> Result<(), Problem> {
         let partition = TopicPartition {
-            topic: kept.topic(),
+            topic: internal_topic.topic(),
             partition: PARTITION,
         };
         let specs = [(partition, OffsetSpec::Latest)].into();
         let client = &self.gateway.client;
         let listed = client.list_offsets(self.context, &specs, Isolation::default()).await;
         match listed.into_values().next() {
-            Some(Ok(Some(end))) => self.await_followed(kept, end.offset).await,
+            Some(Ok(Some(end))) => self.await_followed(internal_topic, end.offset).await,
             Some(Err(error)) if error.code() != ErrorCode::UnknownTopicOrPartition => Err(error.into()),
-            // Without the topic there is nothing to see.
+            // The topic does not exist yet, so there is nothing to apply.
             _ => Ok(()),
         }
     }
 
-    /// Writes records, and comes back when this node has seen them.
-    pub(crate) async fn write(&self, kept: Kept, records: Vec<(Bytes, Option<Bytes>)>) -> Result<(), Problem> {
-        topics::ensure_kept(self, &kept.topic()).await?;
+    /// Writes records and waits until this node has applied them.
+    pub(crate) async fn write(
+        &self,
+        internal_topic: InternalTopic,
+        records: Vec<(Bytes, Option<Bytes>)>,
+    ) -> Result<(), Problem> {
+        topics::ensure_internal_topic(self, &internal_topic.topic()).await?;
         let mut end = Offset::default();
         let mut records = records.into_iter().peekable();
         while records.peek().is_some() {
             let some = records.by_ref().take(RECORDS_AT_ONCE);
-            end = end.max(self.append(kept, some).await?);
+            end = end.max(self.append(internal_topic, some).await?);
         }
-        self.await_followed(kept, end).await
+        self.await_followed(internal_topic, end).await
     }
 
-    /// Where the log goes on behind the records, once every in-sync replica has them.
+    /// Returns the offset after the last record, once all in-sync replicas have the records.
     async fn append(
         &self,
-        kept: Kept,
+        internal_topic: InternalTopic,
         records: impl Iterator<Item = (Bytes, Option<Bytes>)>,
     ) -> Result<Offset, Problem> {
         let records = records.map(|(key, value)| ProduceRecord {
@@ -113,7 +117,11 @@ impl<'a> Writer<'a> {
             value,
             ..ProduceRecord::default()
         });
-        let outcomes = self.gateway.producer.send(&kept.topic(), records.collect()).await?;
+        let outcomes = self
+            .gateway
+            .producer
+            .send(&internal_topic.topic(), records.collect())
+            .await?;
         let mut end = Offset::default();
         for outcome in outcomes {
             let written = outcome.map_err(|error| Problem::none_written(vec![(0, RecordProblem::from(error))]))?;
@@ -128,7 +136,7 @@ impl<'a> Writer<'a> {
         deployment: Option<&Deployment>,
     ) -> Result<(), Problem> {
         let key = DeploymentsKey::Processor(name.clone()).encode();
-        self.write(Kept::Deployments, vec![(key, deployment.map(encode_value))])
+        self.write(InternalTopic::Deployments, vec![(key, deployment.map(encode_value))])
             .await
     }
 
@@ -138,27 +146,27 @@ impl<'a> Writer<'a> {
         plugins: Option<&TopicPlugins>,
     ) -> Result<(), Problem> {
         let key = DeploymentsKey::Topic(topic.clone()).encode();
-        self.write(Kept::Deployments, vec![(key, plugins.map(encode_value))])
+        self.write(InternalTopic::Deployments, vec![(key, plugins.map(encode_value))])
             .await
     }
 
-    async fn await_followed(&self, kept: Kept, end: Offset) -> Result<(), Problem> {
-        let is_followed = || kept.followed(self.gateway) >= end;
+    async fn await_followed(&self, internal_topic: InternalTopic, end: Offset) -> Result<(), Problem> {
+        let is_followed = || internal_topic.followed(self.gateway) >= end;
         if self.gateway.await_plugins(FOLLOW_WAIT_MAX, is_followed).await {
             return Ok(());
         }
         let detail = format!(
             "this node has not read offset {end} of {} yet; the change may still take effect",
-            kept.topic()
+            internal_topic.topic()
         );
         Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "not_followed", detail).retryable())
     }
 }
 
-/// Runs what waits for the disk or computes, on a thread that may.
+/// Runs disk-bound or CPU-bound work on a blocking thread.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
     tokio::task::spawn_blocking(work).await.map_err(|error| {
-        let detail = format!("the work broke off: {error}");
+        let detail = format!("background task failed: {error}");
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal_error", detail)
     })
 }

@@ -1,4 +1,4 @@
-//! A node for tests that keeps batches in memory: enough of Metadata, Produce, ListOffsets and Fetch, and of administration.
+//! An in-memory node for tests, with minimal Metadata, Produce, ListOffsets, Fetch and admin APIs.
 
 pub(crate) mod admin;
 
@@ -32,10 +32,10 @@ const EARLIEST: i64 = -2;
 
 #[derive(Clone, Default)]
 struct Log {
-    /// Each with its base offset in place, and its last offset.
+    /// Each batch, with its base offset assigned, and its last offset.
     batches: Vec<(Bytes, i64)>,
     start: i64,
-    /// Whether what it keeps cannot be read.
+    /// Whether reads fail.
     is_damaged: bool,
 }
 
@@ -55,12 +55,12 @@ pub(crate) struct FakeNode {
 }
 
 impl FakeNode {
-    /// With topics of so many partitions.
+    /// Creates a node with these topics and partition counts.
     pub(crate) fn with(topics: &[(&str, usize)]) -> Arc<Self> {
         let topics = topics
             .iter()
             .map(|(name, partitions)| ((*name).to_owned(), vec![Log::default(); *partitions]));
-        // Versions that speak of topics by name.
+        // Versions that identify topics by name.
         let versions = [
             ApiVersionRange::plain(ApiKey::Produce, 9..=12),
             ApiVersionRange::plain(ApiKey::Fetch, 4..=12),
@@ -82,7 +82,7 @@ impl FakeNode {
         })
     }
 
-    /// Comes back when so many fetches have begun to wait for records, all in all.
+    /// Waits until `count` fetches in total have started waiting for records.
     pub(crate) async fn polled(&self, count: usize) {
         let mut polls = self.polls.subscribe();
         polls.wait_for(|polls| *polls >= count).await.unwrap();
@@ -98,7 +98,7 @@ impl FakeNode {
         self.topics.lock().unwrap().get_mut(name).unwrap()[partition].start = start;
     }
 
-    /// From now on a partition cannot be fetched from.
+    /// Makes fetches from the partition fail.
     pub(crate) fn damage(&self, name: &str, partition: usize) {
         self.topics.lock().unwrap().get_mut(name).unwrap()[partition].is_damaged = true;
         self.appended.notify_waiters();
@@ -115,7 +115,7 @@ impl FakeNode {
             .collect()
     }
 
-    /// Of the first partition; 0 without a topic.
+    /// The log end offset of the first partition, or 0 if the topic is missing.
     pub(crate) fn log_end(&self, name: &str) -> i64 {
         self.log(name, 0).map_or(0, |log| log.end())
     }
@@ -239,7 +239,7 @@ impl FakeNode {
                 return response;
             }
             self.polls.send_modify(|polls| *polls += 1);
-            // What comes when the time is over is an answer, too.
+            // A timeout also produces a response.
             let _ = timeout_at(until, appended).await;
         }
     }

@@ -1,4 +1,4 @@
-//! The plugins of a node for tests: they follow the topics of a [`FakeNode`], and their modules are native.
+//! Native plugins for tests. They read the topics of a [`FakeNode`].
 //!
 //! ```text
 //! a module   \0asm WORLD BEHAVIOUR [padding]        as in "\0asm serde angle"
@@ -26,24 +26,24 @@ use crate::fake_node::FakeNode;
 
 pub(crate) struct FakePlugins {
     node: Arc<FakeNode>,
-    /// What tests say of processors.
+    /// Task statuses set by the test.
     pub(crate) phases: Mutex<BTreeMap<ProcessorName, Vec<TaskStatus>>>,
     pub(crate) logs: Mutex<BTreeMap<ProcessorName, Arc<Logs>>>,
     pub(crate) measurements: Arc<Measurements>,
-    /// What [`RunningPlugins::check`] answers.
+    /// The error that [`RunningPlugins::check`] returns.
     pub(crate) refusal: Mutex<Option<DeploymentError>>,
-    /// Whether nothing of the deployments is seen.
+    /// Whether applying deployments is paused.
     held: AtomicBool,
-    /// Whether the ends of the topics have not been seen yet.
+    /// Whether the initial catch-up is still running.
     behind: AtomicBool,
     changes: watch::Sender<()>,
-    /// How often it was looked in vain whether a deployment has been seen.
+    /// Number of progress checks made while paused.
     pub(crate) looks: AtomicUsize,
     /// How many instances were made.
     pub(crate) instances: Arc<Mutex<usize>>,
 }
 
-/// What the two topics hold.
+/// The contents of the modules and deployments topics.
 #[derive(Default)]
 struct State {
     modules: BTreeMap<Digest, Bytes>,
@@ -67,7 +67,7 @@ impl FakePlugins {
         })
     }
 
-    /// Stops following the deployments, or goes on.
+    /// Pauses or resumes applying deployments.
     pub(crate) fn hold(&self, held: bool) {
         self.held.store(held, Ordering::SeqCst);
         self.changes.send_replace(());
@@ -273,7 +273,7 @@ impl RunningPlugins for FakePlugins {
     }
 }
 
-/// A task that is doing something.
+/// A task in the given phase.
 pub(crate) fn task(partition: i32, phase: TaskPhase) -> TaskStatus {
     TaskStatus {
         partition: PartitionIndex::new(partition),
@@ -349,7 +349,7 @@ impl Module for NativeModule {
     }
 }
 
-/// Puts JSON into brackets; refuses what contains `refuse`, breaks at what contains `trap`.
+/// Wraps JSON in brackets. Rejects items that contain `refuse` and traps on those that contain `trap`.
 struct Brackets {
     open: char,
     close: char,
@@ -400,7 +400,7 @@ impl Serde for Brackets {
     }
 }
 
-/// The last partition for rows with a key, one that is not there for `nowhere`, no choice for others.
+/// Picks the last partition for keyed rows, an invalid one for the key `nowhere`, and none for other rows.
 struct Last;
 
 impl Partitioner for Last {

@@ -1,4 +1,4 @@
-//! Fields of a request's body that are read one by one, so that what is wrong with one is told by its name.
+//! Parses request fields individually, so that errors name the field.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 use crate::problem::Problem;
 
-/// The field, if it is there and not null.
+/// Returns `None` if the field is absent or null.
 pub(crate) fn optional<'a, T: Deserialize<'a>>(
     name: &str,
     written: Option<&'a RawValue>,
@@ -18,41 +18,41 @@ pub(crate) fn optional<'a, T: Deserialize<'a>>(
     let read = serde_json::from_str(written.get());
     read.map(Some).map_err(|error| {
         let said = error.to_string();
-        // The place is counted from the field's beginning, which helps nobody.
+        // The position is relative to the field, so it would mislead.
         let said = said.split(" at line ").next().unwrap_or_default();
         Problem::field(name, said)
     })
 }
 
 pub(crate) fn required<'a, T: Deserialize<'a>>(name: &str, written: Option<&'a RawValue>) -> Result<T, Problem> {
-    optional(name, written)?.ok_or_else(|| Problem::field(name, "it has to be there"))
+    optional(name, written)?.ok_or_else(|| Problem::field(name, "this field is required"))
 }
 
-/// A text that stands for something of our own.
+/// Converts a parse error to a problem that names the field.
 pub(crate) fn parsed<T, E: std::fmt::Display>(name: &str, read: Result<T, E>) -> Result<T, Problem> {
     read.map_err(|error| Problem::field(name, error.to_string()))
 }
 
-/// A plugin's configuration: texts by name, so many and so long at most.
+/// Parses a plugin's configuration: a string map with limits on entries and size.
 pub(crate) fn config(written: Option<&RawValue>) -> Result<BTreeMap<String, String>, Problem> {
     let config: BTreeMap<String, String> = optional("config", written)?.unwrap_or_default();
     if config.len() > CONFIG_ENTRIES_MAX {
         return Err(Problem::field(
             "config",
-            format!("it has {} entries, the limit is {CONFIG_ENTRIES_MAX}", config.len()),
+            format!("has {} entries, the limit is {CONFIG_ENTRIES_MAX}", config.len()),
         ));
     }
     let bytes: usize = config.iter().map(|(name, value)| name.len() + value.len()).sum();
     if bytes > CONFIG_BYTES_MAX {
         return Err(Problem::field(
             "config",
-            format!("its names and values have {bytes} bytes, the limit is {CONFIG_BYTES_MAX}"),
+            format!("names and values total {bytes} bytes, the limit is {CONFIG_BYTES_MAX}"),
         ));
     }
     Ok(config)
 }
 
-/// What a module says it cannot do without is there.
+/// Checks that all required parameters are set.
 pub(crate) fn check_parameters(config: &BTreeMap<String, String>, descriptor: &Descriptor) -> Result<(), Problem> {
     let lacking = descriptor
         .parameters
@@ -70,7 +70,7 @@ pub(crate) fn check_parameters(config: &BTreeMap<String, String>, descriptor: &D
     }
 }
 
-/// The configuration as it is shown: values that a module calls secret are left out.
+/// The configuration without the parameters that a module marks as secret.
 pub(crate) fn shown_config<'a>(
     config: &BTreeMap<String, String>,
     descriptors: impl Iterator<Item = &'a Descriptor>,

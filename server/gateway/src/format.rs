@@ -1,8 +1,7 @@
-//! How keys and values travel inside JSON: as text, as JSON of their own, or as base64.
+//! Represents keys and values in JSON as text, embedded JSON or base64.
 //!
-//! JSON is never rendered anew: what is written is the text as it stood in the request, and what is read is the text as
-//! it is stored, so numbers keep every digit. What is stored and does not have the form that was asked for is not
-//! guessed at: the field is null, and its neighbours `…_error` and `…_base64` say why and what it is.
+//! JSON is stored and returned verbatim, so numbers keep every digit. If stored bytes do not match the requested
+//! format, the field is null, `…_error` gives the reason and `…_base64` holds the bytes.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,20 +10,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use utoipa::ToSchema;
 
-/// How a key or a value is written in JSON.
+/// The representation of a key or value in JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Format {
-    /// A string: the bytes are its UTF-8.
+    /// A string, stored as UTF-8.
     Text,
-    /// Any JSON value: the bytes are its text, exactly as it stands.
+    /// Any JSON value, stored verbatim.
     Json,
     /// A string: the bytes in base64 (RFC 4648, with padding).
     Base64,
 }
 
 impl Format {
-    /// The bytes that `written`, a part of `body`, stands for; JSON is not copied. `None` for null.
+    /// Converts `written`, a slice of `body`, to bytes. JSON is not copied. Returns `None` for null.
     pub(crate) fn bytes(self, written: &RawValue, body: &Bytes) -> Result<Option<Bytes>, String> {
         let text = written.get();
         if text == "null" {
@@ -32,7 +31,7 @@ impl Format {
         }
         let string = || {
             serde_json::from_str::<String>(text)
-                .map_err(|_| format!("has to be a string, for its format is {}", self.name()))
+                .map_err(|_| format!("must be a string because its format is {}", self.name()))
         };
         match self {
             Format::Json => Ok(Some(body.slice_ref(text.as_bytes()))),
@@ -52,10 +51,10 @@ impl Format {
         }
     }
 
-    /// What is stored, as JSON.
-    pub(crate) fn show(self, stored: Option<&[u8]>) -> Shown {
+    /// Renders stored bytes as JSON.
+    pub(crate) fn show(self, stored: Option<&[u8]>) -> Rendered {
         let Some(stored) = stored else {
-            return Shown::default();
+            return Rendered::default();
         };
         let shown = match self {
             Format::Base64 => Ok(raw(&STANDARD.encode(stored))),
@@ -65,35 +64,35 @@ impl Format {
             Format::Json => verbatim(stored).map_err(|error| format!("the bytes are not JSON: {error}")),
         };
         match shown {
-            Ok(value) => Shown::json(value),
-            Err(error) => Shown::bytes(stored, error),
+            Ok(value) => Rendered::json(value),
+            Err(error) => Rendered::bytes(stored, error),
         }
     }
 }
 
-/// A key or a value for a reader: all `None` for one that is null.
+/// A rendered key or value. All fields are `None` for null.
 #[derive(Debug, Default)]
-pub(crate) struct Shown {
+pub(crate) struct Rendered {
     pub(crate) value: Option<Box<RawValue>>,
     pub(crate) error: Option<String>,
     pub(crate) base64: Option<String>,
 }
 
-impl Shown {
+impl Rendered {
     pub(crate) fn json(value: Box<RawValue>) -> Self {
-        Shown {
+        Rendered {
             value: Some(value),
-            ..Shown::default()
+            ..Rendered::default()
         }
     }
 
     pub(crate) fn text(text: &str) -> Self {
-        Shown::json(raw(text))
+        Rendered::json(raw(text))
     }
 
-    /// Bytes that have no form a reader could want, and why.
+    /// Bytes that cannot be rendered, with the reason.
     pub(crate) fn bytes(bytes: &[u8], error: String) -> Self {
-        Shown {
+        Rendered {
             value: None,
             error: Some(error),
             base64: Some(STANDARD.encode(bytes)),
@@ -105,7 +104,7 @@ fn raw(text: &str) -> Box<RawValue> {
     to_raw_value(text).expect("a string is JSON")
 }
 
-/// The stored text itself. Blanks around the value are not part of it.
+/// The stored JSON without surrounding whitespace.
 fn verbatim(stored: &[u8]) -> Result<Box<RawValue>, serde_json::Error> {
     serde_json::from_slice::<&RawValue>(stored).map(ToOwned::to_owned)
 }

@@ -1,4 +1,4 @@
-//! What the door is given by the one who opens it, and what its handlers share.
+//! The gateway's dependencies, limits and shared handler state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,34 +9,34 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::coders::Coders;
 use crate::compaction::Compaction;
-use crate::deployments::Changes;
+use crate::deployments::ChangeLocks;
 use crate::hosts::AllowedHosts;
 use crate::metrics::Metrics;
 
-/// What the door may be asked to bear.
+/// Resource limits of the HTTP API.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Limits {
-    /// The most a request's body may have.
+    /// Maximum size of a request body.
     pub body_bytes_max: usize,
-    /// The most that bodies of all requests may take at one time; past it, requests are asked to come again.
+    /// Maximum memory for all request bodies. Requests beyond it fail with a retryable error.
     pub bodies_bytes_max: usize,
-    /// How long a body may take to arrive.
+    /// Timeout for reading a body.
     pub body_wait_max: Duration,
-    /// How many modules are uploaded at once; each may take as many bytes as a module may have, beside the other bodies.
+    /// Maximum concurrent module uploads. Each may use the maximum module size in addition to the body memory limit.
     pub uploads_max: usize,
-    /// How long a module may take to arrive.
+    /// Timeout for reading a module.
     pub upload_wait_max: Duration,
-    /// The most that a request's line and headers may have together.
+    /// Maximum combined size of the request line and headers.
     pub header_bytes_max: usize,
     /// How long a new connection may take to send the headers of its first request.
     pub header_wait_max: Duration,
     /// How long a kept connection may take to send the headers of its next request; `None` for no limit.
     pub idle_max: Option<Duration>,
-    /// How many connections are served at once; more wait to be accepted.
+    /// Maximum open connections. Further connections wait to be accepted.
     pub connections_max: usize,
-    /// How many event streams are open at once.
+    /// Maximum open event streams.
     pub streams_max: usize,
-    /// How long requests that are under way get to finish once the door is told to close.
+    /// Time that in-flight requests have to finish at shutdown.
     pub stop_wait_max: Duration,
 }
 
@@ -58,16 +58,16 @@ impl Default for Limits {
     }
 }
 
-/// Whether the node serves.
+/// Whether the node is ready for requests.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Readiness {
-    /// Not yet, and what it waits for.
+    /// The node is starting. The string names what it is waiting for.
     Starting(String),
     Ready,
     Stopping,
 }
 
-/// What program this is.
+/// Build information.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Build {
     pub version: String,
@@ -75,16 +75,16 @@ pub struct Build {
     pub commit: String,
 }
 
-/// What a gateway is made of.
+/// The dependencies and settings of a gateway.
 pub struct GatewayParts {
     pub client: Client,
-    /// What is deployed, and what it is doing on this node.
+    /// Deployed plugins and their status on this node.
     pub plugins: Arc<dyn RunningPlugins>,
-    /// Looks at modules before they are taken.
+    /// Validates uploaded modules.
     pub host: Arc<dyn Host>,
-    /// What other parts of the node count.
+    /// Metrics from the rest of the node.
     pub figures: Figures,
-    /// How far topics are compacted.
+    /// Compaction status of topics.
     pub compaction: Compaction,
     pub build: Build,
     pub readiness: watch::Receiver<Readiness>,
@@ -92,28 +92,28 @@ pub struct GatewayParts {
     pub allowed_hosts: AllowedHosts,
 }
 
-/// Gives what other parts of the node count, each time anew.
+/// Returns current metrics from the rest of the node.
 pub type Figures = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
 
-/// One number for the page of metrics.
+/// One sample for `/metrics`.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Figure {
     pub name: &'static str,
     pub help: &'static str,
-    /// It only grows.
+    /// True for a counter, false for a gauge.
     pub is_counter: bool,
     pub value: f64,
 }
 
-/// What handlers share.
+/// State shared by all handlers.
 pub(crate) struct Shared {
     pub(crate) client: Client,
     pub(crate) producer: Producer,
     pub(crate) plugins: Arc<dyn RunningPlugins>,
     pub(crate) host: Arc<dyn Host>,
-    /// Whose turn it is to change what is deployed.
-    pub(crate) changes: Changes,
-    /// The plugins between topics and those who read and write them here.
+    /// Locks that serialize changes to modules and deployments.
+    pub(crate) changes: ChangeLocks,
+    /// The serdes and partitioners bound to topics.
     pub(crate) coders: Coders,
     pub(crate) figures: Figures,
     pub(crate) compaction: Compaction,
@@ -122,24 +122,24 @@ pub(crate) struct Shared {
     pub(crate) limits: Limits,
     pub(crate) allowed_hosts: AllowedHosts,
     pub(crate) metrics: Metrics,
-    /// KiB that bodies may still take.
+    /// Remaining body memory, one permit per KiB.
     pub(crate) bodies: Arc<Semaphore>,
-    /// Modules that may still be uploaded at the same time.
+    /// Permits for module uploads.
     pub(crate) uploads: Arc<Semaphore>,
-    /// Event streams that may still be opened.
+    /// Permits for event streams.
     pub(crate) streams: Arc<Semaphore>,
-    /// Reads that may still gather records at the same time.
+    /// Permits for reads that are collecting records.
     pub(crate) reads: Semaphore,
-    /// True once the door closes: streams end.
+    /// Becomes true at shutdown, which ends event streams.
     pub(crate) stop: watch::Receiver<bool>,
 }
 
 /// The state of the router.
 pub(crate) type Gateway = Arc<Shared>;
 
-/// What one KiB of a body counts.
+/// Bytes per body memory permit.
 pub(crate) const BODY_PERMIT_BYTES: usize = 1024;
-/// How many reads gather records at the same time.
+/// Maximum reads that collect records concurrently.
 const READS_MAX: usize = 16;
 
 impl Shared {
@@ -152,7 +152,7 @@ impl Shared {
             coders: Coders::new(parts.plugins.clone()),
             plugins: parts.plugins,
             host: parts.host,
-            changes: Changes::default(),
+            changes: ChangeLocks::default(),
             metrics: Metrics::new(&parts.build),
             figures: parts.figures,
             compaction: parts.compaction,

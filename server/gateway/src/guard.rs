@@ -1,8 +1,7 @@
-//! What holds for every request, before and after its handler.
+//! Middleware that runs around every handler.
 //!
-//! A browser can be made to talk to an open port of its own machine by any page that it shows. So the name that it was
-//! given for this port is checked (a page can point a name of its own here), the page's origin is checked, and a request
-//! that changes something must have a content type that a page cannot send unasked.
+//! Any web page can make a browser send requests to a local port. The middleware therefore checks `Host` (against DNS
+//! rebinding) and `Origin`, and requires modifying requests to use a content type that triggers a CORS preflight.
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
@@ -22,21 +21,21 @@ use crate::problem::{PROBLEM_JSON, Problem};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
-/// Content types that a page of any origin may send without asking first (Fetch standard, "CORS-safelisted").
+/// Content types that need no preflight ("CORS-safelisted" in the Fetch standard).
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
-/// How long a request waits for what is deployed to be known.
+/// Maximum time a request waits for deployments to load.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
-/// What a header costs beside its name and value: colon, blank, end of line.
+/// Bytes per header for the colon, space and line ending.
 const HEADER_OVERHEAD_BYTES: usize = 4;
 
-/// The two ends of the connection that a request came by.
+/// The addresses of a request's connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ends {
+pub(crate) struct ConnectionAddresses {
     pub(crate) remote: SocketAddr,
     pub(crate) local: SocketAddr,
 }
 
-/// Names the request, refuses what must not be let in, and makes every error a problem document.
+/// Assigns a request id, checks the request and converts every error to a problem document.
 pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
     let start = Instant::now();
     let id = next_request_id();
@@ -66,7 +65,7 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
     response
 }
 
-/// Whether what is deployed decides about the answer.
+/// Whether the response depends on deployments.
 fn needs_plugins(route: &str) -> bool {
     [
         "/api/v1/modules",
@@ -78,8 +77,8 @@ fn needs_plugins(route: &str) -> bool {
     .any(|prefix| route.starts_with(prefix))
 }
 
-/// Comes back when this node knows what is deployed: just after a start, nothing shows that is there all the same, and a
-/// record would go past the plugins of its topic.
+/// Waits until this node has loaded all deployments. Before that, deployments would appear missing and records would
+/// bypass their topic's plugins.
 async fn caught_up(gateway: &Shared) -> Result<(), Problem> {
     if gateway
         .await_plugins(CATCH_UP_WAIT_MAX, || gateway.plugins.is_caught_up())
@@ -91,7 +90,7 @@ async fn caught_up(gateway: &Shared) -> Result<(), Problem> {
     Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable())
 }
 
-/// Every answer of 400 and up leaves as a problem document, also those that the framework made.
+/// Converts every 4xx and 5xx response to a problem document, including those from the framework.
 fn as_problem(mut response: Response, id: &str) -> Response {
     let status = response.status();
     if !status.is_client_error() && !status.is_server_error() {
@@ -111,7 +110,7 @@ fn as_problem(mut response: Response, id: &str) -> Response {
             request_id = id,
             status = status.as_u16(),
             detail = problem.detail(),
-            "an HTTP request failed"
+            "HTTP request failed"
         );
     }
     let mut document = problem.with_request_id(id).document();
@@ -130,7 +129,10 @@ fn check(request: &Request, gateway: &Shared) -> Result<(), Problem> {
     if route.is_some_and(|route| route.as_str().starts_with("/health/")) {
         return Ok(());
     }
-    let local_port = request.extensions().get::<Ends>().map(|ends| ends.local.port());
+    let local_port = request
+        .extensions()
+        .get::<ConnectionAddresses>()
+        .map(|ends| ends.local.port());
     gateway
         .allowed_hosts
         .check(&the_host(request)?, request.headers(), local_port)
@@ -146,14 +148,14 @@ fn check_header_size(request: &Request, limit: usize) -> Result<(), Problem> {
     Err(Problem::new(
         StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
         "header_too_large",
-        format!("a request's target and headers may have {limit} bytes at most"),
+        format!("the request target and headers exceed the limit of {limit} bytes"),
     ))
 }
 
-/// The one host that the request names.
+/// The host that the request names.
 fn the_host(request: &Request) -> Result<Authority, Problem> {
     let mut named = request.headers().get_all(HOST).iter();
-    let malformed = || Problem::invalid("a request has exactly one header `host`, which is `name` or `name:port`");
+    let malformed = || Problem::invalid("the request must have exactly one `host` header, as `name` or `name:port`");
     let (Some(host), None) = (named.next(), named.next()) else {
         return Err(malformed());
     };
@@ -172,8 +174,8 @@ fn the_host(request: &Request) -> Result<Authority, Problem> {
     }
 }
 
-/// Around every handler: a request that changes something has a content type that is not simple.
-pub(crate) async fn want_content_type(request: Request, next: Next) -> Result<Response, Problem> {
+/// Requires modifying requests to have a content type that is not CORS-safelisted.
+pub(crate) async fn require_content_type(request: Request, next: Next) -> Result<Response, Problem> {
     let is_change = matches!(*request.method(), Method::POST | Method::PUT | Method::PATCH);
     if !is_change || has_own_content_type(request.headers()) {
         return Ok(next.run(request).await);
@@ -181,7 +183,7 @@ pub(crate) async fn want_content_type(request: Request, next: Next) -> Result<Re
     Err(Problem::new(
         StatusCode::UNSUPPORTED_MEDIA_TYPE,
         "unsupported_media_type",
-        "a request that changes something says its content type, as in `content-type: application/json`",
+        "missing or unsupported content type; set a header such as `content-type: application/json`",
     ))
 }
 
@@ -194,7 +196,7 @@ fn has_own_content_type(headers: &HeaderMap) -> bool {
     !essence.is_empty() && !is_simple
 }
 
-/// Unique in this process and, as good as surely, between restarts.
+/// Unique within this process and almost certainly across restarts.
 fn next_request_id() -> String {
     static START: OnceLock<u64> = OnceLock::new();
     static COUNT: AtomicU64 = AtomicU64::new(1);

@@ -1,10 +1,8 @@
-//! The HTTP door: topics, records and groups for programs that have an HTTP client and nothing else, described by an
-//! OpenAPI document that is made from the routes themselves.
+//! The HTTP API for topics, records, groups and plugins. Its OpenAPI document is generated from the routes.
 //!
-//! Everything goes through [`client::Client`], so that the same door stands before a node in process and before any
-//! other Kafka cluster; it knows neither the broker nor the log. What runs of users' plugins it sees by
-//! [`plugin::RunningPlugins`], and changes by writing the records that say what is deployed. What a request may cost is
-//! bounded by [`Limits`] and by named constants.
+//! All cluster access goes through [`client::Client`], so the gateway works with an in-process node or any Kafka
+//! cluster and depends on neither the broker nor the log. It reads plugin status through [`plugin::RunningPlugins`] and
+//! changes deployments by writing records. [`Limits`] and named constants bound the cost of a request.
 
 mod bodies;
 mod coders;

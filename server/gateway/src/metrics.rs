@@ -1,4 +1,4 @@
-//! What the door counts, in Prometheus' text form (version 0.0.4).
+//! HTTP metrics in the Prometheus text format (version 0.0.4).
 
 mod plugins;
 
@@ -12,13 +12,13 @@ use crate::gateway::{Build, Shared};
 
 /// Upper bounds of the latency buckets, in seconds.
 const BUCKETS_SECONDS: [f64; 11] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];
-/// How many combinations of method, route and status are counted apart.
+/// Maximum distinct combinations of method, route and status.
 const SERIES_MAX: usize = 2000;
-/// The route of requests that no route is there for.
+/// The route label of unmatched requests.
 pub(crate) const NO_ROUTE: &str = "none";
 const PAGE_BYTES: u64 = 4096;
 
-/// Method, route and status of answers.
+/// Method, route and status of a response.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Labels {
     method: String,
@@ -30,7 +30,7 @@ struct Labels {
 struct Series {
     count: u64,
     sum: Duration,
-    /// Answers that took at most as long as the bound of the same place, and longer than the one before.
+    /// Non-cumulative response counts, one per latency bucket.
     buckets: [u64; BUCKETS_SECONDS.len()],
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct Metrics {
     streams: AtomicI64,
 }
 
-/// Counts while it lives.
+/// Decrements a gauge when dropped.
 pub(crate) struct Counted<'a>(&'a AtomicI64);
 
 impl Drop for Counted<'_> {
@@ -75,7 +75,7 @@ impl Metrics {
         self.streams.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// An answer has begun to leave.
+    /// Records a response when its headers are ready.
     pub(crate) fn answered(&self, method: &str, route: &str, status: u16, took: Duration) {
         let labels = Labels {
             method: known_method(method).to_owned(),
@@ -95,7 +95,7 @@ impl Metrics {
         }
     }
 
-    /// The whole page.
+    /// The body of `/metrics`.
     pub(crate) fn page(gateway: &Shared) -> String {
         let mut text = gateway.metrics.text();
         for figure in (gateway.figures)() {
@@ -109,7 +109,12 @@ impl Metrics {
 
     fn text(&self) -> String {
         let mut text = String::with_capacity(8 * 1024);
-        describe(&mut text, "millstream_build_info", "gauge", "The program; always 1.");
+        describe(
+            &mut text,
+            "millstream_build_info",
+            "gauge",
+            "Version and commit of the build. The value is always 1.",
+        );
         let (version, commit) = (escaped(&self.build.version), escaped(&self.build.commit));
         line(
             &mut text,
@@ -120,7 +125,7 @@ impl Metrics {
         gauge(
             &mut text,
             "millstream_uptime_seconds",
-            "How long the HTTP door is open.",
+            "Time since the HTTP API started.",
             up,
         );
         let connections = self.connections.load(Ordering::Relaxed);
@@ -134,7 +139,7 @@ impl Metrics {
         gauge(
             &mut text,
             "millstream_http_streams",
-            "Event streams that are being read.",
+            "Open event streams.",
             as_f64(streams),
         );
         if let Some(bytes) = resident_bytes() {
@@ -155,13 +160,18 @@ impl Metrics {
     fn write_requests(&self, text: &mut String) {
         let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let name = "millstream_http_requests_total";
-        describe(text, name, "counter", "Answered HTTP requests.");
+        describe(text, name, "counter", "Completed HTTP requests.");
         for (labels, series) in &requests {
             let count = as_f64(i64::try_from(series.count).unwrap_or(i64::MAX));
             line(text, &format!("{name}{{{}}}", labels.text()), count);
         }
         let name = "millstream_http_request_duration_seconds";
-        describe(text, name, "histogram", "From a request's headers to its answer's.");
+        describe(
+            text,
+            name,
+            "histogram",
+            "Time from receiving the request headers to sending the response headers.",
+        );
         for (labels, series) in &requests {
             let labels = labels.text();
             let mut sum = 0;
@@ -187,7 +197,7 @@ impl Labels {
     }
 }
 
-/// A method is whatever a client sends; only the usual ones become labels.
+/// Clients can send any method, so only standard methods become label values.
 fn known_method(method: &str) -> &str {
     match method {
         "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE" | "OPTIONS" => method,

@@ -1,4 +1,4 @@
-//! The OpenAPI document: its frame is here, the rest comes from the routes.
+//! The OpenAPI document. General information is defined here and the rest comes from the routes.
 
 use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder};
@@ -6,22 +6,19 @@ use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, O
 use crate::format::Format;
 use crate::routes;
 
-const DESCRIPTION: &str = "Topics, records, groups and plugins over HTTP. Errors are problem documents (RFC 9457) with a stable \
-    `code`. Numbers in records keep every digit: JSON values are stored and shown as the text that was sent.";
+const DESCRIPTION: &str = "HTTP API for topics, records, consumer groups and plugins. Errors are problem documents (RFC 9457) with a \
+     stable `code`. JSON values in records are stored and returned exactly as sent, so numbers keep every digit.";
 const TAGS: &[(&str, &str)] = &[
     ("cluster", "The cluster and its brokers"),
     ("topics", "Topics and their configuration"),
-    ("records", "Writing and reading"),
+    ("records", "Produce, consume and delete records"),
     ("groups", "Consumer groups"),
-    (
-        "modules",
-        "WebAssembly modules, and the plugins of a topic that are made of them",
-    ),
-    ("processors", "Windowed processors: deployed, watched, paused"),
-    ("operations", "Health, metrics and this document"),
+    ("modules", "WebAssembly modules and topic plugins"),
+    ("processors", "Deploy, monitor and pause windowed processors"),
+    ("operations", "Health checks, metrics and API documentation"),
 ];
 
-/// What is said beside the routes.
+/// The document without its routes.
 pub(crate) fn frame() -> OpenApi {
     let info = InfoBuilder::new()
         .title("Millstream")
@@ -38,17 +35,17 @@ pub(crate) fn frame() -> OpenApi {
         .map(|(name, description)| TagBuilder::new().name(*name).description(Some(*description)).build());
     OpenApiBuilder::new()
         .info(info.build())
-        // Only parameters refer to it, and their schemas are not gathered.
+        // Only parameters use this schema, and their schemas are not collected automatically.
         .components(Some(ComponentsBuilder::new().schema_from::<Format>().build()))
         .tags(Some(tags.collect::<Vec<_>>()))
         .build()
 }
 
-/// What this door serves, as an OpenAPI 3.1.0 document.
+/// The OpenAPI 3.1.0 document of the HTTP API.
 #[must_use]
 pub fn openapi() -> OpenApi {
     let (_, mut document) = routes::documented().split_for_parts();
-    // What the router writes `{*path}` is a parameter like others in the document.
+    // The router's wildcard `{*path}` is an ordinary parameter in OpenAPI.
     let paths = std::mem::take(&mut document.paths.paths);
     document.paths.paths = paths
         .into_iter()
@@ -57,7 +54,7 @@ pub fn openapi() -> OpenApi {
     document
 }
 
-/// The document as text, as it is served and as it is kept in `openapi/millstream.json`.
+/// The document as served and as committed in `openapi/millstream.json`.
 #[must_use]
 pub fn openapi_text() -> String {
     let mut text = openapi().to_pretty_json().expect("the document is plain data");
@@ -70,7 +67,7 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    /// `UPDATE=1` writes the file anew.
+    /// `UPDATE=1` regenerates the file.
     #[test]
     fn the_committed_document_is_the_one_that_is_served() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../openapi/millstream.json");

@@ -1,7 +1,7 @@
-//! What goes wrong, as RFC 9457 problem documents: the one place where errors become HTTP.
+//! Maps all errors to RFC 9457 problem documents.
 //!
-//! A handler's problem leaves it as a response without a body; [`crate::guard::finish`] writes the document, because only
-//! there the request's id is known. Answers of the framework (no route, wrong method, …) become problems there, too.
+//! A handler returns its problem as a response without a body. [`crate::guard::finish`] writes the document because it
+//! has the request id. It also converts framework errors, such as an unknown route or method.
 
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -13,64 +13,64 @@ use plugin::running::DeploymentError;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::coders::{ItemError, Unusable};
+use crate::coders::{ItemError, PluginUnavailable};
 
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
-/// After how many seconds it is worth trying again.
+/// Seconds that a client should wait before retrying.
 const RETRY_AFTER_SECONDS: HeaderValue = HeaderValue::from_static("1");
 
-/// What went wrong with a request.
+/// A request error.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Problem(Box<Document>);
 
-/// What went wrong with a request (RFC 9457).
+/// An error response (RFC 9457).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 #[schema(as = Problem)]
 pub(crate) struct Document {
-    /// `about:blank`: the kind of problem is told by `code`.
+    /// Always `about:blank`. Use `code` to identify the error.
     #[serde(rename = "type")]
     kind: &'static str,
-    /// The status in words.
+    /// The reason phrase of the HTTP status.
     title: &'static str,
     #[schema(minimum = 400, maximum = 599)]
     status: u16,
-    /// What happened to this request.
+    /// A human-readable description of the error.
     detail: String,
-    /// A name that programs can rely on, as in `unknown_topic_or_partition`.
+    /// A stable error code for programs, such as `unknown_topic_or_partition`.
     #[schema(value_type = String)]
     code: Code,
-    /// The error of the Kafka protocol behind it, as in `UNKNOWN_TOPIC_OR_PARTITION`.
+    /// The underlying Kafka error, such as `UNKNOWN_TOPIC_OR_PARTITION`.
     #[serde(skip_serializing_if = "Option::is_none")]
     kafka_error: Option<&'static str>,
-    /// Whether the same request may do better in a moment.
+    /// Whether retrying the same request may succeed.
     #[serde(skip_serializing_if = "Option::is_none")]
     retryable: Option<bool>,
-    /// The field of the request that is meant, as in `window.size_ms`.
+    /// The request field that caused the error, such as `window.size_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
-    /// The request, as the node's log and the header `x-request-id` name it.
+    /// The request id. It also appears in the node's log and the `x-request-id` header.
     request_id: String,
-    /// Where a partition's log begins, if the request asked for what lies outside it.
+    /// The partition's log start offset. Present if the requested offset is out of range.
     #[serde(skip_serializing_if = "Option::is_none")]
     log_start: Option<i64>,
-    /// Where it ends: the offset of the next record.
+    /// The offset of the partition's next record. Present if the requested offset is out of range.
     #[serde(skip_serializing_if = "Option::is_none")]
     log_end: Option<i64>,
-    /// What went wrong with each record, by its place in the request.
+    /// Errors of individual records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<PlacedError>,
 }
 
-/// What went wrong with one record of a request.
+/// The error of one record in a request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 pub(crate) struct PlacedError {
-    /// The record's place in the request, from 0.
+    /// The zero-based index of the record in the request.
     index: usize,
     #[serde(flatten)]
     error: RecordProblem,
 }
 
-/// Why a record is not written, or not known to be.
+/// The reason a record was not acknowledged.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 pub(crate) struct RecordProblem {
     #[schema(value_type = String)]
@@ -79,13 +79,13 @@ pub(crate) struct RecordProblem {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kafka_error: Option<&'static str>,
     pub(crate) retryable: bool,
-    /// Whether the record may be in the log all the same.
+    /// True if the record may have been written despite the error.
     pub(crate) outcome_open: bool,
     #[serde(skip)]
     pub(crate) status: StatusCode,
 }
 
-/// A stable name: one of this door's own, or Kafka's in lower case.
+/// A stable error code: specific to the HTTP API, or a Kafka error name in lowercase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Code {
     Own(&'static str),
@@ -119,12 +119,12 @@ impl Problem {
         }))
     }
 
-    /// A parameter or a field that cannot be meant.
+    /// An invalid parameter or field.
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
         Problem::new(StatusCode::BAD_REQUEST, "invalid_request", detail)
     }
 
-    /// A field of the body that cannot be meant.
+    /// An invalid field in the request body.
     pub(crate) fn field(name: &str, reason: impl AsRef<str>) -> Self {
         let detail = format!("`{name}`: {}", reason.as_ref());
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_field", detail).of_field(name)
@@ -135,10 +135,10 @@ impl Problem {
         self
     }
 
-    /// None of the records of a request is written: the first one's error speaks for it.
+    /// All records failed. The first record's error becomes the request's error.
     pub(crate) fn none_written(errors: Vec<(usize, RecordProblem)>) -> Self {
         let Some((_, first)) = errors.first() else {
-            return Problem::invalid("there are no records in the request");
+            return Problem::invalid("the request contains no records");
         };
         let mut problem = Problem::new(first.status, "", first.detail.clone());
         problem.0.code = first.code;
@@ -165,7 +165,7 @@ impl Problem {
         serde_json::to_string(&self.0).expect("a problem is plain data")
     }
 
-    /// What the framework's own answers say.
+    /// The problem for an error response from the framework.
     pub(crate) fn of_status(status: StatusCode, detail: String) -> Self {
         let code = match status {
             StatusCode::NOT_FOUND => "route_not_found",
@@ -177,17 +177,17 @@ impl Problem {
             _ => "invalid_request",
         };
         let said = match status {
-            StatusCode::NOT_FOUND => "nothing is served at this path",
+            StatusCode::NOT_FOUND => "no route matches this path",
             StatusCode::METHOD_NOT_ALLOWED => {
-                "this path does not take the method; the header `allow` names those it takes"
+                "this path does not support the method; see the `allow` header for supported methods"
             }
-            _ => "the request was refused",
+            _ => "the request was rejected",
         };
         let detail = if detail.is_empty() { said.to_owned() } else { detail };
         Problem::new(status, code, detail)
     }
 
-    /// What goes to the log of a problem that is not the client's fault.
+    /// The text that is logged for server errors.
     pub(crate) fn detail(&self) -> &str {
         &self.0.detail
     }
@@ -226,7 +226,7 @@ impl From<client::Error> for Problem {
         let mut problem = Problem::new(status, "", explained(&error));
         problem.0.code = Code::Kafka(code);
         problem.0.kafka_error = Some(code.name());
-        problem.0.retryable = Some(may_pass(&error));
+        problem.0.retryable = Some(is_retryable(&error));
         if let client::Error::OutOfRange { log_start, log_end, .. } = &error {
             problem.0.log_start = Some(log_start.get());
             problem.0.log_end = Some(log_end.get());
@@ -235,8 +235,8 @@ impl From<client::Error> for Problem {
     }
 }
 
-/// Kafka calls an unknown topic retriable, for it may only be new; who asks this door for one has mistyped it.
-fn may_pass(error: &client::Error) -> bool {
+/// Kafka treats an unknown topic as retriable because it may be new. In an HTTP request it is usually a typo.
+fn is_retryable(error: &client::Error) -> bool {
     let is_answer = matches!(
         error.code(),
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
@@ -244,7 +244,7 @@ fn may_pass(error: &client::Error) -> bool {
     error.is_retriable() && !is_answer
 }
 
-/// The error and what is behind it.
+/// The error message followed by its causes.
 fn explained(error: &client::Error) -> String {
     let mut text = error.to_string();
     let mut source = std::error::Error::source(error);
@@ -270,8 +270,8 @@ impl From<client::RecordError> for RecordProblem {
 }
 
 impl RecordProblem {
-    /// A part of a record that a plugin did not serve.
-    pub(crate) fn unserved(what: &str, error: &ItemError) -> Self {
+    /// A plugin rejected the record or trapped.
+    pub(crate) fn from_plugin_error(what: &str, error: &ItemError) -> Self {
         let code = match error {
             ItemError::Refused(_) => "refused_by_plugin",
             ItemError::Trapped(_) | ItemError::NotTried => "plugin_trapped",
@@ -279,12 +279,12 @@ impl RecordProblem {
         RecordProblem::refused(code, format!("{what}: {error}"))
     }
 
-    /// A record that cannot be written as it stands in the request.
+    /// The record is invalid.
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
         RecordProblem::refused("invalid_record", detail)
     }
 
-    /// A record that was not tried.
+    /// The record was rejected before it was sent.
     pub(crate) fn refused(code: &'static str, detail: impl Into<String>) -> Self {
         RecordProblem {
             code: Code::Own(code),
@@ -327,35 +327,33 @@ impl From<DeploymentError> for Problem {
             DeploymentError::Module(error) => error.into(),
             DeploymentError::Field { field, reason } => Problem::field(field, reason),
             DeploymentError::OrphansState(reason) => {
-                let detail = format!(
-                    "{reason}; delete the processor, and its state with it, before it is deployed like this, or deploy it \
-                     under another name"
-                );
+                let detail =
+                    format!("{reason}; delete the processor and its state first, or deploy it under another name");
                 Problem::new(StatusCode::CONFLICT, "orphans_state", detail)
             }
         }
     }
 }
 
-impl From<Unusable> for Problem {
-    fn from(error: Unusable) -> Self {
+impl From<PluginUnavailable> for Problem {
+    fn from(error: PluginUnavailable) -> Self {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "plugin_unavailable", error.to_string()).retryable()
     }
 }
 
 impl From<QueryRejection> for Problem {
     fn from(rejection: QueryRejection) -> Self {
-        Problem::invalid(format!("the query cannot be read: {}", rejection.body_text()))
+        Problem::invalid(format!("invalid query: {}", rejection.body_text()))
     }
 }
 
 impl From<PathRejection> for Problem {
     fn from(rejection: PathRejection) -> Self {
-        Problem::invalid(format!("the path cannot be read: {}", rejection.body_text()))
+        Problem::invalid(format!("invalid path: {}", rejection.body_text()))
     }
 }
 
-/// The HTTP status that says what a Kafka error says.
+/// Maps a Kafka error to an HTTP status.
 fn status_of(code: ErrorCode) -> StatusCode {
     use ErrorCode as E;
     match code {

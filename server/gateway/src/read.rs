@@ -1,7 +1,7 @@
-//! Reads records of one or several partitions of a topic: where to begin, and one bounded answer.
+//! Resolves start positions and reads a bounded page of records from one or more partitions.
 //!
-//! Records of several partitions come merged by their timestamps, as far as these ascend in each partition; the order
-//! within a partition is never changed. What is read on with is a [`Cursor`], so a reader needs no state here.
+//! Partitions are merged by timestamp, but the order within a partition is always preserved. Clients continue with a
+//! [`Cursor`], so the gateway keeps no reader state.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -19,20 +19,20 @@ use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::server::stopped;
 
-/// The most that one answer gathers, as records are stored; the first records of a partition come all the same.
+/// Maximum stored bytes per response. The first records of a partition may exceed it.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// What is fetched from a partition at a time.
+/// Bounds of the fetch size per partition.
 const PARTITION_BYTES: std::ops::RangeInclusive<usize> = 16 * 1024..=1024 * 1024;
-/// What is fetched at a time for a reader who may take nothing for long: it is held for as long.
+/// Fetch size for event streams. It is small because a stalled reader keeps the data in memory.
 const LONG_TAIL_BYTES: usize = 128 * 1024;
-/// What a record is taken to have when it is guessed how much to fetch.
+/// Assumed record size when choosing a fetch size.
 const RECORD_BYTES_GUESS: usize = 1024;
-/// How long it may take to gather what is there.
+/// Timeout for reading records that already exist.
 const GATHER_WAIT_MAX: Duration = Duration::from_secs(20);
-/// How long a leader holds a poll of a reader who waits.
+/// Maximum time the leader holds a long-poll fetch.
 const POLL_WAIT: Duration = Duration::from_secs(1);
 
-/// Where a read begins.
+/// The start position of a read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum From {
     Earliest,
@@ -66,14 +66,14 @@ impl From {
     }
 }
 
-/// Where a reader stands, and whether it reads whatever partitions the topic has.
+/// A reader's positions, and whether it reads all partitions of the topic.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Cursor {
     pub(crate) all: bool,
     pub(crate) positions: Positions,
 }
 
-/// Before the positions of one who reads all partitions.
+/// Prefix of a cursor over all partitions.
 const ALL: char = '*';
 
 impl Cursor {
@@ -95,14 +95,14 @@ impl Cursor {
     }
 }
 
-/// What one answer brings.
+/// One page of records.
 #[derive(Debug)]
-pub(crate) struct Gathered {
+pub(crate) struct RecordPage {
     pub(crate) records: Vec<(PartitionIndex, Record)>,
     pub(crate) next: Cursor,
 }
 
-/// What is read, by whom.
+/// Reads a topic on behalf of a caller.
 pub(crate) struct Reader<'a> {
     pub(crate) gateway: &'a Gateway,
     pub(crate) context: &'a CallContext,
@@ -121,7 +121,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The positions that `from` means now, for one partition or for all.
+    /// Resolves `from` to offsets for one partition or all partitions.
     pub(crate) async fn resolve(&self, only: Option<PartitionIndex>, from: &From) -> Result<Cursor, Problem> {
         let topic = self.client().describe_topic(self.context, self.topic).await?;
         let there: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
@@ -131,7 +131,7 @@ impl Reader<'_> {
                 axum::http::StatusCode::NOT_FOUND,
                 "unknown_partition",
                 format!(
-                    "topic {} has no partition {lacking}; it has {}",
+                    "topic {} has no partition {lacking}; its partition count is {}",
                     self.topic,
                     there.len()
                 ),
@@ -139,7 +139,8 @@ impl Reader<'_> {
         }
         if wanted.len() > PARTITIONS_MAX {
             return Err(Problem::invalid(format!(
-                "topic {} has {} partitions, at most {PARTITIONS_MAX} are read at once; name one with `partition`",
+                "topic {} has {} partitions, but one request can read at most {PARTITIONS_MAX}; select one with \
+                 `partition`",
                 self.topic,
                 wanted.len()
             )));
@@ -150,7 +151,7 @@ impl Reader<'_> {
             From::Time(time) => self.list_time(&wanted, *time).await?,
             From::Offset(_) if wanted.len() > 1 => {
                 let detail = format!(
-                    "`from=offset:N` needs `partition`, for topic {} has {} of them",
+                    "`from=offset:N` requires `partition` because topic {} has {} partitions",
                     self.topic,
                     wanted.len()
                 );
@@ -190,7 +191,7 @@ impl Reader<'_> {
         Ok(offsets)
     }
 
-    /// Where no record is that late, reading begins with the next that comes.
+    /// A partition with no record at or after `time` starts at its end.
     async fn list_time(&self, wanted: &[PartitionIndex], time: Timestamp) -> Result<Positions, Problem> {
         let found = self.list_some(wanted, OffsetSpec::Time(time)).await?;
         let lacking: Vec<PartitionIndex> = found
@@ -206,7 +207,7 @@ impl Reader<'_> {
         Ok(positions)
     }
 
-    /// Positions as they are, if they lie within the logs; partitions without one begin with their logs.
+    /// Checks that the positions are in range. Partitions without one start at the log start offset.
     async fn within_logs(&self, wanted: &[PartitionIndex], mut positions: Positions) -> Result<Positions, Problem> {
         let starts = self.list(wanted, OffsetSpec::Earliest).await?;
         let ends = self.list(wanted, OffsetSpec::Latest).await?;
@@ -225,7 +226,7 @@ impl Reader<'_> {
         Ok(positions)
     }
 
-    /// Opens a tail at the cursor's positions, sized for an answer of about `limit` records.
+    /// Opens a tail at the cursor, sized for about `limit` records.
     async fn tail(&self, cursor: &Cursor, limit: usize, wait: Duration) -> Result<Tail, Problem> {
         let share = READ_BYTES_MAX / cursor.positions.len().max(1);
         let guess = limit.saturating_mul(RECORD_BYTES_GUESS).min(share);
@@ -233,7 +234,7 @@ impl Reader<'_> {
         self.tail_by(cursor, partition_bytes_max, READ_BYTES_MAX, wait).await
     }
 
-    /// Opens a tail at the cursor's positions for a reader who may take nothing for long.
+    /// Opens a tail at the cursor for a reader that may stall.
     pub(crate) async fn long_tail(&self, cursor: &Cursor, wait: Duration) -> Result<Tail, Problem> {
         self.tail_by(cursor, LONG_TAIL_BYTES, LONG_TAIL_BYTES, wait).await
     }
@@ -256,8 +257,8 @@ impl Reader<'_> {
         Ok(self.client().tail(self.context, starts.collect(), options).await?)
     }
 
-    /// Up to `limit` records; if none is there, waits for the first as long as `wait`.
-    pub(crate) async fn gather(&self, cursor: Cursor, limit: usize, wait: Duration) -> Result<Gathered, Problem> {
+    /// Reads up to `limit` records. If there are none, waits up to `wait` for the first.
+    pub(crate) async fn gather(&self, cursor: Cursor, limit: usize, wait: Duration) -> Result<RecordPage, Problem> {
         let until = Instant::now() + wait;
         let there = {
             let _turn = self
@@ -267,7 +268,7 @@ impl Reader<'_> {
                 .await
                 .expect("the semaphore is never closed");
             let mut tail = self.tail(&cursor, limit, Duration::ZERO).await?;
-            let mut gathering = Gathering::new(cursor, limit);
+            let mut gathering = PageBuilder::new(cursor, limit);
             let gathered = timeout(GATHER_WAIT_MAX, gathering.take_all(&mut tail)).await;
             gathered.map_err(|_| gathering_took_too_long())??;
             gathering.merge()
@@ -277,7 +278,7 @@ impl Reader<'_> {
         }
         let poll_wait = POLL_WAIT.min(wait);
         let mut tail = self.tail(&there.next, limit, poll_wait).await?;
-        let mut gathering = Gathering::new(there.next, limit);
+        let mut gathering = PageBuilder::new(there.next, limit);
         let mut stop: watch::Receiver<bool> = self.gateway.stop.clone();
         let first = async {
             tokio::select! {
@@ -296,12 +297,12 @@ fn gathering_took_too_long() -> Problem {
     Problem::new(
         axum::http::StatusCode::GATEWAY_TIMEOUT,
         "read_timeout",
-        "the records were not read in time",
+        "timed out reading records",
     )
     .retryable()
 }
 
-/// Which partitions are read, and whether these are all there are.
+/// Returns whether the read covers the whole topic, and the partitions to read.
 fn wanted(
     there: &[PartitionIndex],
     only: Option<PartitionIndex>,
@@ -313,11 +314,11 @@ fn wanted(
     };
     match (only, of_cursor, from) {
         (Some(only), Some(of_cursor), _) if of_cursor != [only] => {
-            Err(Problem::invalid("the cursor is of other partitions than `partition`"))
+            Err(Problem::invalid("the cursor's partitions do not match `partition`"))
         }
-        (Some(_), None, From::Cursor(_)) => {
-            Err(Problem::invalid("the cursor is of all partitions, not of `partition`"))
-        }
+        (Some(_), None, From::Cursor(_)) => Err(Problem::invalid(
+            "the cursor covers all partitions and cannot be combined with `partition`",
+        )),
         (Some(only), _, _) => Ok((false, vec![only])),
         (None, Some(of_cursor), _) => Ok((false, of_cursor)),
         (None, None, From::Cursor(cursor)) => {
@@ -329,8 +330,8 @@ fn wanted(
     }
 }
 
-/// One partition's part of an answer.
-struct Gathering {
+/// The records collected for a response, by partition.
+struct PageBuilder {
     all: bool,
     limit: usize,
     partitions: BTreeMap<PartitionIndex, Part>,
@@ -339,12 +340,12 @@ struct Gathering {
 
 struct Part {
     records: VecDeque<Record>,
-    /// Where reading goes on after these records.
+    /// The next offset after these records.
     next: Offset,
     is_at_end: bool,
 }
 
-impl Gathering {
+impl PageBuilder {
     fn new(cursor: Cursor, limit: usize) -> Self {
         let part = |next| Part {
             records: VecDeque::new(),
@@ -352,7 +353,7 @@ impl Gathering {
             is_at_end: false,
         };
         let partitions = cursor.positions.into_iter();
-        Gathering {
+        PageBuilder {
             all: cursor.all,
             limit,
             partitions: partitions.map(|(index, next)| (index, part(next))).collect(),
@@ -360,12 +361,12 @@ impl Gathering {
         }
     }
 
-    /// Takes chunks until every partition has brought enough, or all it has, or one of them fails.
+    /// Reads until every partition has enough records or is at its end, or one fails.
     async fn take_all(&mut self, tail: &mut Tail) -> Result<(), Problem> {
         while !self.has_enough() {
             match tail.next().await {
                 Some(Ok(chunk)) => self.take(chunk),
-                // What goes wrong after records have come is the next read's to tell.
+                // Return the records read so far. The next read reports the error.
                 Some(Err(_)) if self.bytes > 0 => break,
                 Some(Err(error)) => return Err(error.into()),
                 None => break,
@@ -374,7 +375,7 @@ impl Gathering {
         Ok(())
     }
 
-    /// Waits for a chunk with records, and takes those that came with it.
+    /// Waits for a chunk with records, then adds any chunks that are already available.
     async fn take_first(&mut self, tail: &mut Tail) -> Result<(), Problem> {
         while self.bytes == 0 {
             match tail.next().await {
@@ -385,7 +386,7 @@ impl Gathering {
         while !self.has_enough() {
             match timeout(Duration::ZERO, tail.next()).await {
                 Ok(Some(Ok(chunk))) => self.take(chunk),
-                // What goes wrong after records have come is the next read's to tell.
+                // Return the records read so far. The next read reports the error.
                 _ => break,
             }
         }
@@ -411,8 +412,8 @@ impl Gathering {
                 .all(|part| part.is_at_end || part.records.len() >= self.limit)
     }
 
-    /// The first records by time, each partition's in their order.
-    fn merge(mut self) -> Gathered {
+    /// Merges records by timestamp, preserving the order within each partition.
+    fn merge(mut self) -> RecordPage {
         let mut records = Vec::new();
         while records.len() < self.limit {
             let heads = self.partitions.iter();
@@ -434,11 +435,11 @@ impl Gathering {
             all: self.all,
             positions: positions.collect(),
         };
-        Gathered { records, next }
+        RecordPage { records, next }
     }
 }
 
-/// Never zero, so that a record without bytes counts.
+/// At least 1, so that empty records count.
 pub(crate) fn size_bytes(record: &Record) -> usize {
     let length = |field: &Option<bytes::Bytes>| field.as_ref().map_or(0, bytes::Bytes::len);
     let headers = record.headers.iter();
@@ -503,7 +504,7 @@ mod tests {
         }
     }
 
-    fn offsets(gathered: &Gathered) -> Vec<(i32, i64)> {
+    fn offsets(gathered: &RecordPage) -> Vec<(i32, i64)> {
         let records = gathered.records.iter();
         records
             .map(|(index, record)| (index.get(), record.offset.get()))
@@ -512,7 +513,7 @@ mod tests {
 
     #[test]
     fn partitions_are_merged_by_time_and_a_cut_is_read_on_from() {
-        let mut gathering = Gathering::new(Cursor::parse("*0,0").unwrap(), 3);
+        let mut gathering = PageBuilder::new(Cursor::parse("*0,0").unwrap(), 3);
         gathering.take(chunk(0, vec![record(0, 10), record(1, 30)], 2, 2));
         gathering.take(chunk(1, vec![record(0, 20), record(1, 5), record(2, 40)], 5, 9));
         let gathered = gathering.merge();
@@ -522,7 +523,7 @@ mod tests {
 
     #[test]
     fn a_partition_that_is_read_out_goes_on_past_what_is_not_for_readers() {
-        let mut gathering = Gathering::new(Cursor::parse("3:0").unwrap(), 10);
+        let mut gathering = PageBuilder::new(Cursor::parse("3:0").unwrap(), 10);
         assert!(!gathering.has_enough());
         gathering.take(chunk(3, vec![record(0, 10)], 4, 4));
         assert!(gathering.has_enough());

@@ -1,4 +1,4 @@
-//! Every route, once: [`documented`] is both the router and the OpenAPI document.
+//! The route table. [`documented`] builds both the router and the OpenAPI document.
 
 mod cluster;
 mod configs;
@@ -35,8 +35,7 @@ use crate::problem::Problem;
 
 pub(crate) use processor_status::{TaskState, lag};
 
-/// The routes and what the document says of them. A route that is added in any other way is not documented, and a test
-/// finds it.
+/// The routes with their documentation. A test detects routes that are added elsewhere.
 pub(crate) fn documented() -> OpenApiRouter<Gateway> {
     let routes = [
         routes!(cluster::describe),
@@ -67,7 +66,7 @@ pub(crate) fn documented() -> OpenApiRouter<Gateway> {
         routes!(ui::page),
         routes!(ui::file),
     ];
-    let guarded = |router: MethodRouter<Gateway>| router.route_layer(middleware::from_fn(guard::want_content_type));
+    let guarded = |router: MethodRouter<Gateway>| router.route_layer(middleware::from_fn(guard::require_content_type));
     routes
         .into_iter()
         .fold(OpenApiRouter::with_openapi(openapi::frame()), |router, routes| {
@@ -75,7 +74,7 @@ pub(crate) fn documented() -> OpenApiRouter<Gateway> {
         })
 }
 
-/// The router as it is served.
+/// The router with its middleware.
 pub(crate) fn router(gateway: Gateway) -> Router {
     let (router, _) = documented().split_for_parts();
     router
@@ -85,7 +84,7 @@ pub(crate) fn router(gateway: Gateway) -> Router {
 }
 
 async fn no_route(request: Request) -> Result<Response, Problem> {
-    let detail = format!("nothing is served at {}", request.uri().path());
+    let detail = format!("no route matches {}", request.uri().path());
     Err(Problem::of_status(StatusCode::NOT_FOUND, detail))
 }
 

@@ -1,4 +1,4 @@
-//! Serves connections: so many at a time, each with deadlines, and all of them ended when the door closes.
+//! Serves HTTP connections with a connection limit, timeouts and graceful shutdown.
 
 use std::io;
 use std::sync::Arc;
@@ -18,28 +18,27 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::gateway::{Gateway, GatewayParts, Shared};
-use crate::guard::Ends;
+use crate::guard::ConnectionAddresses;
 use crate::routes;
 
-/// How long accepting rests after an error, as when there are no more file descriptors.
+/// Delay after an accept error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// What a connection may buffer: of a body, or of answers to requests that came at once. Never less than the headers.
+/// Buffer limit per connection for bodies and pipelined responses. It is raised to the header limit if that is larger.
 const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
 
-/// Serves HTTP on the listeners until `stop` becomes true, or its sender is gone; then lets requests that are under way
-/// end.
+/// Serves HTTP until `stop` becomes true or its sender is dropped, then lets in-flight requests finish.
 ///
 /// # Errors
-/// If a listener cannot say where it listens.
+/// If a listener's address cannot be read.
 pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch::Receiver<bool>) -> io::Result<()> {
     let gateway: Gateway = Arc::new(Shared::new(parts, stop.clone()));
     let router = routes::router(gateway.clone());
     let room = Arc::new(Semaphore::new(gateway.limits.connections_max.max(1)));
-    let mut doors = JoinSet::new();
+    let mut acceptors = JoinSet::new();
     for listener in listeners {
         tracing::info!(address = %listener.local_addr()?, "serving HTTP");
-        doors.spawn(accept(
+        acceptors.spawn(accept(
             listener,
             gateway.clone(),
             router.clone(),
@@ -47,11 +46,11 @@ pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch
             stop.clone(),
         ));
     }
-    while doors.join_next().await.is_some() {}
+    while acceptors.join_next().await.is_some() {}
     Ok(())
 }
 
-/// Takes connections of one listener; comes back when they have ended.
+/// Accepts connections on one listener. Returns once they have all closed after shutdown.
 async fn accept(
     listener: TcpListener,
     gateway: Gateway,
@@ -75,7 +74,7 @@ async fn accept(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "accepting an HTTP connection failed");
+                tracing::warn!(%error, "cannot accept an HTTP connection");
                 sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -84,12 +83,12 @@ async fn accept(
     drop(listener);
     let ended = async { while connections.join_next().await.is_some() {} };
     if timeout(gateway.limits.stop_wait_max, ended).await.is_err() {
-        tracing::warn!("HTTP requests that did not end in time are cut off");
+        tracing::warn!("aborting HTTP requests that exceeded the shutdown timeout");
         connections.abort_all();
     }
 }
 
-/// The next connection, once there is room for one.
+/// Waits for a connection permit, then accepts a connection.
 async fn next(listener: &TcpListener, room: &Arc<Semaphore>) -> io::Result<(TcpStream, OwnedSemaphorePermit)> {
     let permit = room
         .clone()
@@ -110,14 +109,14 @@ async fn connection(
     let (Ok(remote), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
-    // Answers are written whole; waiting for more to send only delays them.
+    // Responses are written whole, so Nagle's algorithm would only delay them.
     let _ = stream.set_nodelay(true);
     let _counted = gateway.metrics.connection();
     let router = TowerToHyperService::new(router);
     let requests = &AtomicU64::new(0);
     let service = service_fn(move |mut request: Request<Incoming>| {
         requests.fetch_add(1, Ordering::Relaxed);
-        request.extensions_mut().insert(Ends { remote, local });
+        request.extensions_mut().insert(ConnectionAddresses { remote, local });
         router.call(request)
     });
     let serving = http1::Builder::new()
@@ -151,12 +150,12 @@ async fn connection(
         break serving.await;
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, %remote, "an HTTP connection broke off");
+        tracing::debug!(%error, %remote, "HTTP connection failed");
     }
 }
 
-/// Resolves when the door closes.
+/// Resolves at shutdown.
 pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // A sender that has gone can no longer say so.
+    // A dropped sender also means shutdown.
     let _ = stop.wait_for(|stop| *stop).await;
 }

@@ -1,7 +1,7 @@
-//! The browser's UI, as files that the build put into the program.
+//! Serves the web UI files embedded in the binary.
 //!
-//! Every path that is not like a file's is the page itself, which reads its address and shows what belongs there. A program that
-//! was built without the UI says so; nothing stands in for it.
+//! Paths that do not look like files return `index.html`, which routes on the client. A binary built without the UI
+//! returns an error.
 
 use axum::http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY,
@@ -11,31 +11,31 @@ use axum::response::{IntoResponse, Response};
 
 use crate::problem::Problem;
 
-/// This door's own files and answers, nothing that stands inside the page, and no frames around it.
+/// Allows only same-origin resources. Forbids inline code and framing.
 const CONTENT_SECURITY: HeaderValue = HeaderValue::from_static(
     "default-src 'self'; object-src 'none'; base-uri 'self'; form-action 'none'; frame-ancestors 'none'",
 );
 const PAGE: &str = "index.html";
 /// The element of the built page that all its URLs are relative to.
 const BASE: &str = r#"<base href="/ui/">"#;
-/// Below it, a file's name changes with what is in it.
+/// Files under this prefix have a content hash in their name.
 const HASHED: &str = "assets/";
 
-/// A file as it was built.
+/// An embedded file.
 #[derive(Debug)]
 pub(crate) struct File {
-    /// Its path below the UI's folder.
+    /// The path relative to the UI's root.
     name: &'static str,
-    /// Of what is in it.
+    /// The content hash.
     hash: &'static str,
     plain: &'static [u8],
     gzip: Option<&'static [u8]>,
 }
 
-/// By name.
+/// The embedded files, sorted by name.
 pub(crate) const FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/web_ui_files.rs"));
 
-/// The file at `path` of `files`, or the page.
+/// Serves the file at `path`, or `index.html` for a page path.
 pub(crate) fn answer(files: &[File], path: &str, headers: &HeaderMap) -> Result<Response, Problem> {
     let find = |name: &str| files.iter().find(|file| file.name == name);
     let Some(page) = find(PAGE) else {
@@ -44,8 +44,8 @@ pub(crate) fn answer(files: &[File], path: &str, headers: &HeaderMap) -> Result<
     };
     let file = match find(path) {
         Some(file) => file,
-        None if path.starts_with(HASHED) || is_of_a_file(path) => {
-            let detail = format!("the UI has no file {path}; a page of another release may have asked for it");
+        None if path.starts_with(HASHED) || looks_like_file(path) => {
+            let detail = format!("the UI has no file {path}; reload the page if Millstream was upgraded");
             return Err(Problem::of_status(StatusCode::NOT_FOUND, detail));
         }
         None => page,
@@ -53,8 +53,8 @@ pub(crate) fn answer(files: &[File], path: &str, headers: &HeaderMap) -> Result<
     Ok(serve(file, path, headers))
 }
 
-/// Whether a path that the page does not know ends like a file. Topics are named `a.svg` too, but their pages lie deeper.
-fn is_of_a_file(path: &str) -> bool {
+/// Whether an unknown path looks like a file. A topic can be named `a.svg`, but the path of its page contains a slash.
+fn looks_like_file(path: &str) -> bool {
     !path.contains('/') && path.contains('.')
 }
 
@@ -107,7 +107,7 @@ fn serve(file: &File, path: &str, headers: &HeaderMap) -> Response {
     response
 }
 
-/// Whether `gzip` is named and not with weight zero (RFC 9110, 12.5.3).
+/// Whether the request accepts `gzip` with a nonzero weight (RFC 9110, 12.5.3).
 fn accepts_gzip(headers: &HeaderMap) -> bool {
     let accepted = headers.get_all(ACCEPT_ENCODING).iter();
     accepted

@@ -1,8 +1,8 @@
-//! Every configuration key in one typed table, and what follows from it: values, defaults, descriptions, changes.
+//! The typed table of all configuration keys, and the code that parses, describes and alters their values.
 //!
-//! The keys, types, defaults and checks are those of Apache Kafka 4.4.0; our own begin with `millstream.`. Texts come in
-//! (a properties file, the environment, the metadata log), typed settings go out: nothing outside this module looks up
-//! a key by its name to act on it.
+//! Keys, types, defaults and checks match Apache Kafka 4.4.0. Millstream's own keys begin with `millstream.`. This
+//! module turns strings from a properties file, the environment or the metadata log into typed settings. Other modules
+//! use these settings and do not look up keys by name.
 
 mod alter;
 mod broker_rules;
@@ -29,7 +29,7 @@ pub use broker_settings::{
 };
 pub use check::Check;
 pub use compatibility::compatibility_table;
-pub use definition::{DefaultValue, Importance, KeyDefinition, Kind, Standing, UpdateMode};
+pub use definition::{DefaultValue, Importance, KeyDefinition, KeySupport, Kind, UpdateMode};
 pub use describe::{ConfigEntry, ConfigSource, ConfigSynonym, Described, describe};
 pub use error::{AlterError, ConfigError};
 pub use keys::{Scope, all, lookup};

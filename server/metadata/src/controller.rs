@@ -1,8 +1,8 @@
-//! The active controller: decides operations against the image, and hands out the records that make them so.
+//! The active controller. It validates operations against the image and generates metadata records.
 //!
-//! One file an operation. Each decision is a method that returns an [`Outcome`]: the records, which the shell appends as
-//! one batch and gives back to [`Controller::replay`], and the response, which may leave once they are committed. Only
-//! the heartbeats of brokers are kept outside the image: they are worth nothing to the next controller.
+//! Each operation has its own file and returns an [`Outcome`]. The caller appends its records as one batch, passes them
+//! to [`Controller::replay`] and sends the response after the commit. Only broker heartbeats are kept outside the
+//! image, because the next controller does not need them.
 
 use std::time::Duration;
 
@@ -36,12 +36,12 @@ pub use activation::bootstrap_records;
 pub use broker_heartbeat::BrokerHeartbeats;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 
-/// How many records one operation of a user may make, and how many one batch holds.
+/// The maximum number of records in one user operation and in one batch.
 pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
 /// How many partitions one request may create.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 
-/// Where unpredictable numbers come from.
+/// A source of random numbers.
 pub trait Entropy {
     fn next_u64(&mut self) -> u64;
 
@@ -51,11 +51,11 @@ pub trait Entropy {
         usize::try_from(self.next_u64() % bound).unwrap_or(0)
     }
 
-    /// An id that nobody else has.
+    /// Generates a random UUID.
     fn uuid(&mut self) -> Uuid {
         loop {
             let (high, low) = (self.next_u64(), self.next_u64());
-            // Version and variant bits as RFC 4122 wants them for random ids; they also keep it out of the reserved ones.
+            // Set the RFC 4122 version and variant bits. They also keep the id out of the reserved range.
             let high = (high & 0xffff_ffff_ffff_0fff) | 0x4000;
             let low = (low & 0x3fff_ffff_ffff_ffff) | 0x8000_0000_0000_0000;
             let mut bytes = [0; 16];
@@ -68,14 +68,14 @@ pub trait Entropy {
     }
 }
 
-/// What an operation may look at besides the state.
+/// The clock and random source of an operation.
 pub struct OpContext<'a> {
     pub now: Monotonic,
     pub entropy: &'a mut dyn Entropy,
 }
 
-/// A decision: what to append, as one batch, and what to answer once it is committed. Without records the answer holds
-/// at once.
+/// The records to append as one batch, and the response to send after they commit. Without records, the response is
+/// valid immediately.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome<R> {
     pub records: Vec<MetadataRecord>,
@@ -91,7 +91,7 @@ impl<R> Outcome<R> {
     }
 }
 
-/// An operation, or one item of it, that is not done. Code and wording follow Kafka 4.4.0.
+/// The error for a rejected operation or item. Codes and messages follow Kafka 4.4.0.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{code:?}: {}", message.as_deref().unwrap_or("no details"))]
 pub struct Refusal {
@@ -112,7 +112,7 @@ impl Refusal {
     }
 }
 
-/// What the configuration of the node gives the controller.
+/// The controller's settings from the node configuration.
 #[derive(Clone, Debug)]
 pub struct ControllerOptions {
     pub cluster_id: String,
@@ -125,14 +125,15 @@ pub struct ControllerOptions {
     pub default_replication_factor: i16,
     /// `delete.topic.enable`.
     pub topic_deletion_enabled: bool,
-    /// The static `min.insync.replicas`: the cluster's first value when eligible leader replicas are on.
+    /// The static `min.insync.replicas`. It is the initial cluster-wide value when eligible leader replicas are
+    /// enabled.
     pub min_in_sync_replicas: i32,
-    /// The node's properties: what stands where nothing is set dynamically.
+    /// The node's static configuration, used where no dynamic value is set.
     pub static_configs: Configs,
     /// The finalized level of `kraft.version`, which the quorum knows.
     pub kraft_version: i16,
-    /// The broker under this id runs in the controller's own process: when the controller starts, that broker's earlier
-    /// incarnation is gone for certain, and need not be waited for.
+    /// The broker in the controller's own process. Its previous incarnation has certainly stopped, so the controller
+    /// need not wait for its session to expire.
     pub local_broker: Option<BrokerId>,
 }
 
@@ -161,7 +162,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Takes over a log that has been replayed to its end. Brokers get a whole session from `now` on to be heard of.
+    /// Creates a controller from a fully replayed log. Broker sessions restart at `now`.
     #[must_use]
     pub fn new(options: ControllerOptions, replay: Replay, now: Monotonic) -> Self {
         let mut heartbeats = BrokerHeartbeats::new(options.session_timeout);
@@ -187,16 +188,16 @@ impl Controller {
         &self.options
     }
 
-    /// Checks and writes the records of a decision, for the level in force when it was made.
+    /// Encodes and verifies records at the current `metadata.version`.
     ///
     /// # Errors
-    /// If a record would not be read as it was meant: then nothing of the decision may be appended.
+    /// If a record does not decode to its original value. None of the records may then be appended.
     pub fn seal(&self, records: Vec<MetadataRecord>) -> Result<Vec<SealedRecord>, RecordError> {
         let version = self.metadata_version_of(&records);
         records.into_iter().map(|record| seal(record, version)).collect()
     }
 
-    /// The level in force, or in the batch that founds the cluster the one it sets.
+    /// The current metadata version, or the one that the bootstrap batch sets.
     fn metadata_version_of(&self, records: &[MetadataRecord]) -> MetadataVersion {
         let in_batch = records.iter().find_map(|record| match record {
             MetadataRecord::FeatureLevel(level) if &*level.name == MetadataVersion::FEATURE => {
@@ -208,10 +209,10 @@ impl Controller {
         in_force.or(in_batch).unwrap_or(MetadataVersion::LATEST)
     }
 
-    /// Takes in the records of a batch with which the log ends, or is about to end, at `end_offset`.
+    /// Applies a batch that ends at `end_offset`. The append may still be pending.
     ///
     /// # Errors
-    /// If a record does not fit. The state is of no use then but for [`Controller::restore`].
+    /// If a record is inconsistent with the image. The state is then invalid until [`Controller::restore`] is called.
     pub fn replay(
         &mut self,
         records: &[SealedRecord],
@@ -235,28 +236,28 @@ impl Controller {
         Ok(())
     }
 
-    /// The state as it is, to go back to if an append fails. Cheap.
+    /// Returns a cheap copy of the state, for rollback after a failed append.
     #[must_use]
     pub fn checkpoint(&self) -> Replay {
         self.replay.clone()
     }
 
-    /// Goes back to a state taken before.
+    /// Rolls back to a checkpoint.
     pub fn restore(&mut self, checkpoint: Replay) {
         self.replay = checkpoint;
     }
 
-    /// A batch of the quorum's own is in the log.
+    /// Advances past a quorum control batch.
     pub fn control_batch(&mut self, end_offset: Offset, epoch: ControllerEpoch, timestamp: Timestamp) {
         self.replay.batch_ended(end_offset, epoch, timestamp);
     }
 
-    /// What changed since the last call, for the brokers.
+    /// Returns the changes since the last call, for the brokers.
     pub fn take_delta(&mut self) -> Option<(Delta, Image)> {
         self.replay.take()
     }
 
-    /// The broker under that id, if `epoch` is its registration's.
+    /// Returns the broker's registration if `epoch` matches.
     fn registered(&self, id: i32, epoch: i64) -> Result<&BrokerRegistration, Refusal> {
         let broker = BrokerId::from_wire(id).and_then(|id| self.image().cluster.broker(id));
         let Some(broker) = broker else {
@@ -271,7 +272,7 @@ impl Controller {
     }
 }
 
-/// Refuses what would not fit into one batch.
+/// Rejects records that do not fit in one batch.
 fn check_batch(records: &[MetadataRecord]) -> Result<(), Refusal> {
     if records.len() > RECORDS_PER_OPERATION_MAX {
         let message = "Unable to perform excessively large batch operation.";

@@ -1,4 +1,4 @@
-//! From one image to the next: replaying records, and telling what changed.
+//! Replays metadata records into the next image and tracks the changes.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use protocol::internal_records::metadata::MetadataRecord;
 
 use crate::image::{ConfigResource, ConfigResourceType, Image, ReplayError};
 
-/// What became different between two images. Nothing in it says how: that is in the images.
+/// The entities that changed between two images. The values are in the images.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Delta {
     pub features: bool,
@@ -23,7 +23,7 @@ pub struct Delta {
     pub delegation_tokens: bool,
 }
 
-/// What became different in one topic.
+/// The changes to one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicDelta {
     pub name: TopicName,
@@ -67,7 +67,7 @@ impl Delta {
         *self == Delta::default()
     }
 
-    /// Adds what changed after this: together they lead from before this one to behind the other.
+    /// Merges the following delta into this one.
     pub fn absorb(&mut self, later: Delta) {
         self.features |= later.features;
         self.brokers.extend(later.brokers);
@@ -207,7 +207,7 @@ impl Delta {
     }
 }
 
-/// Replays the log. Images come out between transactions only, so nobody sees half of one.
+/// Replays the metadata log. Images are published only outside transactions, so partial transactions are never visible.
 #[derive(Clone, Debug, Default)]
 pub struct Replay {
     image: Image,
@@ -215,7 +215,7 @@ pub struct Replay {
     open: Option<OpenTransaction>,
 }
 
-/// What was before the transaction began.
+/// The state before the open transaction began.
 #[derive(Clone, Debug)]
 struct OpenTransaction {
     name: Option<String>,
@@ -224,7 +224,7 @@ struct OpenTransaction {
 }
 
 impl Replay {
-    /// Goes on from `image`, of which everything counts as changed.
+    /// Starts from `image` and marks all its contents as changed.
     #[must_use]
     pub fn from_image(image: Image) -> Self {
         Replay {
@@ -240,7 +240,7 @@ impl Replay {
         &self.image
     }
 
-    /// The state at the log's end without what an open transaction did: a controller that takes over aborts it.
+    /// Returns the latest state without the open transaction, which a new controller aborts.
     #[must_use]
     pub fn settled(&self) -> Image {
         let Some(open) = &self.open else {
@@ -261,10 +261,10 @@ impl Replay {
         Some(open.name.as_deref().unwrap_or_default())
     }
 
-    /// Takes in the next record.
+    /// Applies the next record.
     ///
     /// # Errors
-    /// If it does not fit; the replay is then of no more use.
+    /// If the record is inconsistent with the image. The replay must then be discarded.
     pub fn record(&mut self, record: &MetadataRecord) -> Result<(), ReplayError> {
         match record {
             MetadataRecord::BeginTransaction(_) if self.open.is_some() => return Err(ReplayError::NestedTransaction),
@@ -291,14 +291,14 @@ impl Replay {
         Ok(())
     }
 
-    /// The batch that held the last records ends; control batches count too.
+    /// Records the end of a batch, including a control batch.
     pub fn batch_ended(&mut self, end_offset: Offset, epoch: ControllerEpoch, timestamp: Timestamp) {
         self.image.end_offset = end_offset;
         self.image.epoch = epoch;
         self.image.last_timestamp = timestamp;
     }
 
-    /// What changed since the last call, and the image it led to; `None` while a transaction is open.
+    /// Returns the changes since the last call and the resulting image, or `None` while a transaction is open.
     pub fn take(&mut self) -> Option<(Delta, Image)> {
         if self.open.is_some() {
             return None;

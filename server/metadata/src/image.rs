@@ -1,7 +1,7 @@
-//! The state that the metadata log describes, up to and without an offset.
+//! The cluster state after replaying the metadata log up to an exclusive end offset.
 //!
-//! An image is a handful of `Arc`s, so it is cheap to clone and to hand to other threads; replaying a record copies only
-//! the part that it changes, and only if somebody else still holds that part.
+//! An image consists of a few `Arc`s, so it is cheap to clone and share between threads. Replay copies only the part
+//! that it changes, and only if that part is shared.
 
 use std::sync::Arc;
 
@@ -23,10 +23,10 @@ pub use features::FeaturesImage;
 pub use security::SecurityImage;
 pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage};
 
-/// Everything the cluster knows.
+/// The complete cluster metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
-    /// The first offset that is not in it.
+    /// The offset after the last replayed record.
     pub end_offset: Offset,
     /// Epoch and append time of the last batch in it.
     pub epoch: ControllerEpoch,
@@ -36,12 +36,12 @@ pub struct Image {
     pub topics: Arc<TopicsImage>,
     pub configs: Arc<ConfigsImage>,
     pub client_quotas: Arc<ClientQuotasImage>,
-    /// The first producer id that is in no block given out yet.
+    /// The first unallocated producer id.
     pub next_producer_id: Option<i64>,
     pub security: Arc<SecurityImage>,
 }
 
-/// A record that does not fit what is known.
+/// A record that is inconsistent with the image.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
     #[error("broker id {0} is negative")]
@@ -52,17 +52,17 @@ pub enum ReplayError {
     UnknownBroker { broker: BrokerId, epoch: i64 },
     #[error("controller {0} is not registered")]
     UnknownController(BrokerId),
-    #[error("{field} is {value}, which means nothing")]
+    #[error("invalid {field}: {value}")]
     Value { field: &'static str, value: i64 },
-    #[error("topic name {0:?} is none")]
+    #[error("invalid topic name {0:?}")]
     TopicName(String),
-    #[error("topic {name} exists with id {known}, a record gives it {new}")]
+    #[error("topic {name} already exists with id {known}, but a record creates it with id {new}")]
     TopicExists { name: String, known: TopicId, new: TopicId },
-    #[error("topic id {0} is not known")]
+    #[error("unknown topic id {0}")]
     UnknownTopicId(TopicId),
-    #[error("topic {0} is not known")]
+    #[error("unknown topic {0}")]
     UnknownTopic(String),
-    #[error("partition {partition} of topic id {topic_id} is not known")]
+    #[error("unknown partition {partition} of topic id {topic_id}")]
     UnknownPartition { topic_id: TopicId, partition: i32 },
     #[error("partition {partition} of topic id {topic_id} has {directories} directories for {replicas} replicas")]
     Directories {
@@ -71,23 +71,23 @@ pub enum ReplayError {
         directories: usize,
         replicas: usize,
     },
-    #[error("feature {name} gets level {level}, which this node does not know")]
+    #[error("this node does not support level {level} of feature {name}")]
     FeatureLevel { name: String, level: i16 },
     #[error("next producer id {next} is not above {current}")]
     ProducerId { next: i64, current: i64 },
-    #[error("access control entry {0} is not known")]
+    #[error("unknown access control entry {0}")]
     UnknownAclId(model::Uuid),
-    #[error("a transaction begins within a transaction")]
+    #[error("nested metadata transaction")]
     NestedTransaction,
-    #[error("a transaction ends that did not begin")]
+    #[error("cannot end a metadata transaction: none is open")]
     NoTransaction,
 }
 
 impl Image {
-    /// Takes in one record other than those that frame transactions, which are [`crate::Replay`]'s.
+    /// Applies one record. [`crate::Replay`] handles transaction markers.
     ///
     /// # Errors
-    /// If the record does not fit; the image is then of no more use.
+    /// If the record is inconsistent with the image. The image must then be discarded.
     pub(crate) fn replay(&mut self, record: &MetadataRecord) -> Result<(), ReplayError> {
         match record {
             MetadataRecord::RegisterBroker(record) => Arc::make_mut(&mut self.cluster).register_broker(record),
@@ -127,7 +127,7 @@ impl Image {
             | MetadataRecord::RemoveUserScramCredential(_)
             | MetadataRecord::DelegationToken(_)
             | MetadataRecord::RemoveDelegationToken(_) => Arc::make_mut(&mut self.security).replay(record),
-            // The log may hold the state of a migration from ZooKeeper that ended before version 4; it says nothing now.
+            // The log may contain obsolete state from a ZooKeeper migration that finished before Kafka 4.
             MetadataRecord::NoOp(_) | MetadataRecord::ZkMigrationState(_) => Ok(()),
             MetadataRecord::BeginTransaction(_)
             | MetadataRecord::EndTransaction(_)
@@ -159,7 +159,7 @@ impl Image {
     }
 }
 
-/// Ids of the wire as ids of the field.
+/// Converts protocol integers to broker ids.
 pub(crate) fn broker_ids(ids: &[i32]) -> Result<Vec<BrokerId>, ReplayError> {
     ids.iter().map(|id| broker_id(*id)).collect()
 }

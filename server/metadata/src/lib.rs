@@ -1,8 +1,8 @@
-//! What the cluster knows and what its controller decides (KIP-631).
+//! Cluster metadata and the controller's logic (KIP-631).
 //!
-//! An [`Image`] is everything that the metadata log says up to some offset. [`Replay`] turns records into the next image
-//! and a [`Delta`] of what changed. [`Controller`] is the active controller's side: each operation is decided against
-//! the image, becomes records, and takes effect only by their replay:
+//! An [`Image`] is the state of the metadata log at an offset. [`Replay`] turns records into the next image and a
+//! [`Delta`]. [`Controller`] validates each operation against the image and generates records, which take effect only
+//! when replayed:
 //!
 //! ```text
 //!  request ──decide──▶ records ──append, sync──▶ log ──replay──▶ image ──▶ brokers
@@ -10,8 +10,8 @@
 //!              └───────────────────────────────────────────────────┘
 //! ```
 //!
-//! Nothing here knows a disk or a socket. A record that cannot be replayed is an error that stops the node: going on
-//! would mean to decide on a state that others do not share.
+//! This crate performs no I/O. A record that cannot be replayed stops the node, because its state would diverge from
+//! that of other nodes.
 
 pub mod config_keys;
 pub mod controller;

@@ -1,8 +1,8 @@
-//! Which brokers get the replicas of new partitions.
+//! Assigns the replicas of new partitions to brokers.
 //!
-//! Each replica goes to a broker that has the fewest of this call's so far, on a rack that the partition is not on yet;
-//! each partition is led by the one of its brokers that leads the fewest. So counts differ by at most one where racks
-//! allow it. Ties are drawn, so that two brokers do not share all their partitions.
+//! Each replica goes to the broker with the fewest replicas from this call, on a rack that the partition does not use
+//! yet. The replica whose broker leads the fewest partitions becomes the leader. Counts differ by at most one where
+//! racks allow it. Ties are broken randomly, so that two brokers do not share all their partitions.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub struct UsableBroker {
     pub rack: Option<Text>,
     /// Fenced brokers take replicas when there are too few others, but lead nothing.
     pub fenced: bool,
-    /// Whether all its directories are cordoned: it takes nothing new.
+    /// Whether all its directories are cordoned, so that it gets no new replicas.
     pub cordoned: bool,
 }
 
@@ -34,7 +34,7 @@ pub enum PlacementError {
     TooFewBrokers { wanted: usize, available: usize },
 }
 
-/// A broker and what this call gave it.
+/// A broker with the replica and leader counts assigned in this call.
 struct Candidate<'a> {
     broker: &'a UsableBroker,
     replicas: usize,
@@ -77,8 +77,8 @@ pub fn place(
     Ok(placed)
 }
 
-/// Hands leadership on within partitions, from brokers that lead two more than one of their followers. Each step makes
-/// the sum of squares of the counts smaller, so it ends.
+/// Moves leadership to followers whose brokers lead at least two fewer partitions. Each step reduces the sum of the
+/// squared counts, so the loop terminates.
 fn even_out_leaders(placed: &mut [Vec<BrokerId>], candidates: &[Candidate<'_>]) {
     let unfenced = candidates.iter().filter(|candidate| !candidate.broker.fenced);
     let mut leads: BTreeMap<BrokerId, usize> = unfenced
@@ -104,7 +104,7 @@ fn even_out_leaders(placed: &mut [Vec<BrokerId>], candidates: &[Candidate<'_>]) 
     }
 }
 
-/// One partition's replicas. Among equals the order of `candidates` decides.
+/// Selects one partition's replicas. The order of `candidates` breaks ties.
 fn place_one(candidates: &mut [Candidate<'_>], replication_factor: usize) -> Vec<BrokerId> {
     let mut chosen: Vec<usize> = Vec::with_capacity(replication_factor);
     let mut racks: BTreeMap<Option<&Text>, usize> = BTreeMap::new();
@@ -131,7 +131,7 @@ fn place_one(candidates: &mut [Candidate<'_>], replication_factor: usize) -> Vec
     chosen.iter().map(|at| candidates[*at].broker.id).collect()
 }
 
-/// Fisher and Yates.
+/// The Fisher–Yates shuffle.
 fn shuffle<T>(items: &mut [T], entropy: &mut dyn Entropy) {
     for last in (1..items.len()).rev() {
         items.swap(last, entropy.below(last + 1));

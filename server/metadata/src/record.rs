@@ -1,7 +1,7 @@
-//! Records on their way into the log: which version they are written in, and a check that they can be read again.
+//! Encodes metadata records in the version that `metadata.version` requires, and verifies them.
 //!
-//! One bad record halts every node of the cluster that reads it, at each start anew. So nothing is appended that this
-//! node does not itself read back equal to what it meant.
+//! One bad record stops every node that reads it, at every start. A record is therefore appended only if it decodes to
+//! the original value.
 
 use std::fmt;
 
@@ -9,16 +9,16 @@ use bytes::Bytes;
 use protocol::internal_records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 use protocol::{DecodeError, EncodeError};
 
-/// A level of the feature `metadata.version`: which records, in which versions, all nodes understand.
+/// A `metadata.version` level. It determines the record types and versions that all nodes understand.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct MetadataVersion(i16);
 
 impl MetadataVersion {
     /// The feature's name.
     pub const FEATURE: &str = "metadata.version";
-    /// 3.3-IV3, the lowest that Kafka 4.4.0 takes.
+    /// 3.3-IV3, the lowest level that Kafka 4.4.0 supports.
     pub const LEAST: MetadataVersion = MetadataVersion(7);
-    /// 4.4-IV2, what Kafka 4.4.0 formats with.
+    /// 4.4-IV2, the level at which Kafka 4.4.0 formats storage.
     pub const LATEST: MetadataVersion = MetadataVersion(33);
 
     /// `None` for a level that this node does not know.
@@ -36,7 +36,7 @@ impl MetadataVersion {
         self.0
     }
 
-    /// Whether registrations say which directories take nothing new (4.3-IV0).
+    /// Whether registrations include cordoned directories (4.3-IV0).
     #[must_use]
     pub const fn has_cordoned_directories(self) -> bool {
         self.0 >= 30
@@ -52,39 +52,39 @@ impl fmt::Display for MetadataVersion {
 /// A record that must not be appended.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum RecordError {
-    #[error("a {name} cannot be written at metadata.version {at}, it needs {needs}")]
+    #[error("{name} requires metadata.version {needs}, but the current level is {at}")]
     NotYet {
         name: &'static str,
         at: MetadataVersion,
         needs: i16,
     },
-    #[error("a {name} cannot be written")]
+    #[error("cannot encode {name}")]
     Encode {
         name: &'static str,
         #[source]
         source: EncodeError,
     },
-    #[error("a {name} cannot be read back")]
+    #[error("cannot decode {name} after encoding it")]
     Decode {
         name: &'static str,
         #[source]
         source: DecodeError,
     },
-    #[error("a {0} is read back as another record")]
+    #[error("{0} differs after encoding and decoding")]
     Differs(&'static str),
 }
 
-/// A record's value as it stands in the log: frame and message, checked.
+/// A record with its verified encoding, including the frame.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SealedRecord {
     pub record: MetadataRecord,
     pub bytes: Bytes,
 }
 
-/// Writes `record` in the version that belongs to `version` and reads it back.
+/// Encodes `record` for `version` and verifies it by decoding.
 ///
 /// # Errors
-/// If the level does not have the record, or what is read is not what was meant.
+/// If the level does not support the record, or the decoded record differs.
 pub fn seal(record: MetadataRecord, version: MetadataVersion) -> Result<SealedRecord, RecordError> {
     let name = record.name();
     let needs = first_level(&record);
@@ -107,7 +107,7 @@ pub fn seal(record: MetadataRecord, version: MetadataVersion) -> Result<SealedRe
     Ok(SealedRecord { record, bytes })
 }
 
-/// The level that brought the record's type.
+/// The level that introduced the record type.
 fn first_level(record: &MetadataRecord) -> i16 {
     match record {
         MetadataRecord::UserScramCredential(_) | MetadataRecord::RemoveUserScramCredential(_) => 11,
@@ -141,7 +141,7 @@ fn record_version(record: &MetadataRecord, version: MetadataVersion) -> i16 {
     }
 }
 
-/// Registration changes go out in the lowest version that holds what they say.
+/// Registration changes use the lowest version that has all their fields.
 fn lowest_version(change: &BrokerRegistrationChangeRecord) -> i16 {
     if change.cordoned_log_dirs.is_some() {
         3

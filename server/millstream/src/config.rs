@@ -14,31 +14,32 @@ use tracing::warn;
 
 const CONFIG_FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Below the data directory: the log directories, beside what else a node keeps.
+/// The subdirectory of the data directory that serves as the log directory.
 const LOG_FOLDER: &str = "log";
 
-/// What is added to the name of a log directory elsewhere to name the data directory.
+/// The suffix that derives a data directory's name from a log directory outside it.
 const DATA_ENDING: &str = ".millstream";
 
 /// The arguments of `serve`.
 #[derive(Args, Debug)]
 pub(crate) struct ServeArgs {
-    /// A properties file, as Kafka's server.properties. Without one the node is broker and controller for itself.
+    /// Properties file in the format of Kafka's server.properties. Without it, the node runs as a single broker and
+    /// controller.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Where the node keeps its data; its `log` folder becomes log.dirs.
+    /// Data directory of the node. Its `log` subdirectory is used as log.dirs.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Sets a key, over file and environment.
+    /// Set a configuration key. Overrides the file and the environment.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<Setting>,
 }
 
-/// What a node is told when it starts.
+/// A node's startup configuration.
 pub(crate) struct NodeConfig {
     pub(crate) static_configs: Configs,
     pub(crate) settings: BrokerSettings,
-    /// Where the node keeps what is not a log: modules, their native code, the stores of tasks.
+    /// The directory for data other than logs: modules, their compiled code and the state stores of tasks.
     pub(crate) data_directory: PathBuf,
     /// The controller port, if the node chose it.
     pub(crate) chosen_controller_port: Option<u16>,
@@ -53,7 +54,7 @@ impl NodeConfig {
         }
         let mut settings = BrokerSettings::resolve(&loaded.configs)?;
         if !settings.roles.broker || !settings.roles.controller {
-            bail!("process.roles must be broker,controller: nodes of one role are not supported yet");
+            bail!("process.roles must be broker,controller: single-role nodes are not supported yet");
         }
         if let Some(left_out) = args
             .data_dir
@@ -61,13 +62,13 @@ impl NodeConfig {
             .and_then(|it| left_out(it, &settings.log.directories))
         {
             bail!(
-                "log.dirs leaves out {}, where there are logs: add it there, or give another --data-dir",
+                "log.dirs does not include {}, which contains logs: add it to log.dirs, or use another --data-dir",
                 left_out.display()
             );
         }
         let first = settings.log.directories.first().map(Path::new);
         let data_directory = args.data_dir.or_else(|| first.map(beside));
-        let data_directory = data_directory.context("log.dirs names no directory")?;
+        let data_directory = data_directory.context("log.dirs must list at least one directory")?;
         // The port is saved in the data directory, which is only known after a first load.
         let chosen_controller_port = loaded
             .has_added_controller
@@ -154,8 +155,8 @@ fn warn_about_replication(settings: &BrokerSettings) {
     }
 }
 
-/// The data directory that goes with a log directory: its parent if it is the `log` folder of one, else one of its own
-/// next to it, since Kafka takes everything in a log directory for a partition.
+/// Returns the data directory for a log directory. This is the parent if the log directory is named `log`. Otherwise it
+/// is a sibling, because Kafka treats every subdirectory of a log directory as a partition.
 fn beside(log_directory: &Path) -> PathBuf {
     match log_directory.parent() {
         Some(parent) if log_directory.ends_with(LOG_FOLDER) => parent.to_owned(),
@@ -167,7 +168,8 @@ fn beside(log_directory: &Path) -> PathBuf {
     }
 }
 
-/// The log directory below `data_directory`, if it is in use and `log.dirs` does not name it: the node would begin anew elsewhere.
+/// Returns the log directory in `data_directory` if it is formatted but not listed in `log.dirs`. The node would
+/// otherwise start empty in another directory.
 fn left_out(data_directory: &Path, log_directories: &[String]) -> Option<PathBuf> {
     let folder = data_directory.join(LOG_FOLDER);
     let is_same = |named: &String| same_file(Path::new(named), &folder);

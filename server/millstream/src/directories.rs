@@ -1,7 +1,8 @@
-//! The node's log directories at start: made and formatted where they are new, locked, checked against each other.
+//! Prepares the log directories at startup: creates and formats new ones, locks them and checks that they are
+//! consistent.
 //!
-//! A directory whose disk does not let it be used is left out, unless the metadata log lies in it or it is the only one; one
-//! that is somebody else's stops the start.
+//! A directory with a disk error is taken offline, unless it holds the metadata log or is the only one. A directory of
+//! another node or cluster fails the startup.
 
 use std::path::{Path, PathBuf};
 
@@ -15,23 +16,23 @@ use storage::transfer::unfinished_directory;
 use storage::{CheckpointError, LogDirectory, RealDisk};
 use tracing::error;
 
-/// How often an id is drawn until it is a fit one.
+/// The maximum attempts to generate a valid random id.
 const DRAWS_MAX: usize = 100;
 
-/// The directories, opened: each is locked against other processes for as long as it is.
+/// The open log directories. Each is locked against other processes while it is open.
 pub(crate) struct Directories {
     pub(crate) cluster_id: String,
     pub(crate) opened: Vec<LogDirectory<LogDisk>>,
-    /// Those that their disks do not let be used.
+    /// The directories that are unusable because of disk errors.
     pub(crate) missing: Vec<PathBuf>,
-    /// Where the metadata log lies, and the directory's id, which is the voter's.
+    /// The directory of the metadata log and its id, which identifies the voter.
     pub(crate) metadata_directory: PathBuf,
     pub(crate) metadata_directory_id: Uuid,
     pub(crate) metadata_disk: LogDisk,
 }
 
 impl Directories {
-    /// Opens what is there; `format` founds a cluster in directories of which none has been formatted yet.
+    /// Opens the directories. If none is formatted yet, calls `format` to create a new cluster.
     pub(crate) fn open(
         settings: &BrokerSettings,
         format: impl FnOnce(&[PathBuf], &Path) -> anyhow::Result<()>,
@@ -48,7 +49,7 @@ impl Directories {
             let unfinished = unfinished_directory(&path);
             if unfinished.exists() {
                 bail!(
-                    "{} is what an import has left that did not come to its end: run it again, or remove that folder",
+                    "{} was left by an unfinished import: run the import again, or remove that directory",
                     unfinished.display()
                 );
             }
@@ -60,7 +61,7 @@ impl Directories {
         if usable.iter().all(|path| !path.join(META_PROPERTIES).exists()) {
             if let Some(path) = missing.first() {
                 bail!(
-                    "{} cannot be used: a cluster is founded with all directories at once",
+                    "cannot use {}: all log directories must be available to format a new cluster",
                     path.display()
                 );
             }
@@ -76,11 +77,13 @@ impl Directories {
             match directory {
                 Ok(directory) => {
                     if let Err(error) = disk.set_reserve(settings.log.reserve_bytes) {
-                        error!(directory = %path.display(), %error, "no room is held back for a full disk");
+                        error!(directory = %path.display(), %error, "cannot allocate the disk space reserve");
                     }
                     opened.push(directory);
                 }
-                Err(error) if is_of_disk(&error) => leave_out(path, &metadata_directory, error.into(), &mut missing)?,
+                Err(error) if is_disk_error(&error) => {
+                    leave_out(path, &metadata_directory, error.into(), &mut missing)?
+                }
                 Err(error) => return Err(error.into()),
             }
         }
@@ -116,12 +119,12 @@ fn check_not_zookeeper(paths: &[PathBuf], metadata_directory: &Path) -> anyhow::
     Ok(())
 }
 
-/// A directory without identity must hold no records.
+/// Checks that an unformatted directory holds no records.
 fn check_empty(path: &Path) -> anyhow::Result<()> {
     if let Some(data) = first_log(path)? {
         bail!(
-            "{} holds records, but {} has no {META_PROPERTIES}: whose they are is not known. Bring the file back, or move \
-             the data away",
+            "{} holds records, but {} has no {META_PROPERTIES}, so their cluster is unknown: restore the file, or \
+             move the data elsewhere",
             data.display(),
             path.display()
         );
@@ -129,7 +132,7 @@ fn check_empty(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Does without a directory, unless the node cannot.
+/// Takes a directory offline, or fails if the node cannot start without it.
 fn leave_out(
     path: PathBuf,
     metadata_directory: &Path,
@@ -138,18 +141,23 @@ fn leave_out(
 ) -> anyhow::Result<()> {
     let mut causes = error.chain().filter_map(|cause| cause.downcast_ref());
     if causes.any(is_out_of_files) {
-        return Err(error).with_context(|| format!("using {}: the disk is not to blame", path.display()));
+        return Err(error).with_context(|| {
+            format!(
+                "cannot open {}: the open file limit is too low (ulimit -n)",
+                path.display()
+            )
+        });
     }
     if path == metadata_directory {
-        return Err(error).with_context(|| format!("using {}, which holds the metadata log", path.display()));
+        return Err(error).with_context(|| format!("cannot use {}, which holds the metadata log", path.display()));
     }
     error!(directory = %path.display(), error = format!("{error:#}"), "the log directory cannot be used and is offline");
     missing.push(path);
     Ok(())
 }
 
-/// Whether the disk is at fault rather than what is on it.
-fn is_of_disk(error: &DirectoryError) -> bool {
+/// Whether the error is an I/O error rather than invalid content.
+fn is_disk_error(error: &DirectoryError) -> bool {
     matches!(
         error,
         DirectoryError::Io(_)
@@ -158,15 +166,15 @@ fn is_of_disk(error: &DirectoryError) -> bool {
     )
 }
 
-/// A log with records in it, if there is one: such a directory is never founded anew.
+/// Returns the first non-empty log file, if any. A directory that has one is never formatted.
 fn first_log(directory: &Path) -> anyhow::Result<Option<PathBuf>> {
     let list = |path: &Path| {
-        let entries = std::fs::read_dir(path).with_context(|| format!("listing {}", path.display()))?;
+        let entries = std::fs::read_dir(path).with_context(|| format!("cannot list {}", path.display()))?;
         let paths: Result<Vec<_>, _> = entries.map(|entry| entry.map(|entry| entry.path())).collect();
-        paths.with_context(|| format!("listing {}", path.display()))
+        paths.with_context(|| format!("cannot list {}", path.display()))
     };
     for folder in list(directory)? {
-        // What belongs to root, like lost+found, is no log.
+        // lost+found belongs to root and is not a log.
         if !folder.is_dir() || folder.ends_with("lost+found") {
             continue;
         }
@@ -180,7 +188,7 @@ fn first_log(directory: &Path) -> anyhow::Result<Option<PathBuf>> {
     Ok(None)
 }
 
-/// All directories must be of the same cluster and of this node, each with an id of its own. Gives the cluster's id.
+/// Checks that all directories belong to this node and one cluster, and have distinct ids. Returns the cluster id.
 fn check(opened: &[LogDirectory<LogDisk>], node_id: BrokerId) -> anyhow::Result<String> {
     let mut cluster_id = None;
     let mut ids = Vec::new();
@@ -193,29 +201,31 @@ fn check(opened: &[LogDirectory<LogDisk>], node_id: BrokerId) -> anyhow::Result<
         } = directory.properties().clone();
         let path = directory.path().display();
         if let Some(node) = node.filter(|node| *node != node_id) {
-            bail!("{path} belongs to node {node}, the configuration says node.id={node_id}");
+            bail!("{path} belongs to node {node}, but the configuration has node.id={node_id}");
         }
-        let cluster = cluster.with_context(|| format!("{path} names no cluster"))?;
+        let cluster = cluster.with_context(|| format!("{path} has no cluster.id"))?;
         match &cluster_id {
-            Some(known) if *known != cluster => bail!("{path} belongs to cluster {cluster}, others to {known}"),
+            Some(known) if *known != cluster => {
+                bail!("{path} belongs to cluster {cluster}, but other log directories belong to {known}")
+            }
             _ => cluster_id = Some(cluster),
         }
-        let id = directory_id.with_context(|| format!("{path} has no id"))?;
+        let id = directory_id.with_context(|| format!("{path} has no directory.id"))?;
         if id.is_reserved() || ids.contains(&id) {
-            bail!("the id {id} of {path} is reserved or another directory's");
+            bail!("directory.id {id} of {path} is reserved or used by another directory");
         }
         ids.push(id);
     }
     cluster_id.context("there are no log directories")
 }
 
-/// A new id.
+/// Generates a random id.
 pub(crate) fn draw() -> anyhow::Result<Uuid> {
     let draws = (0..DRAWS_MAX).map_while(|_| {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).ok().map(|()| bytes)
     });
-    Uuid::from_entropy(draws).context("no random bytes from the system")
+    Uuid::from_entropy(draws).context("cannot get random bytes from the operating system")
 }
 
 #[cfg(test)]
@@ -319,7 +329,10 @@ mod tests {
         let (first, second) = (temporary.path().join("1"), temporary.path().join("2"));
         std::fs::write(&second, "no directory").unwrap();
         let refused = open(&[&first, &second]).err().unwrap();
-        assert!(refused.to_string().contains("all directories at once"), "{refused:#}");
+        assert!(
+            refused.to_string().contains("all log directories must be available"),
+            "{refused:#}"
+        );
     }
 
     #[test]

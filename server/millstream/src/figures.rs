@@ -1,11 +1,11 @@
-//! What the broker counts and how far it compacts, as the gateway shows it.
+//! Adapts the broker's metrics and compaction progress for the gateway.
 
 use std::sync::Arc;
 
 use broker::Broker;
 use gateway::{Compaction, CompactionBacklog, CompactionRound, CompactionState, Figure, Figures, PartitionCompaction};
 
-/// The figures of disks, of retention, of compaction and of damage, each time as they are.
+/// Returns a function that samples the disk, retention, compaction and corruption metrics.
 pub(crate) fn of(broker: &Arc<Broker>) -> Figures {
     let broker = broker.clone();
     Arc::new(move || {
@@ -16,67 +16,67 @@ pub(crate) fn of(broker: &Arc<Broker>) -> Figures {
         vec![
             gauge(
                 "millstream_log_directories_offline",
-                "Log directories that take no records until the node starts anew.",
+                "Log directories that accept no records until the node restarts.",
                 disks.offline as f64,
             ),
             gauge(
                 "millstream_log_directories_full",
-                "Log directories that take no records until there is room.",
+                "Log directories that accept no records until disk space is freed.",
                 disks.full as f64,
             ),
             gauge(
                 "millstream_partitions_unopened",
-                "Partitions that are led here and not served, because their logs cannot be opened.",
+                "Partitions that this broker leads but cannot serve because their logs cannot be opened.",
                 broker.unopened_partitions() as f64,
             ),
             gauge(
                 "millstream_log_reserve_bytes",
-                "Room that the log directories hold back for full disks.",
+                "Disk space reserved in the log directories for use when a disk is full.",
                 disks.reserve_bytes as f64,
             ),
             counter(
                 "millstream_log_read_errors_total",
-                "Reads of log directories that the disk failed.",
+                "Failed disk reads in the log directories.",
                 disks.read_errors,
             ),
             counter(
                 "millstream_log_write_errors_total",
-                "Writes and syncs of log directories that the disk failed.",
+                "Failed disk writes and syncs in the log directories.",
                 disks.write_errors,
             ),
             gauge(
                 "millstream_retention_future_segments",
-                "Segments that are not deleted by age because their records' times lie in the future.",
+                "Segments that time-based retention cannot delete because their record timestamps are in the future.",
                 future_segments as f64,
             ),
             gauge(
                 "millstream_clock_doubted_seconds",
-                "How far the wall clock has been set ahead of what retention believes of it.",
+                "Seconds by which the wall clock has jumped ahead of the time that retention uses.",
                 doubted.as_secs_f64(),
             ),
             counter(
                 "millstream_cleaner_rounds_total",
-                "Rounds of compaction over a partition that came to their end.",
+                "Completed compaction rounds. A round covers one partition.",
                 cleaner.rounds,
             ),
             counter(
                 "millstream_cleaner_failures_total",
-                "Rounds of compaction that failed.",
+                "Failed compaction rounds.",
                 cleaner.failures,
             ),
             counter(
                 "millstream_cleaner_read_bytes_total",
-                "Bytes of logs that compaction has read.",
+                "Log bytes read by compaction.",
                 cleaner.bytes_read,
             ),
             counter(
                 "millstream_cleaner_written_bytes_total",
-                "Bytes of logs that compaction has left of what it wrote anew.",
+                "Log bytes remaining in the segments that compaction rewrote.",
                 cleaner.bytes_written,
             ),
             counter(
                 "millstream_cleaner_removed_records_total",
-                "Records that compaction has taken out.",
+                "Records removed by compaction.",
                 cleaner.records_removed,
             ),
             gauge(
@@ -86,44 +86,44 @@ pub(crate) fn of(broker: &Arc<Broker>) -> Figures {
             ),
             gauge(
                 "millstream_cleaner_partitions_uncleanable",
-                "Partitions that are not compacted because records of them are damaged, or a round cannot come to its end.",
+                "Partitions that cannot be compacted because they have corrupt records or a round failed permanently.",
                 cleaner.uncleanable as f64,
             ),
             gauge(
                 "millstream_cleaner_dirty_ratio_max",
-                "The greatest dirty share among the compacted partitions, when they were looked at last.",
+                "Highest dirty ratio of any compacted partition at the last check.",
                 cleaner.dirty_ratio_max,
             ),
             gauge(
                 "millstream_log_damaged_ranges",
-                "Ranges of offsets whose records are damaged on the disk and not served.",
+                "Offset ranges that are corrupt on disk and are not served.",
                 damage.ranges as f64,
             ),
             gauge(
                 "millstream_log_damaged_partitions",
-                "Partitions that have such ranges.",
+                "Partitions with corrupt offset ranges.",
                 damage.partitions as f64,
             ),
             counter(
                 "millstream_scrub_read_bytes_total",
-                "Bytes of logs that were read in search of damage.",
+                "Log bytes read by the background check for corruption (scrubber).",
                 damage.scrubbed_bytes,
             ),
             counter(
                 "millstream_scrub_rounds_total",
-                "Searches for damage over all partitions that came to their end.",
+                "Completed scrubber rounds. A round covers all partitions.",
                 damage.scrub_rounds,
             ),
             counter(
                 "millstream_scrub_found_total",
-                "Segments in which such a search found damage that was not known.",
+                "Segments in which the scrubber found previously unknown corruption.",
                 damage.scrub_found,
             ),
         ]
     })
 }
 
-/// How far a topic's partitions are compacted, each time as it is.
+/// Returns a function that samples the compaction progress of a topic's partitions.
 pub(crate) fn compaction(broker: &Arc<Broker>) -> Compaction {
     let broker = broker.clone();
     Arc::new(move |topic| {

@@ -1,4 +1,4 @@
-//! The broker's way to a controller in the same process: by its dispatch, without encoding.
+//! The broker's channel to a controller in the same process. Requests are dispatched directly, without encoding.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use network::{Answer, Dispatch, Principal, RequestContext};
 use protocol::{Request, Text};
 use quorum::{ControllerDispatch, ControllerHandle};
 
-/// Speaks to the controller as the node's broker.
+/// Sends requests to the controller on behalf of the node's broker.
 pub(crate) struct InProcessController {
     pub(crate) controller: Arc<ControllerDispatch>,
     pub(crate) handle: ControllerHandle,

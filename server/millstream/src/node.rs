@@ -1,4 +1,4 @@
-//! The controller's half of a node: formatting it, and starting its quorum of one.
+//! The controller role of a node: formats its storage and starts its single-voter quorum.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,7 +26,7 @@ impl Entropy for SystemEntropy {
     }
 }
 
-/// Founds a cluster of this one node in directories that have none.
+/// Formats empty directories as a new single-node cluster.
 pub(crate) fn format(
     settings: &BrokerSettings,
     directories: &[PathBuf],
@@ -53,17 +53,17 @@ pub(crate) fn format(
         controller_endpoints: Some(endpoints.collect()),
         now,
     };
-    quorum::format(&RealDisk, &request, &mut SystemEntropy).context("formatting the log directories")?;
+    quorum::format(&RealDisk, &request, &mut SystemEntropy).context("cannot format the log directories")?;
     info!(cluster_id, node_id = %settings.node_id, "formatted a new cluster of one node");
     Ok(())
 }
 
-/// What a quorum's node is started with.
+/// The dependencies of a quorum node.
 pub(crate) struct QuorumParts<'a> {
     pub(crate) settings: &'a BrokerSettings,
     pub(crate) static_configs: Configs,
     pub(crate) cluster_id: &'a str,
-    /// Of the directory that the metadata log lies in.
+    /// The disk of the metadata log directory.
     pub(crate) disk: LogDisk,
     pub(crate) metadata_directory: &'a Path,
     pub(crate) directory_id: Uuid,
@@ -114,7 +114,7 @@ pub(crate) fn start_quorum(parts: QuorumParts<'_>) -> anyhow::Result<Quorum> {
         no_op_interval: quorum.idle_interval_max.unwrap_or(Duration::MAX),
         ..NodeOptions::new(controller, directory_id, draw()?)
     };
-    quorum::start(disk, metadata_directory, options).context("starting the controller quorum")
+    quorum::start(disk, metadata_directory, options).context("cannot start the controller quorum")
 }
 
 fn millis(duration: Duration) -> i64 {

@@ -1,4 +1,4 @@
-//! The host of plugins, made when the first module comes: a node without plugins has no engine.
+//! A plugin host that creates its engine when the first module is loaded. A node without plugins has no engine.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,7 +7,7 @@ use plugin::{Host, Module, ModuleError};
 use wasm::Engine;
 
 pub(crate) struct LazyHost {
-    /// For native code.
+    /// The directory for compiled code.
     folder: PathBuf,
     engine: Mutex<Option<Engine>>,
 }
@@ -21,7 +21,7 @@ impl LazyHost {
     }
 
     fn engine(&self) -> Result<Engine, ModuleError> {
-        // The engine is there or not: a thread that panicked left nothing half done.
+        // Ignore lock poisoning, because a panic cannot leave the `Option` partially updated.
         let mut engine = self.engine.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(engine) = engine.as_ref() {
             return Ok(engine.clone());

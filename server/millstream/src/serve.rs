@@ -1,8 +1,8 @@
-//! `serve`: one node from start to stop, both roles in one process.
+//! The `serve` command: runs one node with the broker and controller roles in one process.
 //!
 //! ```text
-//! start: sockets ─> directories ─> controller quorum ─> broker registers, catches up ─> doors open
-//! stop:  tasks finish their step ─> leave the cluster ─> doors close ─> logs close ─> quorum closes ─> directories marked as clean
+//! start: bind ─> open directories ─> start quorum ─> register broker, catch up ─> accept connections
+//! stop:  stop tasks ─> leave cluster ─> close listeners ─> close logs ─> stop quorum ─> mark directories clean
 //! ```
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use broker::{
-    BrokerParts, ClientDoor, Clock, ControllerClient, LogDirectories, Plugins, PluginsParts, Registration,
+    BrokerDispatch, BrokerParts, Clock, ControllerClient, LogDirectories, Plugins, PluginsParts, Registration,
     RunningBroker,
 };
 use client::Client;
@@ -27,28 +27,28 @@ use tracing::{error, info, warn};
 
 use crate::config::{NodeConfig, ServeArgs, controller_port};
 use crate::directories::{Directories, draw};
-use crate::doors::{Doors, allowed_hosts};
 use crate::in_process::InProcessController;
+use crate::listeners::{Listeners, allowed_hosts};
 use crate::node::{self, QuorumParts};
 use crate::plugin_host::LazyHost;
 use crate::{connection_quotas, figures, output, service_manager, telemetry};
 
-/// How many threads may wait for disks at a time.
+/// The maximum number of threads that block on disks at a time.
 const BLOCKING_THREADS_MAX: usize = 64;
-/// How many steps of the metadata log wait for the broker; the quorum folds what comes meanwhile into one.
+/// The maximum number of metadata updates queued for the broker. The quorum merges further updates into one.
 const METADATA_UPDATES_MAX: usize = 1;
-/// Below the data directory: the native code of modules.
+/// The subdirectory of the data directory for the compiled code of modules.
 const COMPILED_FOLDER: &str = "compiled";
-/// The commit that this was built from, where the build was told.
+/// The source commit, if it was set at build time.
 const COMMIT: Option<&str> = option_env!("MILLSTREAM_COMMIT");
-/// With fewer open files a node is not of much use.
+/// An open file limit below this value causes a warning.
 const FILES_MIN: u64 = 4096;
-/// With so many it is not counted at the start how many the logs need.
+/// From this open file limit upwards, startup does not count the files that the logs need.
 const FILES_PLENTY: u64 = 1 << 17;
-/// How long the last tasks may take when the node has stopped.
+/// The maximum wait for remaining async tasks after the node has stopped.
 const RUNTIME_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it receives a stop signal.
 pub(crate) fn run(args: ServeArgs) -> anyhow::Result<()> {
     run_with(args, |_| {})
 }
@@ -64,13 +64,13 @@ pub(crate) fn run_with(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + 
         .enable_all()
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .build()
-        .context("starting the runtime")?;
+        .context("cannot start the async runtime")?;
     let result = runtime.block_on(serve(config, on_ready));
     runtime.shutdown_timeout(RUNTIME_WAIT_MAX);
     result
 }
 
-/// Lets the node have as many files open as the system would give it: each segment has three, each connection one.
+/// Raises the open file limit to the hard limit. Each segment needs three descriptors and each connection one.
 fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current < limit.maximum || limit.maximum.is_none() {
@@ -79,12 +79,12 @@ fn raise_file_limit() {
             maximum: limit.maximum,
         };
         if let Err(error) = setrlimit(Resource::Nofile, raised) {
-            warn!(%error, current = limit.current, maximum = limit.maximum, "the limit of open files stays where it is");
+            warn!(%error, current = limit.current, maximum = limit.maximum, "cannot raise the open file limit");
         }
     }
 }
 
-/// Says how many files the node needs to have open, where it may not have many.
+/// Logs a warning with the number of descriptors needed if the open file limit is low.
 fn check_file_limit(directories: &LogDirectories) {
     let Some(limit) = getrlimit(Resource::Nofile)
         .current
@@ -96,11 +96,11 @@ fn check_file_limit(directories: &LogDirectories) {
         Ok(needed) if limit < needed.max(FILES_MIN) => warn!(
             limit,
             needed,
-            "few files may be open (ulimit -n), and logs that find none left are not opened: each segment with records takes \
-             three, each partition without any one, and so does each connection"
+            "the open file limit is low (ulimit -n) and some logs may fail to open; each non-empty segment needs \
+             three file descriptors, and each empty partition and each connection needs one"
         ),
         Ok(_) => {}
-        Err(error) => warn!(%error, limit, "how many files have to be open is not known"),
+        Err(error) => warn!(%error, limit, "cannot determine how many open files the node needs"),
     }
 }
 
@@ -112,8 +112,8 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         chosen_controller_port,
     } = config;
     let clock = Clock::start();
-    let doors = Doors::bind(&settings).await?;
-    let advertised = doors.advertised(&settings)?;
+    let listeners = Listeners::bind(&settings).await?;
+    let advertised = listeners.advertised(&settings)?;
     let found = Directories::open(&settings, |paths, metadata_directory| {
         node::format(
             &settings,
@@ -139,7 +139,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         quorum.handle().subscribe(),
         settings.node_id,
         static_configs.clone(),
-        doors.broker.iter().map(Listener::admission).collect(),
+        listeners.broker.iter().map(Listener::admission).collect(),
     ));
     let controller = Arc::new(ControllerDispatch::new(quorum.handle()));
     let channel = InProcessController {
@@ -156,12 +156,12 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
     let directories = LogDirectories::new(found.opened, settings.topic_defaults.file_delete_delay)?;
     let directories = Arc::new(directories.with(found.missing, &found.metadata_directory));
     let counted = directories.clone();
-    // It looks into each folder, and nobody waits for it.
+    // The check lists every partition directory, so it runs in the background.
     tokio::task::spawn_blocking(move || check_file_limit(&counted));
     if let Some(known) = directories.known_time(clock.now()) {
-        clock.hold_against(known);
+        clock.resume_from(known);
     }
-    let http_url = doors.http_url();
+    let http_url = listeners.http_url();
     let greeting = greeting(&advertised.bootstrap(), http_url.as_deref());
     let allowed_hosts = allowed_hosts(&settings, &advertised);
     let limits = Limits {
@@ -186,19 +186,19 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         directories: directories.clone(),
     };
     let (sender, updates) = mpsc::channel(METADATA_UPDATES_MAX);
-    tokio::spawn(hand_on(quorum.handle().subscribe(), sender));
-    // The controller answers from the start: tools may ask it while the broker catches up.
-    let mut open = OpenDoors::new();
-    open.serve(doors.controller, &controller);
+    tokio::spawn(forward_images(quorum.handle().subscribe(), sender));
+    // Serve the controller listener first, so that tools can query it while the broker catches up.
+    let mut open = RunningListeners::new();
+    open.serve(listeners.controller, &controller);
     let broker = broker::start(parts, registration, updates).await?;
     // Once clients are served, a signal must lead to a clean shutdown.
     let terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     let interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
-    let door = Arc::new(ClientDoor::new(broker.broker().clone()));
-    open.serve(doors.broker, &door);
+    let broker_dispatch = Arc::new(BrokerDispatch::new(broker.broker().clone()));
+    open.serve(listeners.broker, &broker_dispatch);
     let listener = inter_broker_name.as_str().into();
     let client = Client::in_process(
-        door,
+        broker_dispatch,
         node_id,
         client::Options {
             listener,
@@ -215,7 +215,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         },
     );
     open.serve_http(
-        doors.http,
+        listeners.http,
         GatewayParts {
             client,
             plugins: plugins.running(),
@@ -247,7 +247,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
     node.stop().await
 }
 
-/// Where the node is found, and how to write and read a first record by HTTP.
+/// Returns the startup banner: the node's addresses and example HTTP commands to produce and read a record.
 fn greeting(bootstrap: &str, http_url: Option<&str>) -> String {
     let mut text = format!("Kafka clients: {bootstrap}");
     if let Some(url) = http_url {
@@ -263,8 +263,8 @@ fn greeting(bootstrap: &str, http_url: Option<&str>) -> String {
     text
 }
 
-/// Hands each committed image to the broker.
-async fn hand_on(mut images: ImageStream, broker: mpsc::Sender<broker::MetadataUpdate>) {
+/// Forwards each committed image to the broker.
+async fn forward_images(mut images: ImageStream, broker: mpsc::Sender<broker::MetadataUpdate>) {
     while let Some(published) = images.next().await {
         if broker.send((published.delta, published.image)).await.is_err() {
             return;
@@ -272,16 +272,16 @@ async fn hand_on(mut images: ImageStream, broker: mpsc::Sender<broker::MetadataU
     }
 }
 
-/// The listeners that serve, and the switch that closes them.
-struct OpenDoors {
+/// The running listeners and their stop signal.
+struct RunningListeners {
     stop: watch::Sender<bool>,
     readiness: watch::Sender<Readiness>,
     serving: JoinSet<()>,
 }
 
-impl OpenDoors {
+impl RunningListeners {
     fn new() -> Self {
-        OpenDoors {
+        RunningListeners {
             stop: watch::Sender::new(false),
             readiness: watch::Sender::new(Readiness::Starting("the broker is joining the cluster".to_owned())),
             serving: JoinSet::new(),
@@ -304,12 +304,12 @@ impl OpenDoors {
         let stop = self.stop.subscribe();
         self.serving.spawn(async move {
             if let Err(error) = gateway::serve(listeners, parts, stop).await {
-                error!(%error, "the HTTP door cannot be opened");
+                error!(%error, "cannot serve the HTTP API");
             }
         });
     }
 
-    /// Ends every connection.
+    /// Closes all connections.
     async fn close(&mut self) {
         self.readiness.send_replace(Readiness::Stopping);
         self.stop.send_replace(true);
@@ -317,26 +317,26 @@ impl OpenDoors {
     }
 }
 
-/// A node that serves.
+/// A running node.
 struct Node {
     quorum: Quorum,
     broker: RunningBroker,
     plugins: Plugins,
-    open: OpenDoors,
+    open: RunningListeners,
     directories: Arc<LogDirectories>,
 }
 
 impl Node {
-    /// Returns when somebody asks the node to stop.
+    /// Returns when the node receives a stop signal.
     ///
     /// # Errors
-    /// If a part of the node cannot go on.
+    /// If a component of the node fails.
     async fn until_stopped(&mut self, mut terminate: Signal, mut interrupt: Signal) -> anyhow::Result<()> {
         tokio::select! {
-            _ = terminate.recv() => info!("told to stop"),
-            _ = interrupt.recv() => info!("interrupted: stopping"),
-            why = self.broker.failed() => anyhow::bail!("the broker cannot go on: {why}"),
-            error = self.quorum.ended() => return Err(error).context("the controller quorum cannot go on"),
+            _ = terminate.recv() => info!("received SIGTERM; shutting down"),
+            _ = interrupt.recv() => info!("received SIGINT; shutting down"),
+            why = self.broker.failed() => anyhow::bail!("the broker failed: {why}"),
+            error = self.quorum.ended() => return Err(error).context("the controller quorum failed"),
         }
         Ok(())
     }
@@ -346,15 +346,15 @@ impl Node {
         self.broker.leave().await;
         self.open.close().await;
         let closed = self.broker.stop().await;
-        self.quorum.stop().await.context("closing the metadata log")?;
+        self.quorum.stop().await.context("cannot close the metadata log")?;
         match closed {
             Ok(broker_epoch) => {
                 self.directories.mark_clean(broker_epoch)?;
-                info!("stopped in good order");
+                info!("shut down cleanly");
                 Ok(())
             }
             Err(error) => {
-                error!("the logs were not closed in good order: the next start looks them over");
+                error!("the logs were not closed cleanly; they will be recovered at the next startup");
                 Err(error.into())
             }
         }

@@ -1,4 +1,4 @@
-//! Logs: to standard error, one line an event, filtered by `MILLSTREAM_LOG` (`info` unless set).
+//! Logging: one line per event on standard error, filtered by `MILLSTREAM_LOG` (default `info`).
 
 use std::io::IsTerminal;
 
@@ -7,7 +7,7 @@ use tracing_subscriber::EnvFilter;
 const VARIABLE: &str = "MILLSTREAM_LOG";
 const DEFAULT_FILTER: &str = "info";
 
-/// Installs the logger for the process. A filter that cannot be read is told of and replaced by the default.
+/// Installs the process-wide logger. An invalid filter is reported and replaced by the default.
 pub(crate) fn install() {
     let wanted = std::env::var(VARIABLE).ok();
     let parsed = wanted.as_deref().map(EnvFilter::try_new);
@@ -22,6 +22,6 @@ pub(crate) fn install() {
         .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
         .init();
     if let Some(error) = wrong {
-        tracing::warn!(variable = VARIABLE, %error, "log filter not understood");
+        tracing::warn!(variable = VARIABLE, %error, "invalid log filter; using the default");
     }
 }

@@ -1,4 +1,4 @@
-//! Epochs: each grows by one per election (or per producer session) and fences everything older.
+//! Epochs. Each election or producer session increments its epoch, which fences older ones.
 
 use std::fmt;
 
@@ -12,15 +12,15 @@ macro_rules! epoch {
             pub const ZERO: $name = $name(0);
 
             /// # Panics
-            /// If `value` is negative: sentinels of the wire must have become an `Option` before.
+            /// If `value` is negative. Use `from_wire` for values that may be protocol sentinels.
             #[must_use]
             #[inline]
             pub const fn new(value: $int) -> Self {
-                assert!(value >= 0, "an epoch is not negative");
+                assert!(value >= 0, "epoch must not be negative");
                 $name(value)
             }
 
-            /// `None` for the negative sentinels of the wire.
+            /// Returns `None` for a negative value, which the protocol uses as a sentinel.
             #[must_use]
             #[inline]
             pub const fn from_wire(value: $int) -> Option<Self> {
@@ -33,7 +33,7 @@ macro_rules! epoch {
                 self.0
             }
 
-            /// The epoch after this one; `None` where the integer is used up.
+            /// Returns the next epoch, or `None` on overflow.
             #[must_use]
             #[inline]
             pub const fn next(self) -> Option<Self> {

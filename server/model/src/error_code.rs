@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// What an answer says went wrong. The numbers travel as int16.
+/// A Kafka error code, encoded as int16.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[repr(i16)]
 pub enum ErrorCode {
@@ -167,7 +167,7 @@ impl ErrorCode {
         self.row().1
     }
 
-    /// Whether a client may send the same request again and hope for better.
+    /// Whether retrying the request may succeed.
     #[must_use]
     pub fn is_retriable(self) -> bool {
         self.row().2

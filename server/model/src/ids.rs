@@ -1,4 +1,4 @@
-//! Names and numbers that identify things: brokers, topics, partitions, producers, groups, directories.
+//! Identifiers of brokers, topics, partitions, producers, groups and directories.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,15 +12,15 @@ macro_rules! number {
 
         impl $name {
             /// # Panics
-            /// If `value` is negative: sentinels of the wire must have become an `Option` before.
+            /// If `value` is negative. Use `from_wire` for values that may be protocol sentinels.
             #[must_use]
             #[inline]
             pub const fn new(value: $int) -> Self {
-                assert!(value >= 0, "an id is not negative");
+                assert!(value >= 0, "id must not be negative");
                 $name(value)
             }
 
-            /// `None` for the negative sentinels of the wire.
+            /// Returns `None` for a negative value, which the protocol uses as a sentinel.
             #[must_use]
             #[inline]
             pub const fn from_wire(value: $int) -> Option<Self> {
@@ -57,7 +57,7 @@ number!(
     PartitionIndex, i32
 );
 number!(
-    /// A producer, as InitProducerId gave it out (KIP-98).
+    /// A producer id assigned by InitProducerId (KIP-98).
     ProducerId, i64
 );
 
@@ -65,7 +65,7 @@ number!(
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uuid([u8; 16]);
 
-/// A topic's identity, kept when nothing else is: a topic that is deleted and created again has another one (KIP-516).
+/// A topic's unique id. A recreated topic gets a new one (KIP-516).
 pub type TopicId = Uuid;
 /// The identity of a log directory; reserved values are [`Uuid::is_reserved`] (KIP-858).
 pub type DirectoryId = Uuid;
@@ -93,14 +93,14 @@ impl Uuid {
         *self == Uuid::ZERO
     }
 
-    /// Whether the value lies in the range that Kafka keeps for special directories: high half 0, low half below 100.
+    /// Whether the value is in Kafka's reserved range: the high half is 0 and the low half is below 100.
     #[must_use]
     pub fn is_reserved(&self) -> bool {
         self.0[..15].iter().all(|byte| *byte == 0) && self.0[15] < 100
     }
 
-    /// The first value of `entropy` that is fit for a new id: not reserved, and its text does not begin with `-` (which
-    /// command lines would take for an option). `None` if none of the values is.
+    /// Returns the first value of `entropy` that is usable as a new id. It must not be reserved or begin with `-`,
+    /// which looks like a command-line option.
     pub fn from_entropy(entropy: impl IntoIterator<Item = [u8; 16]>) -> Option<Self> {
         entropy
             .into_iter()
@@ -132,7 +132,7 @@ impl fmt::Debug for Uuid {
     }
 }
 
-/// A text that is not the 22 characters of a Kafka UUID.
+/// A string that is not a 22-character Kafka UUID.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a UUID of 22 URL-safe base64 characters")]
 pub struct UuidError(String);
@@ -168,14 +168,14 @@ impl FromStr for Uuid {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicName(Arc<str>);
 
-/// Why a text is no topic name; the wording follows Kafka's.
+/// An invalid topic name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TopicNameError {
     #[error("topic name is empty")]
     Empty,
     #[error("topic name cannot be \".\" or \"..\"")]
     Dots,
-    #[error("topic name is {0} characters long, the greatest length is 249")]
+    #[error("topic name is {0} characters long; the maximum is 249")]
     TooLong(usize),
     #[error("topic name {0:?} has a character other than ASCII letters, digits, '.', '_' and '-'")]
     Character(String),
@@ -206,8 +206,8 @@ impl TopicName {
         &self.0
     }
 
-    /// The name with `.` and `_` made equal: two topics with equal forms would share metric names, so Kafka refuses the
-    /// second.
+    /// Returns the name with `.` replaced by `_`. Kafka rejects a topic that collides in this form, because metric
+    /// names would clash.
     #[must_use]
     pub fn collision_form(&self) -> String {
         self.0.replace('.', "_")
@@ -238,7 +238,7 @@ impl fmt::Debug for TopicName {
     }
 }
 
-/// One partition of one topic; shown as its folder is named, `first-0`.
+/// One partition of a topic. It displays as its directory name, such as `first-0`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TopicPartition {
     pub topic: TopicName,
@@ -251,7 +251,7 @@ impl fmt::Display for TopicPartition {
     }
 }
 
-/// A consumer group's name: any text but the empty one, which older clients send to say "no group".
+/// A non-empty consumer group name. Older clients send an empty name to mean no group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(Arc<str>);
 

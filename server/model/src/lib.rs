@@ -1,7 +1,7 @@
-//! The words of the field: ids, offsets, epochs, times, error codes and record batches.
+//! Basic types: ids, offsets, epochs, times, error codes and record batches.
 //!
-//! Everything above speaks in these types. Sentinels of the wire (`-1` for "none") end at the protocol edge: a type here
-//! either holds a valid value or is an `Option` of one. The crate is deterministic: no clock, no disk, no socket.
+//! All other crates use these types. Protocol sentinels such as `-1` become `Option`s at the protocol boundary, so
+//! these types always hold valid values. The crate is deterministic and uses no clock, disk or socket.
 
 pub mod epoch;
 pub mod error_code;

@@ -1,4 +1,4 @@
-//! Positions: a record's place in its partition, and a producer's place in its own sequence.
+//! Partition offsets and producer sequence numbers.
 
 use std::fmt;
 
@@ -17,11 +17,11 @@ impl Offset {
     #[must_use]
     #[inline]
     pub const fn new(value: i64) -> Self {
-        assert!(value >= 0, "an offset is not negative");
+        assert!(value >= 0, "offset must not be negative");
         Offset(value)
     }
 
-    /// `None` for the negative sentinels of the wire.
+    /// Returns `None` for a negative value, which the protocol uses as a sentinel.
     #[must_use]
     #[inline]
     pub const fn from_wire(value: i64) -> Option<Self> {
@@ -34,20 +34,20 @@ impl Offset {
         self.0
     }
 
-    /// The position `records` further on.
+    /// Adds `records` to the offset.
     ///
     /// # Panics
-    /// If the position would pass [`Offset::MAX`].
+    /// If the result exceeds [`Offset::MAX`].
     #[must_use]
     #[inline]
     pub const fn plus(self, records: i64) -> Self {
         match self.0.checked_add(records) {
             Some(value) => Offset::new(value),
-            None => panic!("an offset does not pass 2^63 - 1"),
+            None => panic!("offset must not exceed 2^63 - 1"),
         }
     }
 
-    /// How many positions lie between `earlier` and this one; negative if `earlier` is greater.
+    /// The distance from `earlier` to this offset. Negative if `earlier` is greater.
     #[must_use]
     #[inline]
     pub const fn since(self, earlier: Offset) -> i64 {
@@ -87,7 +87,7 @@ impl Sequence {
         self.0
     }
 
-    /// The sequence `records` further on; it wraps from 2³¹−1 to 0.
+    /// Adds `records` to the sequence number, wrapping from 2³¹−1 to 0.
     #[must_use]
     #[inline]
     pub const fn plus(self, records: i32) -> Self {

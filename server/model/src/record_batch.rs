@@ -1,4 +1,4 @@
-//! Record batches, format version 2 (KIP-98): the one form in which records travel and rest.
+//! Record batches in format version 2 (KIP-98), used both on the network and on disk.
 //!
 //! ```text
 //!  0 base offset            i64   ┐ what a broker may change without touching the checksum
@@ -17,8 +17,8 @@
 //! 61 records, compressed as one block
 //! ```
 //!
-//! Every byte may come from a stranger: whatever is read here yields a value or a [`BatchError`], never a panic, and
-//! allocates no more than the bytes at hand or the caller's [`DecompressionLimit`] justify.
+//! All input is untrusted. Parsing returns a value or a [`BatchError`] and never panics. Allocations are bounded by the
+//! input size or the caller's [`DecompressionLimit`].
 
 mod builder;
 mod chunks;
@@ -39,30 +39,30 @@ pub use header::{
 pub use reader::{ControlType, HeaderView, Headers, Record, RecordHeader, RecordReader, RecordView, Records, records};
 pub use walk::{RECORDS_LISTED_MAX, Walk, keyless_records, records_with_timestamp, walk};
 
-/// Why bytes are no record batch of version 2.
+/// An invalid record batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    #[error("a batch needs {needed} bytes, {available} are there")]
+    #[error("batch is truncated: {needed} bytes needed, {available} available")]
     Truncated { needed: usize, available: usize },
-    #[error("batch format version {0} is not 2")]
+    #[error("unsupported batch format version {0}; expected 2")]
     Magic(i8),
-    #[error("batch length {0} is less than a header")]
+    #[error("batch length {0} is smaller than the batch header")]
     Length(i32),
-    #[error("checksum is {computed:#010x}, the header says {stored:#010x}")]
+    #[error("checksum is {computed:#010x}, but the header has {stored:#010x}")]
     Checksum { stored: u32, computed: u32 },
     #[error("base offset {0} is negative")]
     BaseOffset(i64),
     #[error("last offset delta {0} is negative")]
     LastOffsetDelta(i32),
-    #[error("offsets of the batch pass 2^63 - 1")]
+    #[error("batch offsets exceed 2^63 - 1")]
     OffsetOverflow,
     #[error("record count {0} is negative")]
     RecordCount(i32),
-    #[error("compression code {0} is not known")]
+    #[error("unknown compression code {0}")]
     UnknownCompression(u8),
     #[error("record {index} is malformed: {what}")]
     Record { index: i32, what: &'static str },
-    #[error("bytes follow the last of {0} records")]
+    #[error("trailing bytes after the last of {0} records")]
     TrailingBytes(i32),
     #[error("compressed records cannot be read: {0}")]
     Compressed(String),

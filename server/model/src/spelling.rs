@@ -1,10 +1,10 @@
-//! How far a name is from one that is known, for "did you mean".
+//! Edit distance between names, for "did you mean" hints.
 
-/// Beyond this no name is compared: the work is bounded, and nothing so long is near a name that somebody chose.
+/// The maximum length of compared names. It bounds the work, and real names are shorter.
 pub const COMPARED_BYTES_MAX: usize = 128;
 
-/// How many insertions, deletions, substitutions and exchanges of neighbours lead from one name to the other; `None`
-/// where one is longer than [`COMPARED_BYTES_MAX`]. In bytes: names here are ASCII, others count a little further.
+/// Counts the insertions, deletions, substitutions and adjacent transpositions between two names. Returns `None` if
+/// either exceeds [`COMPARED_BYTES_MAX`]. It compares bytes, so a non-ASCII character may count as several edits.
 #[must_use]
 pub fn distance(from: &str, to: &str) -> Option<usize> {
     let (from, to) = (from.as_bytes(), to.as_bytes());

@@ -1,4 +1,4 @@
-//! Two clocks that never mix: the wall clock stamps records and drives retention, the monotonic one drives timeouts.
+//! Separate types for wall-clock time (record timestamps, retention) and monotonic time (timeouts).
 
 use std::fmt;
 use std::time::Duration;
@@ -13,7 +13,7 @@ impl Timestamp {
         Timestamp(millis)
     }
 
-    /// `None` for the negative sentinels of the wire.
+    /// Returns `None` for a negative value, which the protocol uses as a sentinel.
     #[must_use]
     pub const fn from_wire(millis: i64) -> Option<Self> {
         if millis < 0 { None } else { Some(Timestamp(millis)) }
@@ -37,7 +37,7 @@ impl fmt::Debug for Timestamp {
     }
 }
 
-/// Time on a clock that never goes back, as the duration since some start that is the same for the whole process.
+/// Monotonic time, measured from a process-wide origin.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Monotonic(Duration);
 
@@ -57,13 +57,13 @@ impl Monotonic {
         self.0
     }
 
-    /// The time `wait` later, at most the greatest the clock can tell.
+    /// Adds `wait`, saturating at the maximum.
     #[must_use]
     pub const fn plus(self, wait: Duration) -> Self {
         Monotonic(self.0.saturating_add(wait))
     }
 
-    /// How long ago `earlier` was; zero if it lies ahead.
+    /// The time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Monotonic) -> Duration {
         self.0.saturating_sub(earlier.0)

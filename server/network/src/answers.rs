@@ -1,13 +1,13 @@
-//! The answers that a connection still owes: they leave in the order of the requests, and those that are ready together
-//! leave in one write.
+//! The pending responses of a connection. They are sent in request order, and responses that are ready together share
+//! one write.
 //!
 //! ```text
 //!   oldest                                            newest
 //!   | later | later | ready | later | … | ready |
-//!     ^ waited for: when it is ready, it leaves with all behind it that are ready without a gap
+//!     ^ awaited: sent together with all consecutive ready responses after it
 //! ```
-//! An answer that comes later ([`Answer::Later`]) is small while it waits, so many may: the more batches one sync of a
-//! log serves, the fewer syncs there are. One that is ready behind such may hold a body, and only few may be.
+//! A deferred response ([`Answer::Later`]) is small, so many may be pending. This lets one log sync cover more batches.
+//! A ready response queued after it may hold a body, so only a few of those are allowed.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -19,34 +19,34 @@ use protocol::{ApiKey, EncodeError, Response, Writer};
 
 use crate::dispatch::Answer;
 
-/// How many requests of one connection may wait for answers that come later while the next is read. Java's producer
-/// keeps five in flight, librdkafka's as many as it can.
+/// The maximum number of deferred responses per connection before reading pauses. The Java producer keeps five requests
+/// in flight, librdkafka as many as it can.
 const LATER_ANSWERS_MAX: usize = 64;
-/// How many answers with their bodies may be ready and not sent. That to a fetch, which may have megabytes, counts as so many.
+/// The maximum number of ready but unsent responses. A fetch response may hold megabytes, so it uses the whole limit.
 const READY_ANSWERS_MAX: usize = 8;
-/// How many answers leave in one write.
+/// The maximum number of responses per write.
 const ANSWERS_PER_WRITE_MAX: usize = 64;
-/// With so many bytes a write takes no further answer. The first may be as long as it is.
+/// The size at which no further response is added to a write. The first response may have any size.
 const BYTES_PER_WRITE_MAX: usize = 64 * 1024;
 
-/// Which request an answer is for, as its frame needs it.
+/// The request header fields needed to encode a response.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct RequestIdentity {
     pub(crate) api_key: ApiKey,
     pub(crate) version: i16,
     pub(crate) correlation_id: i32,
 }
 
-/// An answer cannot be brought into the form of the wire.
+/// A response cannot be encoded.
 #[derive(Debug, thiserror::Error)]
-#[error("encoding the answer to {api_key:?} version {version}")]
+#[error("cannot encode the response to {api_key:?} version {version}")]
 pub(crate) struct AnswerError {
     api_key: ApiKey,
     version: i16,
     source: EncodeError,
 }
 
-/// What follows once a write has been sent.
+/// The action to take after a write.
 #[derive(Debug)]
 pub(crate) enum Next {
     Serve,
@@ -54,10 +54,10 @@ pub(crate) enum Next {
     Fail(AnswerError),
 }
 
-/// Answers that leave together.
+/// The responses sent in one write.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
-    /// Without their lengths; the pieces of a frame are not copied together.
+    /// The frames without length prefixes. The pieces of a frame are not copied into one buffer.
     pub(crate) frames: Vec<Vec<Bytes>>,
     pub(crate) next: Next,
     bytes: usize,
@@ -72,7 +72,7 @@ impl Outgoing {
         }
     }
 
-    fn add(&mut self, asked: Asked, settled: Settled) {
+    fn add(&mut self, asked: RequestIdentity, settled: Settled) {
         match settled {
             Settled::Response(response) => match encode(asked, &response) {
                 Ok(pieces) => {
@@ -93,28 +93,28 @@ impl Outgoing {
     }
 }
 
-/// An answer that has come.
+/// A completed answer.
 enum Settled {
     Response(Box<Response>),
     Nothing,
     Close,
 }
 
-struct Owed {
-    asked: Asked,
+struct PendingResponse {
+    asked: RequestIdentity,
     weight: Weight,
     answer: Answer,
 }
 
-/// What an answer takes of the room that there is for answers.
+/// The share of the queue limits that a response uses.
 #[derive(Clone, Copy)]
 enum Weight {
-    /// It was to come later when it was queued.
+    /// The response was deferred when it was queued.
     Later,
     Ready(usize),
 }
 
-impl Owed {
+impl PendingResponse {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Settled> {
         loop {
             match std::mem::replace(&mut self.answer, Answer::Nothing) {
@@ -133,10 +133,10 @@ impl Owed {
     }
 }
 
-/// The queue of what is owed, in the order of the requests.
+/// The queue of pending responses, in request order.
 #[derive(Default)]
 pub(crate) struct Answers {
-    owed: VecDeque<Owed>,
+    owed: VecDeque<PendingResponse>,
     later: usize,
     ready: usize,
 }
@@ -151,7 +151,7 @@ impl Answers {
         self.later < LATER_ANSWERS_MAX && self.ready < READY_ANSWERS_MAX
     }
 
-    pub(crate) fn push(&mut self, asked: Asked, answer: Answer) {
+    pub(crate) fn push(&mut self, asked: RequestIdentity, answer: Answer) {
         let weight = match (&answer, asked.api_key) {
             (Answer::Later(_), _) => Weight::Later,
             (_, ApiKey::Fetch) => Weight::Ready(READY_ANSWERS_MAX),
@@ -161,11 +161,11 @@ impl Answers {
             Weight::Later => self.later += 1,
             Weight::Ready(size) => self.ready += size,
         }
-        self.owed.push_back(Owed { asked, weight, answer });
+        self.owed.push_back(PendingResponse { asked, weight, answer });
     }
 
-    /// Waits for the oldest answer, and takes with it those behind it that are ready too. Nothing is lost where it is
-    /// dropped before it resolves. With nothing owed it never does.
+    /// Waits for the oldest response and returns it with the ready responses that follow it. Cancel safe. Never
+    /// resolves if the queue is empty.
     pub(crate) async fn take_ready(&mut self) -> Outgoing {
         poll_fn(|context| self.poll_ready(context)).await
     }
@@ -191,8 +191,8 @@ impl Answers {
     }
 }
 
-fn encode(asked: Asked, response: &Response) -> Result<Vec<Bytes>, AnswerError> {
-    let Asked {
+fn encode(asked: RequestIdentity, response: &Response) -> Result<Vec<Bytes>, AnswerError> {
+    let RequestIdentity {
         api_key,
         version,
         correlation_id,

@@ -1,12 +1,12 @@
-//! One connection: reads requests, starts them in order, and lets their answers leave in that order.
+//! One client connection: reads requests, starts them in order and sends the responses in the same order.
 //!
-//! A request starts when the one before it has been answered, or has said that its answer comes later
-//! ([`Answer::Later`](crate::Answer::Later)). So appends keep the order of the wire while several wait for the disk; how
-//! many may is for [`Answers`] to say. While answers are owed, none of them waits for the next request.
-//! Produce requests that came together go to the node together, which keeps their order.
+//! A request starts when the previous one has completed or deferred its response
+//! ([`Answer::Later`](crate::Answer::Later)). Appends therefore keep their wire order while several wait for the disk.
+//! [`Answers`] limits how many may wait. A pending response never waits for the next request. Produce requests that
+//! arrive together are dispatched together, in order.
 //!
-//! A connection that ends, be it that the node stops or that a request is malformed, first sends what it owes: a producer that
-//! is not told of a batch sends it again, and may not be recognised any more.
+//! Before a connection closes because of a shutdown or a malformed request, it sends its pending responses. Otherwise a
+//! producer would resend its unacknowledged batches, which might no longer be recognised as duplicates.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,40 +25,41 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
-use crate::answers::{AnswerError, Answers, Asked, Next, Outgoing};
+use crate::answers::{AnswerError, Answers, Next, Outgoing, RequestIdentity};
 use crate::dispatch::{Answer, Dispatch, DispatchFuture, Principal, RequestContext};
 use crate::frame::{FrameError, FrameReader, write_frames};
 use crate::idle_timer::{IdleTimer, Silence};
 
-/// How many produce requests are started together. [`Answers`] may have had room for the first only; theirs are small.
+/// The maximum number of produce requests started together. They may exceed the limits of [`Answers`], but their
+/// responses are small.
 const PRODUCE_TOGETHER_MAX: usize = 32;
 
-/// How long a client may take to close its half of a connection that has ended.
-const FAREWELL_WAIT_MAX: Duration = Duration::from_millis(500);
+/// The maximum wait for the client to close its side of a closing connection.
+const CLOSE_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// What a connection may ask for.
+/// The limits of one connection.
 #[derive(Clone, Debug)]
 pub struct ConnectionLimits {
     /// `socket.request.max.bytes`
     pub frame_bytes_max: usize,
-    /// How long a new connection may be silent before its first request.
+    /// The maximum idle time of a new connection before its first request.
     pub first_request_wait_max: Duration,
-    /// `connections.max.idle.ms`: how long one may be silent after that.
+    /// `connections.max.idle.ms`: the maximum idle time after the first request.
     pub idle_max: Duration,
-    /// How long a client may read nothing of an answer.
+    /// The maximum time that a client may stall while reading a response.
     pub write_wait_max: Duration,
 }
 
-/// Why a connection ended, other than by the client's wish.
+/// The reason why a connection ended, other than a normal close by the client.
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("decoding the header of a request")]
+    #[error("cannot decode the request header")]
     Header(#[source] HeaderError),
-    #[error("{api_key} version {version} is not served on this listener")]
+    #[error("{api_key} version {version} is not supported on this listener")]
     Unsupported { api_key: ApiKey, version: i16 },
-    #[error("decoding {api_key:?} version {version}")]
+    #[error("cannot decode {api_key:?} version {version}")]
     Body {
         api_key: ApiKey,
         version: i16,
@@ -66,17 +67,17 @@ enum ConnectionError {
     },
     #[error(transparent)]
     Encode(#[from] AnswerError),
-    #[error("writing an answer")]
+    #[error("cannot write the response")]
     Write(#[source] std::io::Error),
-    #[error("the client did not read its answer in time")]
+    #[error("the client did not read the response in time")]
     Unread,
-    #[error("nothing came in time")]
+    #[error("the connection was idle for too long")]
     Idle,
 }
 
 impl ConnectionError {
-    /// Whether a request is at fault, and those before it can be answered.
-    fn is_of_a_request(&self) -> bool {
+    /// Whether an invalid request caused the error, so that earlier requests can still get responses.
+    fn is_caused_by_request(&self) -> bool {
         match self {
             Self::Frame(error) => !matches!(error, FrameError::Io(_)),
             Self::Header(_) | Self::Unsupported { .. } | Self::Body { .. } => true,
@@ -85,15 +86,15 @@ impl ConnectionError {
     }
 }
 
-/// What a frame holds.
-#[expect(clippy::large_enum_variant, reason = "it is taken apart where it is made")]
+/// A decoded frame.
+#[expect(clippy::large_enum_variant, reason = "the value is destructured immediately")]
 enum Decoded {
-    Request(Asked, RequestContext, Request),
-    /// Answered without the node.
-    Refused(Asked, Answer),
+    Request(RequestIdentity, RequestContext, Request),
+    /// A request that the connection rejects without dispatching it.
+    Refused(RequestIdentity, Answer),
 }
 
-/// A client's socket and the node behind it.
+/// A client's socket and the node that handles its requests.
 pub(crate) struct Connection<N> {
     node: Arc<N>,
     listener: Arc<str>,
@@ -103,7 +104,7 @@ pub(crate) struct Connection<N> {
     idle_timer: IdleTimer,
     limits: ConnectionLimits,
     answers: Answers,
-    /// Resolves when no further request is to be started; not to be polled after that.
+    /// Resolves when no more requests may start. Must not be polled after that.
     stop: Pin<Box<dyn Future<Output = ()> + Send>>,
     is_stopping: bool,
 }
@@ -134,7 +135,7 @@ impl<N: Dispatch> Connection<N> {
         }
     }
 
-    /// Serves until the client goes, breaks a rule or is too slow, or the node stops.
+    /// Serves requests until the client disconnects, violates the protocol or times out, or the node stops.
     pub(crate) async fn run(mut self) {
         let listener = self.listener.clone();
         let client = self.client_address;
@@ -146,22 +147,22 @@ impl<N: Dispatch> Connection<N> {
                 let cause = std::error::Error::source(&error)
                     .map(ToString::to_string)
                     .unwrap_or_default();
-                warn!(%listener, %client, %error, %cause, "answer cannot be encoded");
+                warn!(%listener, %client, %error, %cause, "the response cannot be encoded");
             }
             Err(error) => {
                 let cause = std::error::Error::source(&error)
                     .map(ToString::to_string)
                     .unwrap_or_default();
-                debug!(%listener, %client, %error, %cause, "connection refused");
+                debug!(%listener, %client, %error, %cause, "connection closed after an error");
             }
         }
     }
 
     async fn serve(&mut self) -> Result<(), ConnectionError> {
         let served = self.serve_requests().await;
-        if served.as_ref().err().is_none_or(ConnectionError::is_of_a_request) {
+        if served.as_ref().err().is_none_or(ConnectionError::is_caused_by_request) {
             self.finish().await?;
-            self.take_leave().await;
+            self.await_client_close().await;
         }
         served
     }
@@ -180,8 +181,8 @@ impl<N: Dispatch> Connection<N> {
         }
     }
 
-    /// The next request's frame, if there is to be one; sends meanwhile whatever gets ready. Requests that came together are
-    /// started together, so that their answers may leave together.
+    /// Returns the next request frame, if any, and sends responses that become ready in the meantime. Requests that
+    /// arrive together start together, so that their responses can share a write.
     async fn next_frame(&mut self, wait: Duration) -> Result<Option<Bytes>, ConnectionError> {
         loop {
             if self.answers.is_empty() {
@@ -207,8 +208,8 @@ impl<N: Dispatch> Connection<N> {
         }
     }
 
-    /// The next request's frame, where there is nothing else to do. Many connections may be open and few busy: one that is
-    /// silent keeps no memory to read into.
+    /// Waits for the next frame when no response is pending. An idle connection releases its read buffer, because most
+    /// open connections may be idle.
     async fn awaited_frame(&mut self, wait: Duration) -> Result<Option<Bytes>, ConnectionError> {
         self.frames.take_progress();
         while !self.is_stopping {
@@ -216,7 +217,7 @@ impl<N: Dispatch> Connection<N> {
                 biased;
                 frame = self.frames.next() => return Ok(frame?),
                 silence = self.idle_timer.silence(wait) => match silence {
-                    // A part of a request.
+                    // Part of a request has arrived.
                     _ if self.frames.take_progress() => self.idle_timer.heard(),
                     Silence::Pause => self.frames.release(),
                     Silence::TooLong => return Err(ConnectionError::Idle),
@@ -227,7 +228,7 @@ impl<N: Dispatch> Connection<N> {
         Ok(None)
     }
 
-    /// Sends what is still owed: a client that has closed its half may be reading yet.
+    /// Sends the pending responses. A client that has closed its write side may still be reading.
     async fn finish(&mut self) -> Result<(), ConnectionError> {
         while !self.answers.is_empty() {
             let outgoing = self.answers.take_ready().await;
@@ -238,15 +239,15 @@ impl<N: Dispatch> Connection<N> {
         Ok(())
     }
 
-    /// Waits for the client to close its half, so that it reads what was sent: the end of a socket that holds unread bytes is
-    /// a reset, which may overtake answers (RFC 1122, 4.2.2.13).
-    async fn take_leave(&mut self) {
+    /// Waits for the client to close its side, so that it receives all responses. Closing a socket with unread data
+    /// sends a reset, which may overtake them (RFC 1122, 4.2.2.13).
+    async fn await_client_close(&mut self) {
         if self.writer.shutdown().await.is_ok() {
-            let _ = timeout(FAREWELL_WAIT_MAX, self.frames.discard()).await;
+            let _ = timeout(CLOSE_WAIT_MAX, self.frames.discard()).await;
         }
     }
 
-    /// Decodes a request and starts it; false where the connection is to end.
+    /// Decodes and starts a request. Returns false if the connection must close.
     async fn start(&mut self, frame: Bytes) -> Result<bool, ConnectionError> {
         let (asked, context, request) = match self.decode(frame)? {
             Decoded::Request(asked, context, request) => (asked, context, request),
@@ -266,10 +267,10 @@ impl<N: Dispatch> Connection<N> {
         Ok(true)
     }
 
-    /// Starts a produce request, and with it those that have come behind it.
+    /// Starts a produce request together with the buffered produce requests that follow it.
     async fn start_produce(
         &mut self,
-        asked: Asked,
+        asked: RequestIdentity,
         context: RequestContext,
         request: ProduceRequest,
     ) -> Result<bool, ConnectionError> {
@@ -286,8 +287,8 @@ impl<N: Dispatch> Connection<N> {
                     all_asked.push(asked);
                     requests.push((context, request));
                 }
-                Ok(_) => unreachable!("the key in the frame is that of Produce"),
-                // Those before it are started all the same: their client may await no answer.
+                Ok(_) => unreachable!("the frame has the API key of Produce"),
+                // Still start the earlier requests, because with acks=0 the client does not retry them.
                 Err(error) => {
                     refused = Err(error);
                     break;
@@ -308,7 +309,7 @@ impl<N: Dispatch> Connection<N> {
         let mut reader = Reader::new(frame);
         let (api_key, header) = decode_request_header(&mut reader).map_err(ConnectionError::Header)?;
         let (version, correlation_id) = (header.request_api_version, header.correlation_id);
-        let mut asked = Asked {
+        let mut asked = RequestIdentity {
             api_key,
             version,
             correlation_id,
@@ -341,8 +342,9 @@ impl<N: Dispatch> Connection<N> {
         Ok(Decoded::Request(asked, context, request))
     }
 
-    /// Waits for a request's first half, and sends meanwhile whatever gets ready of those before it. `None` where the
-    /// connection is to end. One that `may_be_dropped` is when the node stops: it may wait for minutes, and can be asked again.
+    /// Waits until a request has completed or deferred its response, and sends earlier responses in the meantime.
+    /// Returns `None` if the connection must close. With `may_be_dropped`, the request is dropped at shutdown, because
+    /// it may wait for minutes and can be retried.
     async fn first_half<T>(
         &mut self,
         mut started: DispatchFuture<T>,
@@ -365,7 +367,7 @@ impl<N: Dispatch> Connection<N> {
         }
     }
 
-    /// False where the connection is to end.
+    /// Sends responses. Returns false if the connection must close.
     async fn send(&mut self, outgoing: Outgoing) -> Result<bool, ConnectionError> {
         if !outgoing.frames.is_empty() {
             match write_frames(&mut self.writer, &outgoing.frames, self.limits.write_wait_max).await {
@@ -377,7 +379,7 @@ impl<N: Dispatch> Connection<N> {
         match outgoing.next {
             Next::Serve => Ok(true),
             Next::Close => {
-                // Kafka answers nothing behind it either.
+                // Kafka also sends no responses to later requests.
                 self.answers = Answers::default();
                 Ok(false)
             }
@@ -386,8 +388,8 @@ impl<N: Dispatch> Connection<N> {
     }
 }
 
-/// The answer to a version of ApiVersions that is too new: version 0, error 35, and the row that lets the client choose
-/// again (KIP-511).
+/// Builds the response to an ApiVersions request that is too new: version 0, error 35 and the supported range, so that
+/// the client can retry (KIP-511).
 fn unsupported_api_versions((min_version, max_version): (i16, i16)) -> ApiVersionsResponse {
     ApiVersionsResponse {
         error_code: model::ErrorCode::UnsupportedVersion.code(),

@@ -1,4 +1,4 @@
-//! The seam between the wire and a node: who asks, what is asked, and the answer that leaves.
+//! The interface between connections and a node: request context, dispatch and responses.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response, Text};
 
-/// Whoever speaks: a type and a name, as Kafka writes them (`User:ANONYMOUS`).
+/// A client identity: a type and a name, as in Kafka (`User:ANONYMOUS`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Principal {
     pub kind: Arc<str>,
@@ -17,7 +17,7 @@ pub struct Principal {
 }
 
 impl Principal {
-    /// The one who has not proved to be anybody.
+    /// The principal of an unauthenticated client.
     #[must_use]
     pub fn anonymous() -> Self {
         Principal {
@@ -27,11 +27,11 @@ impl Principal {
     }
 }
 
-/// All that is known about a request beside its body.
+/// The information about a request other than its body.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     pub principal: Principal,
-    /// The name of the listener that it came in by, as in `PLAINTEXT`.
+    /// The name of the listener that received the request, such as `PLAINTEXT`.
     pub listener: Arc<str>,
     pub client_id: Option<Text>,
     pub client_address: SocketAddr,
@@ -39,15 +39,15 @@ pub struct RequestContext {
     pub api_version: i16,
 }
 
-/// What goes back for a request.
+/// The outcome of a request.
 pub enum Answer {
     Response(Box<Response>),
-    /// The request has done all that later requests of the connection may build on, and its response is still to come;
-    /// the next request may start meanwhile. Responses leave in order all the same.
+    /// A deferred response. The request has made all changes that later requests may depend on, so the next request may
+    /// start. Responses are still sent in order.
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
-    /// No frame goes back: a produce request with acks=0.
+    /// No response, as for a produce request with acks=0.
     Nothing,
-    /// The connection ends: the only way to tell an error to a client that awaits no response.
+    /// Closes the connection. This is the only way to report an error to a client that expects no response.
     Close,
 }
 
@@ -57,18 +57,18 @@ impl Answer {
     }
 }
 
-/// The versions of one API that a node serves on a listener, and those that it advertises where they differ.
+/// The supported and advertised versions of one API on a listener.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiVersionRange {
     pub api_key: ApiKey,
     pub served: RangeInclusive<i16>,
-    /// What ApiVersions says. Wider than `served` only for Produce, whose versions 0–2 are named for librdkafka's sake
-    /// though they are refused (KAFKA-18659).
+    /// The range that ApiVersions returns. It is wider than `served` only for Produce, whose versions 0–2 are
+    /// advertised for librdkafka but rejected (KAFKA-18659).
     pub advertised: RangeInclusive<i16>,
 }
 
 impl ApiVersionRange {
-    /// Served as advertised.
+    /// Creates a range whose supported and advertised versions are equal.
     #[must_use]
     pub fn plain(api_key: ApiKey, versions: RangeInclusive<i16>) -> Self {
         ApiVersionRange {
@@ -81,18 +81,17 @@ impl ApiVersionRange {
 
 pub type DispatchFuture<T = Answer> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// A node as its connections see it.
+/// Handles the requests of a listener's connections.
 pub trait Dispatch: Send + Sync + 'static {
-    /// What this node serves to clients of its listener, by ascending key. A request for anything else ends the
-    /// connection, as it does with Kafka.
+    /// Returns the supported APIs, sorted by key. As in Kafka, any other request closes the connection.
     fn api_versions(&self) -> &[ApiVersionRange];
 
-    /// Starts on a request and resolves when it is answered, or when the next request of the connection may start
+    /// Starts a request. Resolves when the response is ready or the connection's next request may start
     /// ([`Answer::Later`]).
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture;
 
-    /// Starts on produce requests that came together, in their order, so that what they bring may be written together. There is
-    /// an answer for each, as from [`Dispatch::dispatch`].
+    /// Starts produce requests that arrived together, in order, so that their batches can be written together. Returns
+    /// one answer per request, like [`Dispatch::dispatch`].
     fn produce_all(self: Arc<Self>, requests: Vec<(RequestContext, ProduceRequest)>) -> DispatchFuture<Vec<Answer>> {
         Box::pin(async move {
             let mut answers = Vec::with_capacity(requests.len());

@@ -1,11 +1,11 @@
-//! Frames: an int32 length, then that many bytes.
+//! Framing: an int32 length, followed by that many bytes.
 //!
 //! ```text
 //!   ┌────────────┬───────────────────────────────┐
 //!   │ int32  n   │ n bytes: header, then body    │   0 < n ≤ frame_bytes_max
 //!   └────────────┴───────────────────────────────┘
 //! ```
-//! Memory follows the bytes that have come, not the length that was promised.
+//! Memory use grows with the bytes received, not with the declared length.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
@@ -18,14 +18,14 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-/// What a read asks of the socket at first; small frames share one such piece of memory.
+/// The initial read size. Small frames share one buffer of this size.
 const READ_BYTES_MIN: usize = 16 * 1024;
-/// What a read asks of the socket where more had come than there was room for. It and what is made of it stay in a core's
-/// cache.
+/// The maximum read size, reached when reads keep filling the buffer. The buffer and the data decoded from it fit in a
+/// core's cache.
 const READ_BYTES_MAX: usize = 128 * 1024;
-/// With less room than this a read would hardly be worth its call.
+/// The minimum free buffer space that justifies a read system call.
 const ROOM_BYTES_MIN: usize = 4 * 1024;
-/// How much memory a promised length may reserve before its bytes have come.
+/// The maximum memory reserved for a declared length before the bytes arrive.
 const RESERVE_BYTES_MAX: usize = 1024 * 1024;
 /// How many pieces one vectored write hands to the kernel.
 const WRITE_SLICES_MAX: usize = 128;
@@ -34,21 +34,21 @@ const LENGTH_BYTES: usize = 4;
 /// Why no further frame can be read.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    #[error("reading from the socket")]
+    #[error("cannot read from the socket")]
     Io(#[from] io::Error),
-    #[error("a frame of {length} bytes was announced, from 1 to {max} are accepted")]
+    #[error("invalid frame length {length}: expected 1 to {max} bytes")]
     Length { length: i32, max: usize },
-    #[error("the connection ended inside a frame, after {received} bytes of it")]
+    #[error("the connection closed after {received} bytes of an incomplete frame")]
     Truncated { received: usize },
 }
 
-/// Cuts a byte stream into frames.
+/// Splits a byte stream into frames.
 pub struct FrameReader<R> {
     stream: R,
     buffer: BytesMut,
     frame_bytes_max: usize,
     read_bytes: usize,
-    /// Something has come since [`FrameReader::take_progress`] was called.
+    /// Bytes have arrived since the last [`FrameReader::take_progress`].
     has_progress: bool,
 }
 
@@ -63,8 +63,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// The next frame without its length; `None` where the stream ends between frames. May be dropped and called again:
-    /// what has been read stays.
+    /// Returns the next frame without its length prefix, or `None` if the stream ends between frames. Cancel safe.
     ///
     /// # Errors
     /// If the socket fails, the length is out of bounds or the stream ends inside a frame.
@@ -92,18 +91,18 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// The next frame if it has come whole, so that [`FrameReader::next`] gives it at once.
+    /// Returns the next frame if it is fully buffered. [`FrameReader::next`] then returns it immediately.
     pub fn peek(&self) -> Option<&[u8]> {
         let length = self.announced().ok()??;
         self.buffer.get(LENGTH_BYTES..LENGTH_BYTES + length)
     }
 
-    /// Whether anything has come since this was asked last, be it a part of a frame.
+    /// Whether any bytes have arrived since the last call.
     pub fn take_progress(&mut self) -> bool {
         std::mem::take(&mut self.has_progress)
     }
 
-    /// Reads to the stream's end and keeps nothing.
+    /// Reads and discards the rest of the stream.
     pub async fn discard(&mut self) {
         loop {
             self.buffer.clear();
@@ -114,7 +113,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Gives memory back, if no frame is under way: for a client that has fallen silent.
+    /// Frees the buffer of an idle client, unless it holds a partial frame.
     pub fn release(&mut self) {
         if self.buffer.is_empty() {
             self.buffer = BytesMut::new();
@@ -122,8 +121,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Makes room for a read. Memory that no frame uses any more is used again before any is added; to that end what has come
-    /// of a frame is moved, but not much of it if its rest fits behind it.
+    /// Ensures buffer space for a read. Memory that no frame references is reused before more is allocated. Reuse moves
+    /// the partial frame, which is avoided if that is large and its remainder fits after it.
     fn make_room(&mut self, wanted: usize) {
         let reserved = self.reservation(wanted);
         let room = self.buffer.capacity() - self.buffer.len();
@@ -149,7 +148,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// As much as is missing; but past the first MiB never more than what has come already.
+    /// Returns the bytes to reserve: the rest of the frame, but beyond the first MiB no more than has already arrived.
     fn reservation(&self, wanted: usize) -> usize {
         wanted
             .min(self.buffer.len().max(RESERVE_BYTES_MAX))
@@ -157,24 +156,24 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// Writes `pieces` behind their common length, without copying them together.
+/// Writes `pieces` as one length-prefixed frame without copying them.
 ///
 /// # Errors
 /// If the socket fails.
 ///
 /// # Panics
-/// If the pieces are longer than an int32 can say: a response of that size is a bug.
+/// If the total length does not fit in an int32. A response of that size is a bug.
 pub async fn write_frame<W: AsyncWrite + Unpin>(stream: &mut W, pieces: &[Bytes]) -> io::Result<()> {
     write_frames(stream, &[pieces], Duration::MAX).await
 }
 
-/// Writes several frames, each the pieces of one, in as few calls as the stream allows.
+/// Writes several frames, each given as a list of pieces, in as few calls as possible.
 ///
 /// # Errors
-/// If the socket fails; `TimedOut` where it takes nothing for as long as `wait_max`.
+/// If the socket fails. `TimedOut` if it accepts no data for `wait_max`.
 ///
 /// # Panics
-/// As [`write_frame`].
+/// See [`write_frame`].
 pub async fn write_frames<W: AsyncWrite + Unpin, P: AsRef<[Bytes]>>(
     stream: &mut W,
     frames: &[P],
@@ -213,7 +212,7 @@ pub async fn write_frames<W: AsyncWrite + Unpin, P: AsRef<[Bytes]>>(
     Ok(())
 }
 
-/// As [`timeout`], but without a timer for a future that is ready at once, as a write to a client that reads is.
+/// Like [`timeout`], but creates no timer if the future is ready immediately, as most writes are.
 async fn within<F: Future>(limit: Duration, future: F) -> Result<F::Output, Elapsed> {
     let mut future = pin!(future);
     match poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await {

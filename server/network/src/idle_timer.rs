@@ -1,30 +1,30 @@
-//! Tells when a client has been silent for long, without a timer for each of its requests: one goes on while they come, and
-//! looks each time it rings whether any has come meanwhile.
+//! Detects idle clients without resetting a timer for every request. One timer fires periodically and checks whether a
+//! request has arrived.
 
 use std::pin::Pin;
 use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep};
 
-/// After so long without a request a connection gives memory back.
+/// The idle time after which a connection frees its buffer.
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Since {
-    /// A request came after the timer was set.
+    /// A request arrived after the timer was set.
     Heard,
-    /// Nothing came.
+    /// No request arrived.
     Quiet,
-    /// Nothing came, and a pause has been told.
+    /// No request arrived, and the pause has been reported.
     Paused,
 }
 
-/// What a silence has come to.
+/// The idle threshold that was reached.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Silence {
-    /// [`PAUSE`]; told once.
+    /// The connection has been idle for [`PAUSE`]. Reported once.
     Pause,
-    /// As long as it may be.
+    /// The connection has reached its idle timeout.
     TooLong,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct IdleTimer {
 }
 
 impl IdleTimer {
-    /// For a client that may be silent for `max` at first.
+    /// Creates a timer with an initial idle timeout of `max`.
     pub(crate) fn new(max: Duration) -> Self {
         IdleTimer {
             timer: Box::pin(sleep(max.min(PAUSE))),
@@ -43,7 +43,7 @@ impl IdleTimer {
         }
     }
 
-    /// A request has come.
+    /// Records that a request has arrived.
     pub(crate) fn heard(&mut self) {
         if self.since == Since::Paused {
             self.ring_in(PAUSE);
@@ -51,8 +51,8 @@ impl IdleTimer {
         self.since = Since::Heard;
     }
 
-    /// Waits until the silence has come to something; `max` is how long it may be, to which at most a [`PAUSE`] is added. May
-    /// be dropped and called again.
+    /// Waits for the next idle threshold. `max` is the idle timeout, which may be exceeded by up to [`PAUSE`]. Cancel
+    /// safe.
     pub(crate) async fn silence(&mut self, max: Duration) -> Silence {
         loop {
             self.timer.as_mut().await;
@@ -102,7 +102,7 @@ mod tests {
             timer.heard();
         }
         assert_eq!(timer.silence(MAX).await, Silence::Pause);
-        // A pause is over with the next request, and the whole time is allowed again.
+        // The next request ends the pause and restarts the full timeout.
         timer.heard();
         let heard = Instant::now();
         assert_eq!(timer.silence(MAX).await, Silence::Pause);

@@ -1,8 +1,7 @@
-//! Bytes in and out of sockets: listeners, connections, frames, and the seam through which requests reach a node.
+//! Socket I/O: listeners, connections, framing, and the interface that dispatches requests to a node.
 //!
-//! What arrives is hostile until it has been decoded: a frame is refused by its length before memory is taken for it, a
-//! request that does not decode ends its connection, and nothing here is unbounded. Answers leave a connection in the
-//! order of its requests.
+//! All input is untrusted. A frame's length is checked before memory is allocated, a request that cannot be decoded
+//! closes its connection, and all buffers are bounded. Each connection sends responses in request order.
 
 mod admission;
 mod answers;

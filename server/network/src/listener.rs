@@ -1,4 +1,4 @@
-//! A listener: accepts connections within its limits and serves each in a task of its own.
+//! A listener accepts connections up to its limits and serves each in a separate task.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,14 +15,14 @@ use crate::admission::{Admission, ConnectionQuotas};
 use crate::connection::{Connection, ConnectionLimits};
 use crate::dispatch::Dispatch;
 
-/// How long to wait after the system has refused to accept (no file descriptor left, say).
+/// The delay after a failed accept, for example when file descriptors run out.
 const ACCEPT_RETRY_WAIT: Duration = Duration::from_millis(100);
-/// How long connections may take, once the listener stops, to send what they owe.
+/// The time that connections get to send their pending responses when the listener stops.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Large enough for the clients that reconnect together after a restart.
 const DEFAULT_BACKLOG: u32 = 1024;
 
-/// How many connections a listener serves at a time, and what each may do.
+/// The limits of a listener and of each of its connections.
 #[derive(Clone, Debug)]
 pub struct ListenerLimits {
     pub quotas: ConnectionQuotas,
@@ -43,7 +43,7 @@ pub struct SocketOptions {
 
 /// Why a listener cannot start.
 #[derive(Debug, thiserror::Error)]
-#[error("binding listener {listener} to {address}")]
+#[error("cannot bind listener {listener} to {address}")]
 pub struct BindError {
     pub listener: String,
     pub address: String,
@@ -60,7 +60,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds to each address that `host` stands for; an empty host is every address of the machine.
+    /// Binds to every address that `host` resolves to. An empty host means all interfaces.
     ///
     /// # Errors
     /// If the name cannot be resolved or an address cannot be bound.
@@ -107,10 +107,10 @@ impl Listener {
         &self.name
     }
 
-    /// The first address it is bound to, with the port that the system chose where 0 was asked for.
+    /// Returns the first bound address. If port 0 was requested, it has the port that the system assigned.
     ///
     /// # Errors
-    /// If the system cannot tell.
+    /// If the socket's address cannot be read.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
         self.sockets
             .first()
@@ -118,8 +118,7 @@ impl Listener {
             .local_addr()
     }
 
-    /// Accepts and serves until `stop` turns true; then ends every connection. What producers were promised an answer to is
-    /// answered before.
+    /// Serves connections until `stop` becomes true, then closes them. Pending produce responses are sent first.
     pub async fn serve<N: Dispatch>(self, node: Arc<N>, stop: watch::Receiver<bool>) {
         let Listener {
             name,
@@ -170,7 +169,7 @@ async fn accept<N: Dispatch>(
                         sleep_until(start).await;
                     }
                     if let Err(error) = stream.set_nodelay(true) {
-                        warn!(listener = %name, %client, %error, "connection refused");
+                        warn!(listener = %name, %client, %error, "connection refused: cannot configure the socket");
                         continue;
                     }
                     let mut stop = stop.clone();
@@ -183,7 +182,7 @@ async fn accept<N: Dispatch>(
                     });
                 }
                 Err(error) => {
-                    warn!(listener = %name, %error, "accepting a connection failed");
+                    warn!(listener = %name, %error, "cannot accept a connection");
                     tokio::time::sleep(ACCEPT_RETRY_WAIT).await;
                 }
             },
@@ -192,11 +191,11 @@ async fn accept<N: Dispatch>(
     drop(socket);
     let all_ended = async { while connections.join_next().await.is_some() {} };
     if timeout(STOP_WAIT_MAX, all_ended).await.is_err() {
-        warn!(listener = %name, "connections are cut off: their clients do not read what they are answered");
+        warn!(listener = %name, "closing connections whose clients did not read their responses in time");
     }
 }
 
-/// Returns when listening is to end; also when whoever could say so is gone.
+/// Returns when a stop is requested or the sender is dropped.
 async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }

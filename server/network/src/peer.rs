@@ -1,8 +1,7 @@
-//! A connection to another node: asks its versions first, then sends requests and matches the answers to them.
+//! A connection to another node. It negotiates API versions, then sends requests and matches the responses to them.
 //!
-//! Requests leave in the order of the calls; answers come back in that order, as the protocol promises, so a queue of
-//! waiting callers is all the bookkeeping there is. When anything goes wrong the connection is over and every waiting
-//! caller is told.
+//! Requests are sent in call order, and the protocol returns responses in the same order, so a queue of waiting callers
+//! is sufficient. Any error closes the connection and fails all pending calls.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,44 +20,44 @@ use tokio::time::timeout;
 
 use crate::frame::{FrameReader, write_frame};
 
-/// How many calls may wait for their answers on one connection; a further one waits for a place.
+/// The maximum number of in-flight calls per connection. Further calls wait.
 const CALLS_WAITING_MAX: usize = 64;
-/// The greatest answer that is accepted: what a fetch may ask for, and room for the rest.
+/// The maximum response size: the largest fetch plus overhead.
 const ANSWER_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// How long connecting and the exchange of versions may take.
 const CONNECT_WAIT_MAX: Duration = Duration::from_secs(10);
-/// The version of ApiVersions that is tried first; every node since Kafka 2.4 knows it.
+/// The ApiVersions version tried first. Kafka has supported it since 2.4.
 const API_VERSIONS_VERSION: i16 = 3;
 
-/// Why a call to another node has no answer.
+/// The reason why a call to another node failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    #[error("connecting to {address}")]
+    #[error("cannot connect to {address}")]
     Connect {
         address: String,
         #[source]
         source: io::Error,
     },
-    #[error("{address} did not answer within {} ms", wait.as_millis())]
+    #[error("{address} did not respond within {} ms", wait.as_millis())]
     Timeout { address: String, wait: Duration },
-    #[error("the connection to {address} ended before the answer came")]
+    #[error("the connection to {address} closed before the response arrived")]
     Disconnected { address: String },
-    #[error("{address} serves no version of {api_key:?} that is known here")]
+    #[error("{address} supports no compatible version of {api_key:?}")]
     Unsupported { address: String, api_key: ApiKey },
-    #[error("encoding {api_key:?}")]
+    #[error("cannot encode the {api_key:?} request")]
     Encode {
         api_key: ApiKey,
         #[source]
         source: EncodeError,
     },
-    #[error("decoding the answer to {api_key:?} from {address}")]
+    #[error("cannot decode the {api_key:?} response from {address}")]
     Decode {
         address: String,
         api_key: ApiKey,
         #[source]
         source: DecodeError,
     },
-    #[error("{address} refused to tell its versions: {code}")]
+    #[error("{address} rejected the ApiVersions request with error code {code}")]
     Refused { address: String, code: i16 },
 }
 
@@ -77,10 +76,10 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Connects to `host:port` and learns which versions it serves.
+    /// Connects to `host:port` and fetches its supported API versions.
     ///
     /// # Errors
-    /// If nobody listens there, it is no Kafka node, or it takes too long.
+    /// If the connection fails or times out, or the peer is not a Kafka node.
     pub async fn connect(address: &str, client_id: &str) -> Result<Self, CallError> {
         let wait = CONNECT_WAIT_MAX;
         timeout(wait, Self::open(address, client_id))
@@ -143,7 +142,7 @@ impl Peer {
         !self.outgoing.is_closed()
     }
 
-    /// The greatest version of an API that both sides know, at most `at_most`.
+    /// Returns the highest version of an API that both sides support, up to `at_most`.
     ///
     /// # Errors
     /// If there is none.
@@ -165,19 +164,19 @@ impl Peer {
             })
     }
 
-    /// Sends a request in the greatest common version and waits at most `wait` for its answer.
+    /// Sends a request with the highest common version and waits up to `wait` for the response.
     ///
     /// # Errors
-    /// If there is no common version, the connection ends, the wait is over or the answer cannot be decoded.
+    /// If there is no common version, the connection closes, the call times out or the response cannot be decoded.
     pub async fn call(&self, request: Request, wait: Duration) -> Result<Response, CallError> {
         let version = self.version(request.api_key(), i16::MAX)?;
         self.call_version(request, version, wait).await
     }
 
-    /// The same in a version that the caller has chosen by [`Peer::version`].
+    /// Like [`Peer::call`], with a version that the caller chose using [`Peer::version`].
     ///
     /// # Errors
-    /// As [`Peer::call`].
+    /// See [`Peer::call`].
     pub async fn call_version(&self, request: Request, version: i16, wait: Duration) -> Result<Response, CallError> {
         timeout(wait, self.exchange(request, version))
             .await
@@ -236,17 +235,17 @@ impl Peer {
     }
 }
 
-/// Writes what comes and hands each frame that comes back to the caller whose turn it is. Ends, and with it every
-/// waiting call, when the socket fails or the peer is dropped.
+/// Writes queued requests and passes each response to the oldest waiting caller. Ends when the socket fails or the peer
+/// is dropped, which fails all pending calls.
 async fn exchange(stream: TcpStream, mut queue: mpsc::Receiver<Outgoing>) {
     let (reader, mut writer) = stream.into_split();
     let mut frames = FrameReader::new(reader, ANSWER_BYTES_MAX);
     let (waiting, mut turns) = mpsc::channel::<oneshot::Sender<Bytes>>(CALLS_WAITING_MAX);
     let read = async move {
         while let Ok(Some(frame)) = frames.next().await {
-            // An answer that nobody has asked for ends the connection.
+            // An unsolicited response closes the connection.
             let Ok(turn) = turns.try_recv() else { return };
-            // The caller may have stopped waiting: the answer is dropped.
+            // The response is dropped if the caller has stopped waiting.
             let _ = turn.send(frame);
         }
     };

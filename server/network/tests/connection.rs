@@ -1,4 +1,4 @@
-//! A node behind a real socket: order of answers, versions, limits and hostile bytes.
+//! Tests over a real socket: response order, versions, limits and malformed input.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 use std::net::SocketAddr;
@@ -21,21 +21,22 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{oneshot, watch};
 
 const LONG_ANSWER_BYTES: usize = 30_000;
-/// The answers to so many requests fit into no socket's buffers.
+/// Enough responses to overflow any socket buffer.
 const LONG_ANSWERS: i32 = 2_000;
 
-/// Answers ApiVersions, and DescribeCluster only when the test says so, or at once and at length where it holds none.
+/// Serves ApiVersions and DescribeCluster. DescribeCluster responses are either held until the test releases them, or
+/// large and immediate.
 struct Node {
     versions: Vec<ApiVersionRange>,
     holds: bool,
     held: Mutex<Vec<oneshot::Sender<()>>>,
     dispatched: AtomicUsize,
-    /// How many produce requests came together, each time.
+    /// The size of each group of produce requests.
     produced: Mutex<Vec<usize>>,
 }
 
 impl Node {
-    /// Lets the held answers go, the newest first.
+    /// Releases the held responses, newest first.
     fn release_all(&self) {
         let held = std::mem::take(&mut *self.held.lock().unwrap());
         held.into_iter().rev().for_each(|release| release.send(()).unwrap());
@@ -173,7 +174,7 @@ async fn answers_leave_in_the_order_of_the_requests() {
     wait_until(|| running.node.held.lock().unwrap().len() == 1).await;
     let second = tokio::spawn(call(peer.clone()));
     wait_until(|| running.node.held.lock().unwrap().len() == 2).await;
-    // The second is ready first, and must wait for the first all the same.
+    // The second response is ready first but must wait for the first.
     let mut held: Vec<_> = std::mem::take(&mut *running.node.held.lock().unwrap());
     held.pop().unwrap().send(()).unwrap();
     held.pop().unwrap().send(()).unwrap();
@@ -202,7 +203,7 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&i32::try_from(body.len()).unwrap().to_be_bytes()[..], body].concat()
 }
 
-/// The correlation ids of the answers in `wire`; a cut one at its end does not count.
+/// Returns the correlation ids of the responses in `wire`, ignoring a truncated last one.
 fn answered(mut wire: &[u8]) -> Vec<i32> {
     let mut ids = Vec::new();
     while let Some((length, rest)) = wire.split_first_chunk::<4>()
@@ -267,7 +268,7 @@ async fn no_request_starts_while_many_answers_are_ready_behind_one_that_is_not()
     stream.shutdown().await.unwrap();
     let dispatched = || running.node.dispatched.load(Ordering::SeqCst);
     wait_until(|| dispatched() >= 9).await;
-    // Another connection's round trips: time enough for this one to go too far.
+    // Round trips on another connection give this one time to exceed its limit.
     for _ in 0..10 {
         let before = dispatched();
         assert!(!exchange(running.address, &api_versions(0)[4..]).await.is_empty());
@@ -286,7 +287,7 @@ async fn a_client_that_leaves_its_answers_unread_is_cut_off() {
     socket.set_recv_buffer_size(4096).unwrap();
     let stream = socket.connect(running.address).await.unwrap();
     let (mut reader, mut writer) = stream.into_split();
-    // The node stops reading when it cannot write, and may be gone before all is sent.
+    // The node stops reading when it cannot write, and may disconnect before everything is sent.
     let sent = tokio::spawn(async move {
         let requests: Vec<u8> = (0..LONG_ANSWERS).flat_map(describe_cluster).collect();
         let _ = writer.write_all(&requests).await;
@@ -294,7 +295,7 @@ async fn a_client_that_leaves_its_answers_unread_is_cut_off() {
     });
     place_is_given_back(running.address).await;
     let mut wire = Vec::new();
-    // It ends with what the node had written, or with a reset.
+    // The stream ends after the data that the node wrote, or with a reset.
     let _ = reader.read_to_end(&mut wire).await;
     let ids = answered(&wire);
     assert!(ids.len() < LONG_ANSWERS as usize, "{}", ids.len());
@@ -313,7 +314,7 @@ async fn a_version_of_api_versions_from_the_future_is_answered_in_version_0() {
 #[tokio::test]
 async fn what_is_not_served_ends_the_connection_and_no_other() {
     let running = start(10).await;
-    // An unknown key, a version that is not served, a body that ends too soon, a header that does.
+    // An unknown API key, an unsupported version, a truncated body and a truncated header.
     let hostile: [&[u8]; 4] = [
         b"\x7f\xff\0\0\0\0\0\x01\xff\xff",
         b"\0\x3c\0\x02\0\0\0\x01\xff\xff\0",
@@ -339,7 +340,7 @@ async fn connections_beyond_the_limit_are_refused_until_one_ends() {
     place_is_given_back(running.address).await;
 }
 
-/// Until a connection has ended that was the last one allowed.
+/// Waits until the connection that filled the limit has been released.
 async fn place_is_given_back(address: SocketAddr) {
     let mut tries = 0;
     while Peer::connect(&address.to_string(), "test").await.is_err() {
@@ -372,7 +373,7 @@ async fn a_stop_leaves_no_answer_owed() {
         .unwrap();
     wait_until(|| running.node.held.lock().unwrap().len() == 5).await;
     running.stop.send(true).unwrap();
-    // Too late: nobody looks at it, and it does not take the answers away.
+    // This request arrives too late. It is ignored and does not discard the pending responses.
     while stream.write_all(&describe_cluster(5)).await.is_ok() {
         if running.node.held.lock().unwrap().len() > 4 {
             running.node.release_all();

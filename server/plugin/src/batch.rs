@@ -1,7 +1,7 @@
-//! Rows of one input partition, as columns over one arena (`types.batch` of the interface).
+//! Rows of one input partition, stored as columns over one arena (`types.batch` in WIT).
 //!
-//! A [`Batch`] is always sound: it was built by [`BatchBuilder`] or its columns were checked. So a row's view needs no
-//! error, and the columns can be handed to a guest as they are. Offsets grow from row to row.
+//! A [`Batch`] is always valid: it comes from [`BatchBuilder`] or from validated columns. Row access cannot fail, and
+//! the columns can be passed to a guest directly. Offsets strictly increase.
 
 use std::ops::Range;
 
@@ -10,22 +10,22 @@ use model::{Offset, PartitionIndex, Timestamp};
 
 use crate::columns::{self, ARENA_BYTES_MAX, ColumnsError, NULL, ROWS_MAX};
 
-/// The columns of a batch before they have been checked; the field's meanings are those of the interface.
+/// Unvalidated batch columns, as defined in the WIT interface.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct BatchColumns {
-    /// Which of the task's inputs, from 0.
+    /// The zero-based index of the task's input.
     pub input: u32,
     pub partition: u32,
     pub base_offset: i64,
-    /// One a row: the row count is this column's length.
+    /// One per row. The length of this column is the row count.
     pub offset_deltas: Vec<u32>,
-    /// Milliseconds since 1970; one a row.
+    /// Milliseconds since the Unix epoch, one per row.
     pub timestamps: Vec<i64>,
-    /// Key and value: 4 a row.
+    /// Key and value spans, 4 entries per row.
     pub spans: Vec<u32>,
     /// Empty, or rows + 1 prefix sums.
     pub header_index: Vec<u32>,
-    /// Name and value: 4 a header.
+    /// Name and value spans, 4 entries per header.
     pub header_spans: Vec<u32>,
     pub arena: Bytes,
 }
@@ -38,7 +38,7 @@ pub struct Batch {
 
 impl Batch {
     /// # Errors
-    /// If the columns disagree about the row count, a span leaves the arena, or the offsets do not grow.
+    /// If the row counts differ, a span is outside the arena, or offsets do not increase.
     pub fn from_columns(columns: BatchColumns) -> Result<Self, ColumnsError> {
         let rows = columns.offset_deltas.len();
         columns::check_limit("rows", rows, ROWS_MAX)?;
@@ -126,10 +126,10 @@ impl Batch {
         })
     }
 
-    /// The rows of `range` as a batch of their own, with only their bytes in its arena.
+    /// Copies the rows in `range` to a new batch whose arena holds only their bytes.
     ///
     /// # Panics
-    /// If `range` leaves the batch.
+    /// If `range` is out of bounds.
     #[must_use]
     pub fn slice(&self, range: Range<usize>) -> Batch {
         if range == (0..self.len()) {
@@ -184,19 +184,19 @@ impl<'a> Row<'a> {
         columns::bytes_at(&self.columns.spans, 2 * self.index + 1, &self.columns.arena)
     }
 
-    /// The key as a share of the batch's arena.
+    /// The key as a zero-copy slice of the arena.
     #[must_use]
     pub fn shared_key(&self) -> Option<Bytes> {
         columns::share_at(&self.columns.spans, 2 * self.index, &self.columns.arena)
     }
 
-    /// The value as a share of the batch's arena.
+    /// The value as a zero-copy slice of the arena.
     #[must_use]
     pub fn shared_value(&self) -> Option<Bytes> {
         columns::share_at(&self.columns.spans, 2 * self.index + 1, &self.columns.arena)
     }
 
-    /// Names and values, in order. Names are text on the wire, but nothing checks that before a client reads them.
+    /// Names and values, in order. Names are not validated as UTF-8.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
         let columns = self.columns;
         let range = match columns.header_index.get(self.index..self.index + 2) {
@@ -213,7 +213,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// The row does not fit into this batch: take [`BatchBuilder::finish`] and begin another.
+/// The row does not fit. Call [`BatchBuilder::finish`] and start a new batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the batch is full")]
 pub struct BatchFull;
@@ -259,10 +259,10 @@ impl BatchBuilder {
     }
 
     /// # Errors
-    /// If the batch holds as many rows or bytes as it may, or `offset` lies too far from the base; nothing was added.
+    /// If the batch is at its row or byte limit, or `offset` is too far from the base. The batch is unchanged.
     ///
     /// # Panics
-    /// If `offset` is not greater than the last row's, or below the base.
+    /// If `offset` is below the base or not greater than the last row's offset.
     pub fn push<'h>(
         &mut self,
         offset: Offset,
@@ -274,7 +274,7 @@ impl BatchBuilder {
         let delta = offset.since(Offset::new(self.columns.base_offset));
         assert!(
             delta >= 0,
-            "row {offset} lies below the batch's base {}",
+            "row {offset} is below the base offset {}",
             self.columns.base_offset
         );
         let delta = u32::try_from(delta).map_err(|_| BatchFull)?;
@@ -308,12 +308,12 @@ impl BatchBuilder {
         debug_assert_eq!(
             Batch::from_columns(self.columns.clone()).err(),
             None,
-            "a builder builds what the checks accept"
+            "the builder produces valid columns"
         );
         Batch { columns: self.columns }
     }
 
-    /// The index is begun by the first row that has a header, with zeroes for the rows before it.
+    /// The first row with a header creates the index, with zeroes for earlier rows.
     fn push_headers(&mut self, headers: &[(&[u8], Option<&[u8]>)]) {
         if headers.is_empty() && self.columns.header_index.is_empty() {
             return;
@@ -411,7 +411,7 @@ mod tests {
             prop_assert!(slice.columns().arena.len() <= batch.columns().arena.len());
         }
 
-        /// Whatever the columns hold: they are refused, or every row can be read.
+        /// Arbitrary columns are either rejected or fully readable.
         #[test]
         fn foreign_columns_are_refused_or_readable(
             rows in any_rows(),
@@ -444,7 +444,7 @@ mod tests {
         columns.spans[1] = 4;
         assert_eq!(
             Batch::from_columns(columns).unwrap_err().to_string(),
-            "span 0 of spans (position 0, length 4) leaves the arena of 3 bytes"
+            "span 0 of spans (position 0, length 4) is outside the arena of 3 bytes"
         );
     }
 

@@ -1,4 +1,4 @@
-//! Native doubles: plugins that are part of the program, for tests and for those who need nothing of their own.
+//! Built-in native plugins, for tests and for uses that need no custom module.
 
 mod delay_statistics;
 mod field_key;

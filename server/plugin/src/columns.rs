@@ -1,42 +1,41 @@
-//! Spans over an arena, and the checks that make foreign ones safe to read.
+//! Spans over an arena, and validation of untrusted spans.
 //!
-//! A span is two `u32`: where it begins in the arena and how long it is; the length [`NULL`] says "no bytes", whatever
-//! the position. Rows that have headers carry an index of prefix sums: the headers of row `i` are those from
-//! `index[i]` up to, not including, `index[i + 1]`, each with a name's span and a value's.
+//! A span is two `u32`s: a position in the arena and a length. The length [`NULL`] means null at any position. Headers
+//! use an index of prefix sums: row `i` has headers `index[i]..index[i + 1]`, each with a name span and a value span.
 //!
 //! ```text
-//! spans   | key pos, key len, value pos, value len | key pos, …      4 a row
-//! index   | 0 | 2 | 2 | 5 |                                          rows + 1, or nothing at all
-//! headers | name pos, name len, value pos, value len | …             4 a header
+//! spans   | key pos, key len, value pos, value len | key pos, …      4 per row
+//! index   | 0 | 2 | 2 | 5 |                                          rows + 1, or empty
+//! headers | name pos, name len, value pos, value len | …             4 per header
 //! ```
 
 use bytes::Bytes;
 
-/// The length of a span that stands for null, and the index that stands for "none".
+/// Represents null as a span length and "none" as an index.
 pub const NULL: u32 = u32::MAX;
 
-/// Most rows that one batch or one reply may hold.
+/// Maximum rows per batch or reply.
 pub const ROWS_MAX: usize = 1 << 20;
 
-/// Greatest arena, in bytes.
+/// Maximum arena size in bytes.
 pub const ARENA_BYTES_MAX: usize = 256 << 20;
 
-/// Why columns cannot be read.
+/// A column validation error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ColumnsError {
-    #[error("column {column} has {got} entries where {expected} belong")]
+    #[error("column {column} has {got} entries, expected {expected}")]
     Length {
         column: &'static str,
         got: usize,
         expected: usize,
     },
-    #[error("column {column} has {got} entries, which is no multiple of {unit}")]
+    #[error("column {column} has {got} entries, expected a multiple of {unit}")]
     Uneven {
         column: &'static str,
         got: usize,
         unit: usize,
     },
-    #[error("span {index} of {column} (position {position}, length {length}) leaves the arena of {arena} bytes")]
+    #[error("span {index} of {column} (position {position}, length {length}) is outside the arena of {arena} bytes")]
     Span {
         column: &'static str,
         index: usize,
@@ -44,7 +43,7 @@ pub enum ColumnsError {
         length: u32,
         arena: usize,
     },
-    #[error("header-index does not grow from 0 to the number of headers at entry {0}")]
+    #[error("header-index is invalid at entry {0}; it must ascend from 0 to the number of headers")]
     HeaderIndex(usize),
     #[error("header {0} has no name")]
     HeaderName(usize),
@@ -73,7 +72,7 @@ pub(crate) fn check_length(column: &'static str, got: usize, expected: usize) ->
     }
 }
 
-/// For columns that may be left out.
+/// Checks the length of a column that may be empty.
 pub(crate) fn check_optional_length(column: &'static str, got: usize, expected: usize) -> Result<(), ColumnsError> {
     if got == 0 {
         Ok(())
@@ -90,7 +89,7 @@ pub(crate) fn check_limit(what: &'static str, got: usize, limit: usize) -> Resul
     }
 }
 
-/// Every span lies inside the arena or is null.
+/// Checks that every span is null or inside the arena.
 pub(crate) fn check_spans(column: &'static str, spans: &[u32], arena: &[u8]) -> Result<(), ColumnsError> {
     check_limit("bytes in the arena", arena.len(), ARENA_BYTES_MAX)?;
     if !spans.len().is_multiple_of(2) {
@@ -116,7 +115,7 @@ pub(crate) fn check_spans(column: &'static str, spans: &[u32], arena: &[u8]) -> 
     Ok(())
 }
 
-/// The header columns of `rows` rows: prefix sums that fit the spans, and a name for each header.
+/// Checks that the prefix sums match the spans and that every header has a name.
 pub(crate) fn check_headers(rows: usize, index: &[u32], spans: &[u32], arena: &[u8]) -> Result<(), ColumnsError> {
     if !spans.len().is_multiple_of(4) {
         return Err(ColumnsError::Uneven {
@@ -148,13 +147,13 @@ pub(crate) fn check_headers(rows: usize, index: &[u32], spans: &[u32], arena: &[
     }
 }
 
-/// The bytes of span `index`; null, and what was never checked and lies outside, is `None`.
+/// The bytes of span `index`, or `None` if it is null or out of bounds.
 pub(crate) fn bytes_at<'a>(spans: &[u32], index: usize, arena: &'a [u8]) -> Option<&'a [u8]> {
     let (start, end) = edges(spans, index)?;
     arena.get(start..end)
 }
 
-/// The same as a share of the arena: nothing is copied, the arena lives as long as the share.
+/// The span as a zero-copy slice that keeps the arena alive.
 pub(crate) fn share_at(spans: &[u32], index: usize, arena: &Bytes) -> Option<Bytes> {
     let (start, end) = edges(spans, index)?;
     (end <= arena.len()).then(|| arena.slice(start..end))

@@ -1,7 +1,7 @@
-//! What users deploy, and the records that keep it: processors over topics, and plugins bound to topics.
+//! Processors, topic plugin bindings and the records that store them.
 //!
-//! Modules and deployments are records of two compacted topics of one partition each, so that every node of a cluster
-//! learns of them in the same order and they outlive any node.
+//! Modules and deployments are stored in two compacted, single-partition topics. Every node sees them in the same
+//! order, and they do not depend on any one node.
 //!
 //! ```text
 //! __millstream_plugins      key                    value
@@ -12,8 +12,7 @@
 //!   plugins of a topic      topic/NAME                                           JSON: TopicPlugins
 //! ```
 //!
-//! The record of a whole module follows its pieces: a module without it was never uploaded to the end. A tombstone takes
-//! the thing away.
+//! The module record follows its pieces and marks the upload as complete. A tombstone deletes an entry.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,29 +29,32 @@ pub const PLUGINS_TOPIC: &str = "__millstream_plugins";
 pub const DEPLOYMENTS_TOPIC: &str = "__millstream_deployments";
 /// Largest piece of a module in one record, in bytes.
 pub const PIECE_BYTES_MAX: usize = 512 << 10;
-/// Longest name of a processor: with the longest suffix it still is a topic's name.
+/// Maximum length of a processor name. With any suffix it is still a valid topic name.
 pub const NAME_LENGTH_MAX: usize = 200;
-/// What is added to a processor's name to name the topic of what it refused or broke at.
+/// Suffix of a processor's dead-letter topic.
 pub const DEAD_LETTER_SUFFIX: &str = "-dead-letter";
-/// What is added to a processor's name to name the topic that holds its state.
+/// Suffix of a processor's changelog topic.
 pub const CHANGELOG_SUFFIX: &str = "-changelog";
-/// Most entries of a deployment's configuration.
+/// Maximum entries in a deployment's configuration.
 pub const CONFIG_ENTRIES_MAX: usize = 256;
-/// Most bytes of a deployment's configuration, names and values together.
+/// Maximum total size of the names and values in a deployment's configuration.
 pub const CONFIG_BYTES_MAX: usize = 64 << 10;
 
-/// A processor's name: what a topic may be called, but shorter.
+/// A processor name. It follows the rules for topic names, with a lower length limit.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ProcessorName(String);
 
-/// The text names no processor.
+/// An invalid processor name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a processor's name is 1 to {NAME_LENGTH_MAX} of the characters a-z, A-Z, 0-9, '.', '_' and '-'")]
+#[error(
+    "a processor name must have 1 to {NAME_LENGTH_MAX} characters from a-z, A-Z, 0-9, '.', '_' and '-', and must not \
+     start with '__'"
+)]
 pub struct ProcessorNameError;
 
 impl ProcessorName {
     /// # Errors
-    /// If no topics could be named after it.
+    /// If the name is too long, starts with `__` or is not a valid topic name.
     pub fn new(name: impl Into<String>) -> Result<Self, ProcessorNameError> {
         let name = name.into();
         if name.len() > NAME_LENGTH_MAX || name.starts_with("__") || TopicName::new(name.as_str()).is_err() {
@@ -66,7 +68,7 @@ impl ProcessorName {
         &self.0
     }
 
-    /// The topic of what the processor refused or broke at.
+    /// The topic for rows that the processor rejects or traps on.
     #[must_use]
     pub fn dead_letter_topic(&self) -> TopicName {
         self.topic(DEAD_LETTER_SUFFIX)
@@ -89,18 +91,18 @@ impl fmt::Display for ProcessorName {
     }
 }
 
-/// Where a new processor begins to read.
+/// The start position of a new processor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum From {
     Earliest,
     Latest,
-    /// In each partition.
+    /// This offset in every partition.
     Offset(Offset),
-    /// With the first record whose timestamp is this or later.
+    /// The first record at or after this timestamp.
     Time(Timestamp),
 }
 
-/// How event time is cut into windows, as it was asked for: whether such windows can be is for those to say who run them.
+/// The requested window definition. The code that runs the processor validates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WindowSpec {
@@ -119,7 +121,7 @@ pub enum WindowKind {
     Hopping,
 }
 
-/// When windows give results.
+/// Controls when windows emit results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EmitSpec {
@@ -130,7 +132,7 @@ pub enum EmitSpec {
 /// A windowed processor. The name is the record's key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deployment {
-    /// Counts what was deployed under the name, from 1.
+    /// The deployment version. It starts at 1 and increases with each changed deployment.
     pub version: u64,
     #[serde(with = "text")]
     pub module: Digest,
@@ -150,11 +152,11 @@ pub struct Deployment {
     pub paused: bool,
 }
 
-/// The plugins that stand between a topic and those who read and write it by HTTP. The topic is the record's key.
+/// The plugins applied to HTTP reads and writes of a topic. The topic name is the record's key.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TopicPlugins {
-    /// Which topic of that name they were bound to: one that is made after it has none of them. `None` in a record that
-    /// does not say: whichever has the name.
+    /// The id of the bound topic, so that a recreated topic does not inherit the plugins. `None` matches any topic with
+    /// the name.
     #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
     pub topic_id: Option<TopicId>,
     #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
@@ -163,26 +165,26 @@ pub struct TopicPlugins {
     pub value_serde: Option<Digest>,
     #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
     pub partitioner: Option<Digest>,
-    /// For all of them.
+    /// Configuration shared by all of the topic's plugins.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
 }
 
-/// What ends a module's upload.
+/// Marks a module upload as complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModuleRecord {
     pub size_bytes: u64,
     pub pieces: u32,
 }
 
-/// What a record of [`PLUGINS_TOPIC`] speaks of.
+/// A record key in [`PLUGINS_TOPIC`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PluginsKey {
     Module(Digest),
     Piece(Digest, u32),
 }
 
-/// What a record of [`DEPLOYMENTS_TOPIC`] speaks of.
+/// A record key in [`DEPLOYMENTS_TOPIC`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeploymentsKey {
     Processor(ProcessorName),
@@ -192,9 +194,9 @@ pub enum DeploymentsKey {
 /// A record of one of the two topics that this version cannot read.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
-    #[error("the key is not known to this version")]
+    #[error("this version does not recognize the record key")]
     Key,
-    #[error("the value cannot be read: {0}")]
+    #[error("cannot parse the record value: {0}")]
     Value(#[from] serde_json::Error),
 }
 
@@ -208,7 +210,7 @@ impl PluginsKey {
     }
 
     /// # Errors
-    /// If the key is none of this topic's.
+    /// If the key is not valid for this topic.
     pub fn decode(key: &[u8]) -> Result<Self, RecordError> {
         let key = std::str::from_utf8(key).map_err(|_| RecordError::Key)?;
         let digest = |text: &str| text.parse().map_err(|_| RecordError::Key);
@@ -232,7 +234,7 @@ impl DeploymentsKey {
     }
 
     /// # Errors
-    /// If the key is none of this topic's.
+    /// If the key is not valid for this topic.
     pub fn decode(key: &[u8]) -> Result<Self, RecordError> {
         let key = std::str::from_utf8(key).map_err(|_| RecordError::Key)?;
         match key.split_once('/') {
@@ -249,19 +251,19 @@ impl DeploymentsKey {
     }
 }
 
-/// The value of a record that is JSON.
+/// Encodes a record value as JSON.
 #[must_use]
 pub fn encode_value<T: Serialize>(value: &T) -> Bytes {
-    Bytes::from(serde_json::to_vec(value).expect("these types have only text for names"))
+    Bytes::from(serde_json::to_vec(value).expect("all map keys are strings"))
 }
 
 /// # Errors
-/// If the value is not what such a record has.
+/// If the value is not valid JSON for `T`.
 pub fn decode_value<T: for<'de> Deserialize<'de>>(value: &[u8]) -> Result<T, RecordError> {
     Ok(serde_json::from_slice(value)?)
 }
 
-/// The text is no place to begin.
+/// An invalid start position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected earliest, latest, offset:N or time:T, where T is milliseconds since 1970 or an RFC 3339 time")]
 pub struct FromError;
@@ -295,13 +297,13 @@ impl std::str::FromStr for From {
     }
 }
 
-/// Texts that stand for values of our own.
-trait Worded: Sized {
+/// A value that is serialized as a string.
+trait StringEncoded: Sized {
     fn word(&self) -> String;
     fn read(text: &str) -> Result<Self, String>;
 }
 
-impl Worded for Digest {
+impl StringEncoded for Digest {
     fn word(&self) -> String {
         self.to_string()
     }
@@ -312,7 +314,7 @@ impl Worded for Digest {
     }
 }
 
-impl Worded for TopicName {
+impl StringEncoded for TopicName {
     fn word(&self) -> String {
         self.as_str().to_owned()
     }
@@ -322,7 +324,7 @@ impl Worded for TopicName {
     }
 }
 
-impl Worded for TopicId {
+impl StringEncoded for TopicId {
     fn word(&self) -> String {
         self.to_string()
     }
@@ -332,7 +334,7 @@ impl Worded for TopicId {
     }
 }
 
-impl Worded for From {
+impl StringEncoded for From {
     fn word(&self) -> String {
         self.to_string()
     }
@@ -343,29 +345,34 @@ impl Worded for From {
 }
 
 mod text {
-    use super::{Deserialize, Deserializer, Serializer, Worded};
+    use super::{Deserialize, Deserializer, Serializer, StringEncoded};
 
-    pub(super) fn serialize<S: Serializer, T: Worded>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(super) fn serialize<S: Serializer, T: StringEncoded>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&value.word())
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: Worded>(deserializer: D) -> Result<T, D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: StringEncoded>(deserializer: D) -> Result<T, D::Error> {
         let text = String::deserialize(deserializer)?;
         T::read(&text).map_err(serde::de::Error::custom)
     }
 }
 
 mod optional_text {
-    use super::{Deserialize, Deserializer, Serializer, Worded};
+    use super::{Deserialize, Deserializer, Serializer, StringEncoded};
 
-    pub(super) fn serialize<S: Serializer, T: Worded>(value: &Option<T>, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(super) fn serialize<S: Serializer, T: StringEncoded>(
+        value: &Option<T>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         match value {
             Some(value) => serializer.serialize_some(&value.word()),
             None => serializer.serialize_none(),
         }
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: Worded>(deserializer: D) -> Result<Option<T>, D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: StringEncoded>(
+        deserializer: D,
+    ) -> Result<Option<T>, D::Error> {
         let text = Option::<String>::deserialize(deserializer)?;
         let value = text.as_deref().map(T::read).transpose();
         value.map_err(serde::de::Error::custom)

@@ -1,8 +1,8 @@
-//! What a plugin says of itself at upload, and what it is told at start (`lifecycle` of the interface).
+//! A plugin's descriptor, read at upload, and the task passed to it at startup (`lifecycle` in WIT).
 
 use model::PartitionIndex;
 
-/// One setting that a plugin understands; the deploy form is made of these.
+/// A configuration parameter. The deploy form is generated from these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parameter {
     pub name: String,
@@ -34,7 +34,7 @@ pub struct Task {
     pub inputs: Vec<String>,
     pub outputs: Vec<String>,
     pub stores: Vec<String>,
-    /// How often the same rows have been tried before.
+    /// The number of earlier attempts at the same rows.
     pub attempt: u32,
     pub replaying: bool,
 }

@@ -1,17 +1,18 @@
-//! How a call into a plugin goes wrong: for one row, for the whole call, or for the instance.
+//! Errors from plugin calls.
 //!
-//! A [`Rejection`] is an answer: that row goes to the dead-letter topic, the others stand. A [`Failure`] is the plugin's
-//! own verdict on the whole call. A [`Trap`] is no answer at all (a panic, an endless loop, too much memory, a reply that
-//! breaks the interface): nothing of the call counts, and the caller may look for the row that caused it.
+//! - A [`Rejection`] affects one row, which goes to the dead-letter topic.
+//! - A [`Failure`] is an error that the plugin returns for the whole call.
+//! - A [`Trap`] aborts the call: a panic, timeout, memory limit or invalid reply. Its output is discarded, and the
+//!   caller may search for the row that caused it.
 
 use std::borrow::Cow;
 
 use crate::columns::ColumnsError;
 
-/// Longest text that is kept of a plugin's reason, in bytes; reasons end up in record headers and on status pages.
+/// Maximum size of a plugin's error message in bytes. These messages appear in record headers and status pages.
 pub const REASON_BYTES_MAX: usize = 4096;
 
-/// One row that the plugin refuses.
+/// A row rejected by the plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     /// Index into the batch of the call.
@@ -19,32 +20,32 @@ pub struct Rejection {
     pub reason: String,
 }
 
-/// What the plugin asks for when it cannot serve a call.
+/// An error that a plugin returns for a whole call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// Back off, then redo the call.
-    #[error("the plugin asks for a retry: {0}")]
+    #[error("the plugin requested a retry: {0}")]
     Retry(String),
     /// Stop the task.
-    #[error("the plugin gave up: {0}")]
+    #[error("the plugin reported a fatal error: {0}")]
     Fatal(String),
 }
 
-/// What kind of end a call met.
+/// The cause of a trap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrapKind {
     /// A panic, an exception, an illegal instruction.
     Fault,
-    /// The deadline passed. On a busy machine that need not be the row's doing.
+    /// The deadline expired. A busy machine can cause this for a valid row.
     Interrupted,
-    /// The memory limit was met.
+    /// The memory limit was exceeded.
     Memory,
-    /// The call returned, but its reply breaks the interface.
+    /// The call returned an invalid reply.
     BadReply,
 }
 
-/// A call that ended without an answer. The instance may be unusable after it; who implements a plugin trait replaces it
-/// before the next call.
+/// An aborted call. The instance may be unusable, so implementations of the plugin traits replace it before the next
+/// call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Trap {
@@ -67,7 +68,7 @@ impl From<ColumnsError> for Trap {
     }
 }
 
-/// Why a call gave no result.
+/// A failed plugin call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     #[error(transparent)]
@@ -82,12 +83,12 @@ impl From<ColumnsError> for CallError {
     }
 }
 
-/// Cuts `reason` to [`REASON_BYTES_MAX`] bytes at a character's edge.
+/// Truncates `reason` to [`REASON_BYTES_MAX`] bytes at a character boundary.
 pub fn shorten(reason: &mut String) {
     shorten_to(reason, REASON_BYTES_MAX);
 }
 
-/// Cuts `text` to `limit` bytes at a character's edge.
+/// Truncates `text` to `limit` bytes at a character boundary.
 pub(crate) fn shorten_to(text: &mut String, limit: usize) {
     if text.len() > limit {
         let end = text.floor_char_boundary(limit);
@@ -95,7 +96,7 @@ pub(crate) fn shorten_to(text: &mut String, limit: usize) {
     }
 }
 
-/// The text of bytes that should be UTF-8, with what is not replaced.
+/// Decodes UTF-8, replacing invalid sequences.
 #[must_use]
 pub fn lossy(bytes: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(bytes)

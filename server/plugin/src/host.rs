@@ -1,8 +1,7 @@
-//! What runs the modules that users bring, as seen by those who keep modules and deployments.
+//! The interface to a plugin runtime.
 //!
-//! Who embeds plugins holds a [`Host`] and neither knows nor cares what a module is made of. A module is loaded once and
-//! then makes as many instances as there are tasks; an instance is one of the plugin traits, and replaces itself after a
-//! trap, so its owner only ever calls it.
+//! A [`Host`] hides how modules are implemented. A module is loaded once and creates one instance per task. Each
+//! instance implements a plugin trait and replaces itself after a trap.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +17,7 @@ use crate::{Partitioner, Serde, Validator, WindowAggregator};
 /// Largest module that is accepted, in bytes.
 pub const MODULE_BYTES_MAX: usize = 64 << 20;
 
-/// What a module is known by: the SHA-256 of its bytes, shown in lower-case hex.
+/// The module's identifier: the SHA-256 of its bytes in lowercase hex.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest([u8; 32]);
 
@@ -48,7 +47,7 @@ impl fmt::Debug for Digest {
 
 /// The text is not 64 hex digits.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a module's digest is 64 hex digits")]
+#[error("a module digest must be 64 hex digits")]
 pub struct DigestError;
 
 impl FromStr for Digest {
@@ -69,7 +68,7 @@ impl FromStr for Digest {
     }
 }
 
-/// What kind of plugin a module is: the world of the interface that it was built for.
+/// The plugin kind: the WIT world that a module was built for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum World {
     Partitioner,
@@ -83,7 +82,7 @@ pub enum World {
 }
 
 impl World {
-    /// The name that the interface gives it.
+    /// The name of the WIT world.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -112,74 +111,77 @@ impl fmt::Display for World {
     }
 }
 
-/// What is known of a module once it has been looked at.
+/// Metadata of a validated module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModuleInfo {
     pub digest: Digest,
     pub size_bytes: u64,
     pub world: World,
-    /// The module's own words, its name and version among them.
+    /// The name, version and other details that the module declares.
     pub descriptor: Descriptor,
 }
 
-/// Why a module is refused, or makes no instance.
+/// An error loading or instantiating a module.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ModuleError {
     #[error("the module has {size} bytes, the limit is {limit}")]
     TooLarge { size: usize, limit: usize },
-    #[error("the file is no WebAssembly: it does not begin with \\0asm")]
+    #[error("the file is not WebAssembly: it does not start with \\0asm")]
     NotWasm,
-    #[error("the file is a core module; a component is needed (wasm-tools component new)")]
+    #[error("the file is a core module, not a component; convert it with `wasm-tools component new`")]
     CoreModule,
     #[error("the component does not compile: {0}")]
     Compile(String),
-    #[error("the component imports {0}; plugins get no WASI, build it without (for Rust: wasm32-unknown-unknown)")]
+    #[error(
+        "the component imports {0}, but plugins cannot use WASI; build it without WASI (for Rust, target \
+         wasm32-unknown-unknown)"
+    )]
     Wasi(String),
-    #[error("the component imports {0}, which plugins of this kind do not get")]
+    #[error("the component imports {0}, which is not available to this kind of plugin")]
     Import(String),
     #[error("the component lacks the export {0}")]
     MissingExport(String),
-    #[error("the component exports {0}, which belongs to no kind of plugin that can be run")]
+    #[error("the component exports {0}, which is not part of a supported plugin kind")]
     Export(String),
-    #[error("the component exports both {0} and {1}; a module is one kind of plugin")]
+    #[error("the component exports both {0} and {1}; a module must implement only one plugin kind")]
     Ambiguous(String, String),
-    #[error("the component does not fit the interface: {0}")]
+    #[error("the component does not match the plugin interface: {0}")]
     Interface(String),
-    #[error("the component could not describe itself: {0}")]
+    #[error("cannot read the component's descriptor: {0}")]
     Describe(String),
-    #[error("a {wanted} is needed, the module is a {got}")]
+    #[error("expected a {wanted}, but the module is a {got}")]
     Kind { wanted: &'static str, got: World },
-    #[error("the instance did not start: {0}")]
+    #[error("the plugin failed to start: {0}")]
     Start(String),
 }
 
-/// Bounds of one instance.
+/// Resource limits of one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceLimits {
     /// Linear memory.
     pub memory_bytes: usize,
-    /// Processor time of one call; what the machine spends on others does not count.
+    /// CPU time per call. Time used by other threads does not count.
     pub call_time: Duration,
 }
 
 impl InstanceLimits {
-    /// For plugins behind a partition.
+    /// Limits for processors.
     pub const PROCESSOR: InstanceLimits = InstanceLimits {
         memory_bytes: 64 << 20,
         call_time: Duration::from_millis(100),
     };
-    /// For plugins in the way of a client's request: partitioners, serdes, validators.
+    /// Limits for plugins on the request path: partitioners, serdes and validators.
     pub const REQUEST: InstanceLimits = InstanceLimits {
         memory_bytes: 64 << 20,
         call_time: Duration::from_millis(10),
     };
 }
 
-/// What one instance is told and where it reports to.
+/// The task, configuration, limits, log and metrics of an instance.
 #[derive(Clone, Debug)]
 pub struct InstanceSettings {
     pub task: Task,
-    /// Of the deployment; read by the plugin one name at a time.
+    /// The deployment's configuration. The plugin looks up values by name.
     pub config: Arc<BTreeMap<String, String>>,
     pub limits: InstanceLimits,
     /// Shared by the instances of a deployment.
@@ -190,11 +192,11 @@ pub struct InstanceSettings {
 
 /// Runs modules.
 pub trait Host: Send + Sync {
-    /// Looks at a module, compiles it if that was not done before, and lets it describe itself. This takes from
-    /// milliseconds to many seconds of processor time.
+    /// Validates a module, compiles it if needed and reads its descriptor. This takes from milliseconds to many seconds
+    /// of CPU time.
     ///
     /// # Errors
-    /// If the module is none that can be run.
+    /// If the module is invalid.
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError>;
 }
 

@@ -1,4 +1,4 @@
-//! Another key, another time: what a windowed processor may say of each row before windows are assigned (`keying`).
+//! Lets a processor set each row's key and event time before windows are assigned (`keying`).
 
 use bytes::Bytes;
 use model::Timestamp;
@@ -7,19 +7,19 @@ use crate::batch::Batch;
 use crate::columns::{self, ColumnsError};
 use crate::error::{Rejection, Trap};
 
-/// Gives rows the key they are grouped by, and their event time.
+/// Assigns each row a grouping key and an event time.
 pub trait Keying: Send {
     /// # Errors
-    /// If the plugin ends without an answer.
+    /// If the plugin traps or returns an invalid reply.
     fn assign(&mut self, rows: &Batch) -> Result<Keys, Trap>;
 }
 
 /// The columns of [`Keys`] before they have been checked.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct KeysColumns {
-    /// Two a row, or nothing: every row keeps its key.
+    /// Two entries per row, or empty to keep all keys.
     pub spans: Vec<u32>,
-    /// One a row, or nothing: every row keeps its timestamp.
+    /// One entry per row, or empty to keep all timestamps.
     pub timestamps: Vec<i64>,
     pub arena: Bytes,
     pub rejections: Vec<Rejection>,
@@ -33,7 +33,7 @@ pub struct Keys {
 
 impl Keys {
     /// # Errors
-    /// If the columns are not those of a batch of `rows` rows.
+    /// If the columns are invalid for a batch of `rows` rows.
     pub fn from_columns(columns: KeysColumns, rows: usize) -> Result<Self, ColumnsError> {
         columns::check_optional_length("spans", columns.spans.len(), 2 * rows)?;
         columns::check_optional_length("timestamps", columns.timestamps.len(), rows)?;
@@ -42,7 +42,7 @@ impl Keys {
         Ok(Keys { columns })
     }
 
-    /// `None` where the plugin keeps the row's own key, `Some(None)` where it says that the row has none.
+    /// `None` keeps the row's key. `Some(None)` means that the row has no key.
     #[must_use]
     pub fn key(&self, row: usize) -> Option<Option<Bytes>> {
         let kept = self.columns.spans.is_empty();
@@ -61,7 +61,7 @@ impl Keys {
     }
 }
 
-/// Every rejection names a row of the batch, and there are no more of them than windows could make.
+/// Checks the number of rejections and that each refers to a row in the batch.
 pub(crate) fn check_rejections(rejections: &[Rejection], rows: usize) -> Result<(), ColumnsError> {
     columns::check_limit("rejections", rejections.len(), columns::ROWS_MAX)?;
     for (index, rejection) in rejections.iter().enumerate() {

@@ -1,8 +1,8 @@
-//! What a plugin is to the rest of the house: one object-safe trait a plugin kind, and rows in columns over one arena.
+//! Plugin interfaces: one object-safe trait per plugin kind, and columnar batches of rows.
 //!
-//! The crate mirrors the component interface in `wit/`, so a WebAssembly component and a native double in [`builtin`] are
-//! told apart by nobody. A call takes many rows, never one. What comes back from a plugin is hostile until it has been
-//! checked here: [`batch`], [`output`] and the `check` methods of the replies are that check.
+//! The crate mirrors the component interface in `wit/`, so WebAssembly components and the native plugins in [`builtin`]
+//! are interchangeable. Every call handles a batch. Plugin replies are untrusted until [`batch`], [`output`] or their
+//! `check` methods have validated them.
 
 pub mod batch;
 pub mod builtin;

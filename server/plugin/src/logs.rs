@@ -1,7 +1,6 @@
-//! What the instances of one deployment have logged lately.
+//! The recent log entries of one deployment.
 //!
-//! A plugin may write as much as it likes: only so many bytes a second are kept, only so many in all, and what was left
-//! out is counted.
+//! The rate and total size are limited. Entries dropped by the rate limit are counted.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -11,17 +10,17 @@ use model::{PartitionIndex, Timestamp};
 
 use crate::error::shorten_to;
 
-/// Most bytes of text that are kept of one deployment.
+/// Maximum log bytes retained per deployment.
 pub const KEPT_BYTES_MAX: usize = 256 << 10;
-/// Most entries that are kept of one deployment.
+/// Maximum entries retained per deployment.
 pub const KEPT_ENTRIES_MAX: usize = 2_000;
-/// Bytes of text that one deployment may log in a second; an unused second is saved up, not more.
+/// Rate limit per deployment, with a burst of one second.
 pub const BYTES_PER_SECOND_MAX: usize = 64 << 10;
 /// Longest message, and longest name or value of a field, in bytes.
 pub const TEXT_BYTES_MAX: usize = 4 << 10;
-/// Most fields of one entry.
+/// Maximum fields per entry.
 pub const FIELDS_MAX: usize = 32;
-/// What an entry costs beside its text.
+/// Overhead per entry.
 const ENTRY_BYTES: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,10 +46,10 @@ impl fmt::Display for Level {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Counts the entries of the deployment since the program started, from 0, those that were left out too.
+    /// The zero-based sequence number within the deployment since the node started. Dropped entries leave gaps.
     pub sequence: u64,
     pub time: Timestamp,
-    /// Of the task that logged it.
+    /// The partition of the task that logged the entry.
     pub partition: PartitionIndex,
     pub level: Level,
     pub message: String,
@@ -67,16 +66,16 @@ impl LogEntry {
 /// The latest entries of one deployment.
 #[derive(Debug, Default)]
 pub struct Logs {
-    kept: Mutex<Kept>,
+    kept: Mutex<LogBuffer>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct LogBuffer {
     entries: VecDeque<LogEntry>,
     size_bytes: usize,
     next: u64,
     left_out: u64,
-    /// The time up to which the allowance has been given, and what is left of it.
+    /// The token bucket: last refill time and remaining bytes.
     allowance: Option<(Timestamp, usize)>,
 }
 
@@ -86,7 +85,7 @@ impl Logs {
         Logs::default()
     }
 
-    /// Takes an entry, or counts it as left out if too much was logged in the last second.
+    /// Adds an entry, or counts it as dropped if it exceeds the rate limit.
     pub fn push(
         &self,
         now: Timestamp,
@@ -132,19 +131,19 @@ impl Logs {
         kept.entries.range(skipped..).cloned().collect()
     }
 
-    /// How many entries were left out because too much was logged at once.
+    /// The number of entries dropped by the rate limit.
     #[must_use]
     pub fn left_out(&self) -> u64 {
         self.lock().left_out
     }
 
-    /// A thread that panicked while it held the lock left whole entries behind.
-    fn lock(&self) -> MutexGuard<'_, Kept> {
+    /// Ignores lock poisoning, because a panic cannot leave a partial update.
+    fn lock(&self) -> MutexGuard<'_, LogBuffer> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Kept {
+impl LogBuffer {
     fn allow(&mut self, now: Timestamp, size: usize) -> bool {
         let (since, left) = self.allowance.unwrap_or((now, BYTES_PER_SECOND_MAX));
         let waited_ms = usize::try_from(now.millis().saturating_sub(since.millis())).unwrap_or(0);

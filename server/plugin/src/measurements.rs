@@ -1,16 +1,16 @@
-//! What the instances of one deployment have measured: counters, gauges and summaries by name and labels.
+//! The counters, gauges and summaries of one deployment, by name and labels.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Most series of one deployment; what would be one more is left out.
+/// Maximum series per deployment. Further series are dropped.
 pub const SERIES_MAX: usize = 256;
 /// Longest name, label name or label value, in bytes.
 pub const NAME_BYTES_MAX: usize = 128;
-/// Most labels of a series.
+/// Maximum labels per series.
 pub const LABELS_MAX: usize = 8;
 
-/// Name and labels, the labels by name.
+/// A metric name and its sorted labels.
 pub type SeriesName = (String, Vec<(String, String)>);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -88,7 +88,7 @@ impl Measurements {
         }
     }
 
-    /// Each change is one step: a thread that panicked left nothing half done.
+    /// Ignores lock poisoning, because a panic cannot leave a partial update.
     fn lock(&self) -> MutexGuard<'_, BTreeMap<SeriesName, Measurement>> {
         self.series.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,6 +1,6 @@
-//! Rows that a plugin gives out during a call (`output` of the interface), checked as they come.
+//! Collects and validates the rows that a plugin emits (`output` in WIT).
 //!
-//! An [`Output`] belongs to one call: if the call fails, it is thrown away with everything in it.
+//! An [`Output`] belongs to one call and is discarded if the call fails.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use model::{PartitionIndex, Timestamp};
 
 use crate::columns::{self, ColumnsError, NULL, ROWS_MAX};
 
-/// Most bytes that one call may give out.
+/// Maximum bytes emitted per call.
 pub const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of headers in one call. A header uses memory even if its name and value are empty.
 const OUTPUT_HEADERS_MAX: usize = 1 << 20;
@@ -17,22 +17,22 @@ const OUTPUT_HEADERS_MAX: usize = 1 << 20;
 /// The columns of emitted rows before they have been checked.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RowsColumns {
-    /// Which output each row is for; nothing: all for the first.
+    /// The output index of each row. If empty, all rows go to the first output.
     pub outputs: Vec<u32>,
-    /// The partition of each row, −1 or nothing: by key.
+    /// The partition of each row. −1 or an empty column partitions by key.
     pub partitions: Vec<i32>,
-    /// The timestamp of each row; nothing: that of its origin.
+    /// The timestamp of each row. If empty, rows use their origin's timestamp.
     pub timestamps: Vec<i64>,
-    /// What each row was made from (an input row; for a window aggregator a firing), [`NULL`] for none.
+    /// The input row or firing that produced each row, or [`NULL`] for none.
     pub origins: Vec<u32>,
-    /// Key and value: 4 a row. Its length says how many rows there are.
+    /// Key and value spans, 4 entries per row. The length determines the row count.
     pub spans: Vec<u32>,
     pub header_index: Vec<u32>,
     pub header_spans: Vec<u32>,
     pub arena: Bytes,
 }
 
-/// What the rows of one call may refer to.
+/// Bounds for the indexes in emitted rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutputBounds {
     /// Number of outputs that the deployment has.
@@ -47,7 +47,7 @@ pub struct Header {
     pub value: Option<Bytes>,
 }
 
-/// One row given out. `None` for the timestamp means the origin's, for the partition the choice by key.
+/// An emitted row. By default it has its origin's timestamp and is partitioned by key.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct OutputRow {
     pub output: u32,
@@ -73,7 +73,7 @@ impl OutputRow {
     }
 }
 
-/// Where a plugin puts the rows of one call.
+/// Collects the rows emitted by one call.
 #[derive(Debug)]
 pub struct Output {
     bounds: OutputBounds,
@@ -117,10 +117,10 @@ impl Output {
         self.add(rows)
     }
 
-    /// Takes one row of a native plugin.
+    /// Adds one row.
     ///
     /// # Errors
-    /// If the row refers to an output or an origin that is not there, or the call has given out as much as it may.
+    /// If the row refers to an unknown output or origin, or the call exceeds its output limit.
     pub fn send(&mut self, row: OutputRow) -> Result<(), ColumnsError> {
         self.check_output(0, row.output)?;
         if let Some(origin) = row.origin {
@@ -139,7 +139,7 @@ impl Output {
         self.rows
     }
 
-    /// What has been given out so far, to be handed on; the same call may go on giving out from nothing.
+    /// Takes the rows emitted so far and leaves this output empty.
     #[must_use]
     pub fn take(&mut self) -> Output {
         std::mem::replace(self, Output::new(self.bounds))

@@ -6,29 +6,29 @@ use crate::batch::Batch;
 use crate::columns::{self, ColumnsError};
 use crate::error::Trap;
 
-/// The topic that rows are for.
+/// The destination topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     pub name: TopicName,
     /// How many partitions it has.
     pub partitions: u32,
-    /// Those that have no leader at the moment.
+    /// Partitions without a leader.
     pub offline: Vec<PartitionIndex>,
 }
 
 /// Chooses a partition for each row.
 pub trait Partitioner: Send {
-    /// One answer a row; `None` leaves the choice to the producer.
+    /// Returns one result per row. `None` leaves the choice to the producer.
     ///
     /// # Errors
-    /// If the plugin ends without a sound answer.
+    /// If the plugin traps or returns an invalid reply.
     fn partition(&mut self, topic: &Topic, rows: &Batch) -> Result<Vec<Option<PartitionIndex>>, Trap>;
 }
 
-/// Reads a guest's answer: one number a row, −1 for "no choice".
+/// Validates a guest's reply: one partition per row, or −1 for no choice.
 ///
 /// # Errors
-/// If there are not as many numbers as rows, or one is no partition of the topic.
+/// If the count is wrong or a partition does not exist.
 pub fn check_partitions(
     answer: &[i32],
     topic: &Topic,

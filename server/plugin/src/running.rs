@@ -1,7 +1,7 @@
-//! What a node's plugins are doing, as those see it who show and change it.
+//! A read-only view of a node's modules, processors and topic plugins.
 //!
-//! Who serves users holds a [`RunningPlugins`] and neither knows where modules are kept nor what a task is. Changes do not
-//! go this way: they are records of the topics in [`crate::deployment`], and show here once they have been followed.
+//! [`RunningPlugins`] hides module storage and task execution. Changes are written to the topics in
+//! [`crate::deployment`] and appear here once the node has applied them.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::host::{Digest, Module, ModuleError, ModuleInfo};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
 
-/// What is deployed under one name, and where its record lies.
+/// A named deployment and the time of its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deployed {
     pub name: ProcessorName,
@@ -22,37 +22,37 @@ pub struct Deployed {
     pub since: Timestamp,
 }
 
-/// What a task of a processor is doing.
+/// The phase of a processor task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TaskPhase {
-    /// It reads its state back from the changelog.
+    /// The task is restoring its state from the changelog.
     Restoring,
     Running,
     Paused,
-    /// Something that may pass keeps it from going on; it tries again by itself.
+    /// The task hit a transient error and retries automatically.
     BackingOff {
         reason: String,
     },
-    /// It goes on only when the processor is deployed or resumed anew.
+    /// The task restarts only when the processor is redeployed or resumed.
     Stopped {
         reason: String,
     },
 }
 
-/// One partition of a processor, where this node runs it.
+/// The status of one task on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskStatus {
     pub partition: PartitionIndex,
     pub broker: BrokerId,
     /// The next row of the input to read; `None` before the state is restored.
     pub position: Option<Offset>,
-    /// The end of the input as the task last saw it.
+    /// The last known end offset of the input partition.
     pub end_offset: Option<Offset>,
     /// The greatest event time seen; `None` before the first row.
     pub stream_time: Option<Timestamp>,
-    /// Rows behind the position.
+    /// Input rows processed.
     pub processed: u64,
-    /// How often a window refused a row because it had closed.
+    /// Late rows, counted once for each closed window that a row missed.
     pub late: u64,
     /// Rows without a key.
     pub null_keys: u64,
@@ -64,39 +64,39 @@ pub struct TaskStatus {
     pub is_rejecting: bool,
     /// The reason for the most recent rejection.
     pub last_rejection: Option<String>,
-    /// Since the task started.
+    /// Module calls since the task started.
     pub guest_calls: u64,
-    /// Since the task started.
+    /// Module calls that trapped since the task started.
     pub traps: u64,
     pub phase: TaskPhase,
 }
 
-/// A row of a processor's state.
+/// The status of a processor on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessorStatus {
     pub deployed: Deployed,
-    /// By partition.
+    /// The tasks, sorted by input partition.
     pub tasks: Vec<TaskStatus>,
 }
 
-/// How far the two topics have been followed: everything below has been taken in.
+/// The offsets below which the modules and deployments topics have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Followed {
     pub plugins: Offset,
     pub deployments: Offset,
 }
 
-/// Why a deployment is refused.
+/// The reason a deployment is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeploymentError {
-    #[error("there is no module {0}")]
+    #[error("module {0} does not exist")]
     UnknownModule(Digest),
     #[error(transparent)]
     Module(#[from] ModuleError),
     /// The name of the field, and what is wrong with it.
     #[error("`{field}`: {reason}")]
     Field { field: &'static str, reason: String },
-    /// What is deployed under the name keeps state that the new deployment could not go on from.
+    /// The processor's existing state is incompatible with the new deployment.
     #[error("{0}")]
     OrphansState(String),
 }
@@ -109,34 +109,32 @@ pub trait RunningPlugins: Send + Sync {
     /// How far this node has followed the topics of modules and deployments.
     fn followed(&self) -> Followed;
 
-    /// Whether both topics have been read to their ends since the node started, or are not there. Before that, what does
-    /// not show here may be there all the same.
+    /// Whether both topics have been read to the end since startup, or do not exist. Until then this view may be
+    /// incomplete.
     fn is_caught_up(&self) -> bool;
 
     /// Resolves when [`Self::followed`] or [`Self::is_caught_up`] may have changed since this call. To miss no change, call
     /// it before reading them.
     fn next_change(&self) -> NextChange;
 
-    /// Every module, by digest.
+    /// All modules, sorted by digest.
     fn modules(&self) -> Vec<ModuleInfo>;
 
     fn module(&self, digest: &Digest) -> Option<ModuleInfo>;
 
-    /// Makes a module ready to run, unless it is. Waits for the disk and may compile, so it belongs on a thread that may
-    /// wait.
+    /// Loads a module if needed. Call it on a blocking thread, because it reads the disk and may compile.
     ///
     /// # Errors
-    /// If there is no such module, or it cannot be run.
+    /// If the module does not exist or is invalid.
     fn load(&self, digest: &Digest) -> Result<Arc<dyn Module>, DeploymentError>;
 
-    /// Whether such a processor could run under this name, next to or after what is deployed there now. Waits as
-    /// [`RunningPlugins::load`] does.
+    /// Validates a deployment against the current ones. Blocks like [`RunningPlugins::load`].
     ///
     /// # Errors
-    /// If not.
+    /// If the processor cannot run under this name.
     fn check(&self, name: &ProcessorName, deployment: &Deployment) -> Result<(), DeploymentError>;
 
-    /// Every processor, by name.
+    /// All processors, sorted by name.
     fn processors(&self) -> Vec<Deployed>;
 
     fn processor(&self, name: &ProcessorName) -> Option<Deployed>;
@@ -150,9 +148,9 @@ pub trait RunningPlugins: Send + Sync {
     /// The plugins that are bound to a topic.
     fn topic_plugins(&self, topic: &TopicName) -> Option<Arc<TopicPlugins>>;
 
-    /// Whether a key is one that a processor's state has in its changelog.
+    /// Whether `key` is a valid changelog key.
     fn is_changelog_key(&self, key: &[u8]) -> bool;
 
-    /// What uses a module: processors and topics, in words.
+    /// Describes the processors and topics that use a module.
     fn users(&self, digest: &Digest) -> Vec<String>;
 }

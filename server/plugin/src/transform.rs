@@ -1,26 +1,26 @@
-//! Rows in, rows out, no state between them: filter, map, flat-map, route (`transforming`).
+//! Stateless transforms: filter, map, flat-map and route (`transforming`).
 
 use crate::batch::Batch;
 use crate::columns::{self, ColumnsError};
 use crate::error::CallError;
 use crate::output::{OutputBounds, OutputRow};
 
-/// What became of one row: the rows it turned into, or why it goes to the dead-letter topic.
+/// The output of one row, or the reason it goes to the dead-letter topic.
 pub type Transformed = Result<Vec<OutputRow>, String>;
 
-/// Turns each row into none, one or several.
+/// Maps each row to zero or more rows.
 pub trait Transform: Send {
-    /// One answer a row, in order. An output row's origin is the row that it came from, whatever it says itself.
+    /// Returns one result per row, in order. An output row's origin is always its input row.
     ///
     /// # Errors
-    /// If the plugin asks for a retry, gives up, or ends without a sound answer.
+    /// If the plugin fails, traps or returns an invalid reply.
     fn transform(&mut self, rows: &Batch) -> Result<Vec<Transformed>, CallError>;
 }
 
-/// One answer a row, each for outputs that are there.
+/// Checks that there is one result per row and that all outputs exist.
 ///
 /// # Errors
-/// If the answers do not fit the batch or the outputs.
+/// If either check fails.
 pub fn check_transformed(answers: &[Transformed], bounds: OutputBounds) -> Result<(), ColumnsError> {
     columns::check_length("records", answers.len(), bounds.origins as usize)?;
     for (row, outputs) in answers.iter().enumerate() {

@@ -1,14 +1,14 @@
-//! Refuses records before they are appended (`validation`); the producer sees which, and why (KIP-467).
+//! Validates records before they are appended (`validation`). The producer gets per-record errors (KIP-467).
 
 use crate::batch::Batch;
 use crate::columns::ColumnsError;
 use crate::error::{Rejection, Trap};
 use crate::keying;
 
-/// Says which rows may not enter a topic.
+/// Rejects rows that must not be appended to a topic.
 pub trait Validator: Send {
     /// # Errors
-    /// If the plugin ends without a sound answer.
+    /// If the plugin traps or returns an invalid reply.
     fn validate(&mut self, topic: &str, rows: &Batch) -> Result<Vec<Rejection>, Trap>;
 }
 

@@ -1,8 +1,8 @@
-//! Folds rows into windows (`aggregation`, with `keying` where the plugin has it).
+//! Aggregates rows in windows (`aggregation`, optionally with `keying`).
 //!
-//! The plugin is pure: the caller owns windows, accumulators and time, and calls [`WindowAggregator::accumulate`] with
-//! the rows of each pane (one window of one key) and the accumulator so far. What an accumulator's bytes mean is the
-//! plugin's business. [`WindowAggregator::fire`] turns accumulators into output rows.
+//! The plugin is stateless. The caller manages windows, accumulators and time, and passes each pane (one window of one
+//! key) to [`WindowAggregator::accumulate`] with its rows and current accumulator. Accumulators are opaque bytes.
+//! [`WindowAggregator::fire`] converts them to output rows.
 
 use bytes::Bytes;
 use model::Timestamp;
@@ -27,25 +27,24 @@ pub struct Pane {
     pub key: Bytes,
     /// `None`: the pane is new.
     pub accumulator: Option<Bytes>,
-    /// Indices into the batch, growing.
+    /// Ascending indexes into the batch.
     pub rows: Vec<u32>,
-    /// Answer with one accumulator a row of this pane, as it stands after that row, not with one for all of them.
+    /// If true, return the accumulator after each row instead of only the final one.
     pub each: bool,
 }
 
 impl Pane {
-    /// How many accumulators the answer has for this pane.
+    /// The number of accumulators expected for this pane.
     #[must_use]
     pub fn accumulators(&self) -> usize {
         if self.each { self.rows.len() } else { 1 }
     }
 }
 
-/// What came of [`WindowAggregator::accumulate`].
+/// The result of [`WindowAggregator::accumulate`].
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Accumulated {
-    /// The accumulators of each pane, in the order of the panes. At a rejected row of an `each` pane stands the
-    /// accumulator without it; its bytes are not looked at.
+    /// The accumulators in pane order. In an `each` pane, a rejected row still has an entry, which is ignored.
     pub accumulators: Vec<Bytes>,
     /// Rows that are left out of every accumulator.
     pub rejections: Vec<Rejection>,
@@ -53,7 +52,7 @@ pub struct Accumulated {
 
 impl Accumulated {
     /// # Errors
-    /// If there are not as many accumulators as the panes ask for, or a rejection names no row of the batch.
+    /// If the accumulator count is wrong or a rejection refers to a row outside the batch.
     pub fn check(&self, panes: &[Pane], rows: usize) -> Result<(), ColumnsError> {
         let expected = panes.iter().map(Pane::accumulators).sum();
         columns::check_length("accs", self.accumulators.len(), expected)?;
@@ -61,7 +60,7 @@ impl Accumulated {
     }
 }
 
-/// Why a window gives a result.
+/// The reason a window emits a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FiringReason {
     /// The window closed: this is its only and final result.
@@ -72,7 +71,7 @@ pub enum FiringReason {
     Late,
 }
 
-/// One result that is due.
+/// A request to emit one window's result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Firing {
     pub window: Window,
@@ -83,28 +82,28 @@ pub struct Firing {
     pub reason: FiringReason,
 }
 
-/// A windowed processor. Nothing of a call that fails is kept, so each may be made again with the same or fewer rows.
+/// A windowed processor. A failed call has no effect, so it can be retried with the same or fewer rows.
 pub trait WindowAggregator: Send {
-    /// The other door, for plugins that choose keys or event times themselves.
+    /// The keying interface, if the plugin assigns keys or event times.
     fn keying(&mut self) -> Option<&mut dyn Keying> {
         None
     }
 
     /// # Errors
-    /// If the plugin asks for a retry, gives up, or ends without a sound answer.
+    /// If the plugin fails, traps or returns an invalid reply.
     fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError>;
 
-    /// One accumulator a pair: what both together have seen.
+    /// Merges each pair of accumulators.
     ///
     /// # Errors
-    /// If the plugin ends without a sound answer.
+    /// If the plugin traps or returns an invalid reply.
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap>;
 
-    /// Gives out the results. A row's `origin` is the index of the firing it is the result of; a plugin that gives no
-    /// origins at all gives exactly one row a firing, in their order.
+    /// Emits results. A row's `origin` is the index of its firing. A plugin that sets no origins must emit exactly one
+    /// row per firing, in order.
     ///
     /// # Errors
-    /// If the plugin asks for a retry, gives up, or ends without a sound answer.
+    /// If the plugin fails, traps or returns an invalid reply.
     fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError>;
 }
 

@@ -1,15 +1,17 @@
-//! Prints requests whose length and count fields lie, for a test that sends them to a node.
+//! Prints requests with invalid length and count fields, for a test that sends them to a node.
 //!
-//!     hostile_fields TOPIC=ID...
+//! ```text
+//! hostile_fields TOPIC=ID...
+//! ```
 //!
-//! A line a request: code of the API, version, what it is, and the frame (without its own length) in hex. For each request
-//! of each version that the golden bytes hold, and for Produce requests with whole batches for the topics named, each
-//! field is replaced in turn by -1, 2³¹ - 1 and one more than what is left of its frame, batch or record. The rest stays
-//! as it is; a batch's checksum is that of its hostile bytes, so that they are looked at.
+//! Each line holds the API key, the version, a description and the frame in hex, without its length prefix. The inputs
+//! are all golden requests, and Produce requests with complete batches for the named topics. Each field is replaced in
+//! turn by -1, 2³¹ - 1 and one more than the bytes left in its frame, batch or record. Batch checksums are recomputed,
+//! so that the node parses the modified bytes.
 //!
-//! - Which fields there are is what [`Reader::trace`] and `batch` say: nothing is guessed from bytes.
-//! - Lines whose last word before the frame is `honest` hold a batch without a lie, which a node must take.
-#![expect(clippy::unwrap_used, reason = "a program of tests, with trusted input")]
+//! - Field positions come from [`Reader::trace`] and `batch`.
+//! - A description that ends in `honest` marks a valid batch, which the node must accept.
+#![expect(clippy::unwrap_used, reason = "test tool with trusted input")]
 
 use bytes::Bytes;
 use model::Uuid;
@@ -21,7 +23,7 @@ use protocol::{ApiKey, Reader, Request, Writer, header};
 mod batch;
 
 const GOLDEN: &str = include_str!("../golden/messages.txt");
-/// The golden requests that have something in their arrays.
+/// The golden request variants with non-empty arrays.
 const VARIANTS: [&str; 2] = ["full", "null"];
 const CORRELATION_ID: i32 = 1;
 
@@ -76,7 +78,7 @@ fn unhex(text: &str) -> Option<Bytes> {
         .collect()
 }
 
-/// The golden request with nothing in it that makes a node wait before it answers.
+/// Decodes a golden request and clears its wait time, so that the node responds immediately.
 fn tamed(api_key: ApiKey, version: i16, body: Bytes) -> Request {
     let mut request = Request::decode(api_key, version, &mut Reader::new(body)).unwrap();
     match &mut request {
@@ -95,7 +97,7 @@ fn framed(api_key: ApiKey, version: i16, request: &Request) -> Option<Bytes> {
     Some(writer.into_bytes())
 }
 
-/// A request for partition 0 that wants an answer.
+/// Builds a Produce request for partition 0 with acks=all.
 fn produce(topic: &str, id: Uuid, version: i16, records: Bytes) -> Request {
     let by_name = version < 13;
     let partition = PartitionProduceData {
@@ -117,7 +119,7 @@ fn produce(topic: &str, id: Uuid, version: i16, records: Bytes) -> Request {
     })
 }
 
-/// Each length of header and body, replaced by each lie.
+/// Replaces each length in the header and body with each invalid value.
 fn lies_in_frame(frame: &Bytes) -> Vec<(String, Vec<u8>)> {
     let mut reader = Reader::traced(frame.clone());
     let (api_key, header) = header::decode_request_header(&mut reader).unwrap();
@@ -138,13 +140,13 @@ fn lies_in_frame(frame: &Bytes) -> Vec<(String, Vec<u8>)> {
     found
 }
 
-/// What a length says instead of the truth, where `remaining` bytes follow it.
+/// The invalid values for a length field that is followed by `remaining` bytes.
 pub(crate) fn lies(remaining: usize) -> [(&'static str, i32); 3] {
     let beyond = i32::try_from(remaining).unwrap() + 1;
     [("-1", -1), ("2^31-1", i32::MAX), ("remaining+1", beyond)]
 }
 
-/// An int16 says the most that it can, and a varint without a sign has 2³² - 1 for -1.
+/// Encodes the value. An int16 saturates, and an unsigned varint uses 2³² - 1 for -1.
 fn written(field: &LengthField, lie: i32) -> Bytes {
     let mut writer = Writer::new();
     match field.encoding {

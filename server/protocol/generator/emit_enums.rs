@@ -1,4 +1,4 @@
-//! Enums over messages: the API keys, requests and responses, and the records of each log.
+//! Generates the enums of API keys, requests, responses and log records.
 
 use crate::generator::rust::Source;
 use crate::generator::schema::{Message, Versions};
@@ -7,12 +7,12 @@ use crate::generator::schema::{Message, Versions};
 pub(crate) struct MessageEnum<'m> {
     pub(crate) name: &'static str,
     pub(crate) doc: &'static str,
-    /// What tells the variants apart: its Rust type, and the method that gives it.
+    /// The Rust type of the discriminant. `key_name` is its accessor.
     pub(crate) key_type: &'static str,
     pub(crate) key_name: &'static str,
     /// The module that the messages' modules are in.
     pub(crate) module: &'static str,
-    /// Taken off the message's name for the variant's.
+    /// The suffix removed from a message name to form the variant name.
     pub(crate) suffix: &'static str,
     pub(crate) messages: Vec<&'m Message>,
 }
@@ -105,7 +105,7 @@ impl MessageEnum<'_> {
         let variant = message
             .name
             .strip_suffix(self.suffix)
-            .unwrap_or_else(|| panic!("{} is no {}", message.name, self.suffix));
+            .unwrap_or_else(|| panic!("{} does not end with {}", message.name, self.suffix));
         let module = crate::generator::names::snake_case(&message.name);
         let path = format!("{}::{module}::{}", self.module, message.name);
         let key = message.key.unwrap_or_else(|| panic!("{} has no key", message.name));

@@ -1,4 +1,4 @@
-//! The function that shows a struct as JSON, for log records only: as Apache Kafka's tools show them.
+//! Generates the function that formats a log record as JSON, in the format of Apache Kafka's tools.
 
 use crate::generator::emit_message::Context;
 use crate::generator::rust::{Source, When, identifier, is_set, when};
@@ -22,7 +22,7 @@ pub(crate) fn emit_json(out: &mut Source, context: &Context<'_>) {
             None => Some(own),
         };
         emit_field(out, field, when(versions, plain), None);
-        // A tagged field is there where it says anything.
+        // A tagged field is shown only if it differs from its default.
         if let Some(tagged) = field.tagged.and_then(|tagged| tagged.and(own)) {
             let set = is_set(field, context.is_nullable(field));
             emit_field(out, field, when(versions, Some(tagged)), Some(set));

@@ -1,4 +1,4 @@
-//! One message's module: its structs, their defaults, and the code that reads and writes them.
+//! Generates a message's module: structs, defaults, decoding and encoding.
 
 use crate::generator::emit_json::emit_json;
 use crate::generator::emit_read::emit_read;
@@ -7,7 +7,7 @@ use crate::generator::rust::{Source, default_value, identifier, type_name};
 use crate::generator::schema::{Field, Message, Versions};
 use crate::generator::structs::{Struct, Structs};
 
-/// What reading and writing a struct must know of the message around it.
+/// The message-level context needed to generate one struct.
 pub(crate) struct Context<'m> {
     pub(crate) structs: &'m Structs<'m>,
     pub(crate) one: &'m Struct<'m>,
@@ -37,7 +37,7 @@ impl Context<'_> {
             .is_some_and(|nullable| nullable.and(self.one.versions).is_some())
     }
 
-    /// The field's place in the message as a Rust string.
+    /// The field's path in the message, as a Rust string literal.
     pub(crate) fn path(&self, field: &Field) -> String {
         format!("\"{}.{}\"", self.one.path, field.name)
     }
@@ -80,7 +80,7 @@ pub(crate) fn emit_message(message: &Message) -> Option<String> {
     Some(out.text)
 }
 
-/// Whether it is a record of a log, or within one, rather than a message of the wire.
+/// Whether the message is a log record or part of one.
 fn is_of_a_log(message: &Message) -> bool {
     !["request", "response", "header"].contains(&message.kind.as_str())
 }

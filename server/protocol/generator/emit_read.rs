@@ -1,4 +1,4 @@
-//! The function that reads a struct.
+//! Generates the function that decodes a struct.
 
 use crate::generator::emit_message::Context;
 use crate::generator::rust::{Source, When, identifier, when};

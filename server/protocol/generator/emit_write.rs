@@ -1,4 +1,4 @@
-//! The function that writes a struct.
+//! Generates the function that encodes a struct.
 
 use crate::generator::emit_message::Context;
 use crate::generator::emit_read::emit_flexible;
@@ -28,7 +28,7 @@ pub(crate) fn emit_write(out: &mut Source, context: &Context<'_>) {
     out.line("}");
 }
 
-/// Refuses a field that is set but not in the version, unless it may be ignored.
+/// Generates a check that rejects a set field which the version lacks, unless it is ignorable.
 fn emit_check(out: &mut Source, context: &Context<'_>, field: &Field, own: Versions) {
     if field.ignorable {
         return;

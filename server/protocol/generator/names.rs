@@ -1,4 +1,4 @@
-//! Names: from the schemas' camel case to Rust's snake case.
+//! Converts schema names from camel case to snake case.
 
 /// `FetchRequest` becomes `fetch_request`, `KRaftVersion` becomes `kraft_version`, `TopicIDs` becomes `topic_ids`.
 pub(crate) fn snake_case(name: &str) -> String {

@@ -1,4 +1,4 @@
-//! Reads the notation of `schemas/`: facts of a message, one line a field, two spaces a level.
+//! Parses the files in `schemas/`. Each field has one line, indented by two spaces per level.
 //!
 //! ```text
 //! request FetchRequest key=1 versions=4-18 flexible=12+ listeners=broker,controller
@@ -8,15 +8,16 @@
 //! struct Shared 0+
 //!   Name string 0+ map-key
 //! ```
-//! A field under a field belongs to the struct that the upper one's type names; a `struct` is used by several fields.
-//! Versions are `N`, `N-M`, `N+` or `none`. Without `default` a field's default is its type's (zero, empty).
+//!
+//! A nested field belongs to the struct named by its parent's type. A `struct` is shared by several fields. Versions
+//! are `N`, `N-M`, `N+` or `none`. A field without `default` defaults to zero or empty.
 
 use crate::generator::schema::{CommonStruct, FIXED_TYPES, Field, Message, Type, Versions};
 
-/// The message in `text`.
+/// Parses one schema file.
 ///
 /// # Panics
-/// If it is not in the notation: the files are part of the source.
+/// On a syntax error. The schema files are part of the source.
 pub(crate) fn parse(text: &str) -> Message {
     let mut lines = text.lines().filter(|line| !line.trim().is_empty()).peekable();
     let head: Vec<&str> = lines.next().expect("a head line").split(' ').collect();

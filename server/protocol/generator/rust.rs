@@ -1,4 +1,4 @@
-//! Rust source as text: an indenting buffer, and names and conditions as Rust writes them.
+//! Helpers that generate Rust source: an indenting buffer, identifiers and version conditions.
 
 use crate::generator::names::snake_case;
 use crate::generator::schema::{Field, Type, Versions};
@@ -27,7 +27,7 @@ impl Source {
     }
 }
 
-/// When, among the versions at hand, something holds.
+/// The versions for which generated code applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum When {
     Always,
@@ -36,7 +36,7 @@ pub(crate) enum When {
     If(String),
 }
 
-/// When a version out of `among` is in `wanted`.
+/// The condition under which a version in `among` is also in `wanted`.
 pub(crate) fn when(among: Versions, wanted: Option<Versions>) -> When {
     let Some(both) = wanted.and_then(|wanted| among.and(wanted)) else {
         return When::Never;
@@ -106,7 +106,7 @@ fn number(rust: &str, text: &str) -> Option<String> {
         Some(hex) => i64::from_str_radix(hex, 16).expect("a hexadecimal default"),
         None => text
             .parse()
-            .unwrap_or_else(|_| panic!("a default that is no integer: {text}")),
+            .unwrap_or_else(|_| panic!("default is not an integer: {text}")),
     };
     (value != 0).then(|| value.to_string())
 }

@@ -36,7 +36,7 @@ pub(crate) struct Message {
     pub(crate) name: String,
     /// The API key, or the type of a log record.
     pub(crate) key: Option<i16>,
-    /// `None` for a message that no version has any more.
+    /// `None` if all versions were removed.
     pub(crate) versions: Option<Versions>,
     pub(crate) flexible: Option<Versions>,
     pub(crate) listeners: Vec<String>,
@@ -59,13 +59,13 @@ pub(crate) struct Field {
     pub(crate) tag: Option<u32>,
     pub(crate) tagged: Option<Versions>,
     pub(crate) nullable: Option<Versions>,
-    /// Set where the field's own lengths never are compact.
+    /// Whether the field never uses compact lengths.
     pub(crate) never_flexible: bool,
     pub(crate) default: Option<String>,
     pub(crate) ignorable: bool,
     /// The line of the notation, for the field's documentation.
     pub(crate) facts: String,
-    /// Those of the struct that the field defines.
+    /// The fields of the nested struct.
     pub(crate) fields: Vec<Field>,
 }
 

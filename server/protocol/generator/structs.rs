@@ -1,11 +1,11 @@
-//! The structs that a message consists of, and the least that each takes on the wire.
+//! Lists the structs of a message and computes their minimum encoded sizes.
 
 use crate::generator::schema::{Field, Message, Type, Versions};
 
 /// A struct to generate. The message itself is the first.
 pub(crate) struct Struct<'m> {
     pub(crate) name: &'m str,
-    /// Where in the message it is, for errors: `FetchRequest.Topics`.
+    /// The path shown in errors, such as `FetchRequest.Topics`.
     pub(crate) path: String,
     /// The versions in which it occurs.
     pub(crate) versions: Versions,
@@ -50,7 +50,7 @@ impl<'m> Structs<'m> {
         }
     }
 
-    /// No encoding of an element of this type is shorter; at least 1, so that a count is bounded by the bytes left.
+    /// The minimum encoded size of an element. It is at least 1, so that the remaining bytes bound any count.
     pub(crate) fn element_bytes_min(&self, kind: &Type) -> usize {
         let least = match kind {
             Type::Struct(name) => {

@@ -4,21 +4,21 @@ use std::ops::RangeInclusive;
 
 include!(concat!(env!("OUT_DIR"), "/api_keys.rs"));
 
-/// What the schemas say of an API.
+/// The properties of an API from its schemas.
 struct Facts {
     name: &'static str,
     first: i16,
     last: i16,
     last_is_stable: bool,
-    /// `i16::MAX` if none is.
+    /// `i16::MAX` if no version is flexible.
     request_first_flexible: i16,
-    /// `i16::MAX` if none is.
+    /// `i16::MAX` if no version is flexible.
     response_first_flexible: i16,
     broker: bool,
     controller: bool,
 }
 
-/// Who answers on a listener.
+/// The role that serves a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListenerKind {
     Broker,
@@ -26,7 +26,7 @@ pub enum ListenerKind {
 }
 
 impl ApiKey {
-    /// `None` for a code that no API has, or none any more (4 to 7).
+    /// Returns `None` for an unknown or removed (4 to 7) API key.
     #[must_use]
     pub fn from_code(code: i16) -> Option<ApiKey> {
         let at = ApiKey::ALL.binary_search_by_key(&code, |api_key| api_key.code()).ok()?;
@@ -51,7 +51,7 @@ impl ApiKey {
         facts.first..=facts.last
     }
 
-    /// The versions that are meant to be used: without the last one where that is not final yet.
+    /// The supported versions, excluding an unstable latest version.
     #[must_use]
     pub const fn stable_versions(self) -> RangeInclusive<i16> {
         let facts = self.facts();
@@ -68,15 +68,15 @@ impl ApiKey {
         version >= self.facts().request_first_flexible
     }
 
-    /// The version of the header before a request. It is also right for versions that do not exist yet, so that the
-    /// header of an ApiVersions request from the future can be read.
+    /// The request header version. It is also correct for future API versions, so that a newer ApiVersions request can
+    /// be read.
     #[must_use]
     pub const fn request_header_version(self, version: i16) -> i16 {
         if self.is_flexible(version) { 2 } else { 1 }
     }
 
-    /// The version of the header before a response. ApiVersions always has 0, because its reader does not yet know what
-    /// the other side speaks (KIP-511).
+    /// The response header version. ApiVersions always uses 0, because the client does not know the supported versions
+    /// yet (KIP-511).
     #[must_use]
     pub const fn response_header_version(self, version: i16) -> i16 {
         if matches!(self, ApiKey::ApiVersions) || version < self.facts().response_first_flexible {

@@ -1,4 +1,4 @@
-//! One door to all decoders, for tests that feed them arbitrary bytes.
+//! A single entry point to all decoders, for fuzz tests.
 
 use bytes::Bytes;
 
@@ -78,7 +78,7 @@ fn response(mut bytes: Bytes) -> bool {
 fn check_allocation(reader: &Reader) {
     assert!(
         reader.allocated() <= reader.allocation_limit(),
-        "a decoder went on beyond its limit"
+        "decoder exceeded its allocation limit"
     );
 }
 

@@ -1,12 +1,12 @@
-//! What can be wrong with bytes that are read, and with a message that is written.
+//! Decoding and encoding errors.
 
-/// Bytes that are not the message they were taken for.
+/// An error while decoding a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field} at byte {position}: {problem}")]
 pub struct DecodeError {
     /// Message and field, as `FetchRequest.Topics.Partitions.FetchOffset`.
     pub field: &'static str,
-    /// Where in the frame the field's bytes begin.
+    /// The field's byte position in the frame.
     pub position: usize,
     pub problem: DecodeProblem,
 }
@@ -20,15 +20,15 @@ pub enum DecodeProblem {
     NegativeLength(i64),
     #[error("length {length} is above the limit of {limit}")]
     TooLong { length: usize, limit: usize },
-    #[error("{count} elements cannot be in {remaining} bytes")]
+    #[error("{count} elements do not fit in {remaining} bytes")]
     CountBeyondEnd { count: usize, remaining: usize },
-    #[error("null where this version has no null")]
+    #[error("null is not allowed in this version")]
     Null,
     #[error("not UTF-8")]
     NotUtf8,
     #[error("varint longer than {0} bits")]
     VarintTooLong(u8),
-    #[error("tagged field {tag} ends {left} bytes before its size")]
+    #[error("tagged field {tag} is {left} bytes shorter than its declared size")]
     TaggedFieldTooShort { tag: u32, left: usize },
     #[error("version {0} does not exist")]
     UnknownVersion(i64),

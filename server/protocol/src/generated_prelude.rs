@@ -1,4 +1,4 @@
-//! What generated code refers to.
+//! The imports used by generated code.
 
 pub(crate) use std::ops::RangeInclusive;
 

@@ -1,20 +1,19 @@
-//! The headers before requests and responses.
+//! Request and response headers.
 
 use crate::messages::request_header::RequestHeader;
 use crate::messages::response_header::ResponseHeader;
 use crate::{ApiKey, DecodeError, EncodeError, Message, Reader, Writer};
 
-/// A request whose header cannot be read; all that can be done is to close the connection.
+/// An invalid request header. The connection must be closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    #[error("no API has the key {0}")]
+    #[error("unknown API key {0}")]
     UnknownApiKey(i16),
     #[error(transparent)]
     Decode(#[from] DecodeError),
 }
 
-/// Reads the header of a request. The version it names may be one that does not exist: the header can be read all the
-/// same, and for ApiVersions there is an answer to that (KIP-511).
+/// Decodes a request header. It accepts unknown API versions, so that ApiVersions can still get a response (KIP-511).
 pub fn decode_request_header(reader: &mut Reader) -> Result<(ApiKey, RequestHeader), HeaderError> {
     let (code, version) = reader.peek_i16_pair("RequestHeader")?;
     let api_key = ApiKey::from_code(code).ok_or(HeaderError::UnknownApiKey(code))?;

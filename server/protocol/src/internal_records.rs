@@ -1,4 +1,4 @@
-//! The records that Kafka's own logs and files are made of, as it writes them itself.
+//! The record formats of Kafka's internal logs and files.
 
 pub mod control;
 pub mod group_coordinator;

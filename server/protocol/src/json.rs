@@ -1,12 +1,12 @@
-//! Log records as JSON, as Apache Kafka's tools show them: fields in the schema's order under its names in camel case,
-//! bytes in base64, ids in their own form. For people and scripts; nothing is read back from it.
+//! Formats log records as JSON like Apache Kafka's tools: fields in schema order with camel case names, and bytes and
+//! ids in base64. The output is never parsed back.
 
 use bytes::Bytes;
 use model::Uuid;
 
 use crate::Text;
 
-/// What can be shown. `version` decides which fields there are.
+/// A value that can be formatted as JSON. `version` selects the fields.
 pub(crate) trait Json {
     fn json(&self, out: &mut String, version: i16);
 }

@@ -1,12 +1,12 @@
-//! The wire: Kafka's messages and log records, byte for byte as Apache Kafka 4.4.0 reads and writes them.
+//! Kafka's protocol messages and log records, encoded exactly as in Apache Kafka 4.4.0.
 //!
-//! The structs are generated at build time by `generator/` from the notation files in `schemas/`, one module a message;
-//! what is written by hand is the reading and writing of primitives, the headers and the frames of log records.
+//! `generator/` generates one module per message from `schemas/` at build time. Primitives, headers and log record
+//! frames are not generated.
 //!
 //! Invariants:
-//! - Decoding never panics, and allocates no more than [`Reader::allocation_limit`] says, whatever the bytes.
-//! - Record data is neither copied on the way in (it shares the frame) nor on the way out (it is a segment of its own).
-//! - A message read and written again in the same version gives the same bytes, unknown tagged fields included.
+//! - Decoding never panics and never allocates more than [`Reader::allocation_limit`].
+//! - Record data is not copied. Decoding shares the frame, and encoding emits a separate segment.
+//! - Decoding and encoding in the same version gives the original bytes, including unknown tagged fields.
 //!
 //! ```
 //! use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};

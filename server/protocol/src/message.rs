@@ -1,4 +1,4 @@
-//! What all messages have in common.
+//! The trait that all messages implement.
 
 use std::ops::RangeInclusive;
 
@@ -16,8 +16,8 @@ pub trait Message: Sized + Default {
     /// Reads one message; bytes may follow it ([`Reader::finish`] refuses them).
     fn decode(reader: &mut Reader, version: i16) -> Result<Self, DecodeError>;
 
-    /// Fields that `version` lacks are dropped if the schema calls them ignorable, and refused otherwise when they are
-    /// set. What was written before an error is undefined.
+    /// Encodes the message. A set field that `version` lacks is dropped if it is ignorable, and is an error otherwise.
+    /// After an error, the output is undefined.
     fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError>;
 
     #[must_use]

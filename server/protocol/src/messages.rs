@@ -1,5 +1,5 @@
-//! All messages of requests and responses, and the data that Kafka's clients exchange: one module each, named as the
-//! message in snake case, holding the message's struct and those within it.
+//! Requests, responses and the data that Kafka clients exchange. Each message has a module with its name in snake case,
+//! which holds its struct and nested structs.
 #![allow(clippy::all, unused_imports, unused_variables, unreachable_pub, reason = "generated")]
 
 include!(concat!(env!("OUT_DIR"), "/messages.rs"));

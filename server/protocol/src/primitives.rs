@@ -1,4 +1,4 @@
-//! Numbers of fixed width, ids and varints: the part of the wire that has no versions.
+//! The unversioned protocol primitives: fixed-width numbers, UUIDs and varints.
 
 use bytes::BufMut as _;
 use model::Uuid;
@@ -9,7 +9,7 @@ use crate::{DecodeError, Reader};
 pub(crate) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 /// The longest array that Kafka 4.4.0 reads.
 pub(crate) const ARRAY_LENGTH_MAX: usize = 1_000_000;
-/// The most tagged fields of one struct that Kafka 4.4.0 reads.
+/// Kafka 4.4.0's limit on the tagged fields of one struct.
 pub(crate) const TAGGED_FIELDS_MAX: usize = 10_000;
 
 /// A value whose size does not depend on version or content, and which therefore can be an array's element.

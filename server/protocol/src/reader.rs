@@ -1,7 +1,7 @@
-//! Reads a message out of a frame.
+//! Decodes a message from a frame.
 //!
-//! Every length is checked against the bytes that are left before anything is done with it, and what decoding allocates
-//! is counted: a frame of small hostile elements cannot grow to many times its size.
+//! Every length is checked against the remaining bytes before use. Allocations are counted and limited, so a frame with
+//! many small elements cannot exhaust memory.
 
 use bytes::Bytes;
 use model::Uuid;
@@ -13,9 +13,9 @@ use crate::{DecodeError, DecodeProblem, Text, UnknownTaggedFields};
 
 /// A message takes at most this much memory plus [`ALLOCATION_FACTOR`] times its frame.
 const ALLOCATION_BASE_BYTES: usize = 1 << 20;
-/// Honest messages stay below: names and ids are as large on the wire as in memory.
+/// Valid messages stay below this factor, because names and ids have the same size encoded and in memory.
 const ALLOCATION_FACTOR: usize = 16;
-/// What a shared string takes beside its characters.
+/// The memory overhead of a shared string.
 const TEXT_OVERHEAD_BYTES: usize = 16;
 /// Tag and size of an empty tagged field.
 const TAGGED_FIELD_BYTES_MIN: usize = 2;
@@ -71,14 +71,14 @@ impl Reader {
         self.end - self.position
     }
 
-    /// All that is left, as one shared slice; the reader is then at its end.
+    /// Consumes the remaining bytes and returns them as a shared slice.
     pub fn rest(&mut self) -> Bytes {
         let rest = self.bytes.slice(self.position..self.end);
         self.position = self.end;
         rest
     }
 
-    /// Refuses bytes behind the message. Log records must end here; for requests Kafka does not ask.
+    /// Rejects trailing bytes. Kafka requires this for log records, but not for requests.
     pub fn finish(&self, message: &'static str) -> Result<(), DecodeError> {
         match self.remaining() {
             0 => Ok(()),
@@ -114,7 +114,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Moves over `count` bytes and gives where they are.
+    /// Consumes `count` bytes and returns their range.
     fn take(&mut self, count: usize, field: &'static str) -> Result<std::ops::Range<usize>, DecodeError> {
         let remaining = self.remaining();
         if count > remaining {
@@ -297,7 +297,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Room for `count` elements, of which no more is reserved than the bytes left could fill.
+    /// Allocates a vector for `count` elements, reserving no more than the remaining bytes could fill.
     fn vec<T>(&mut self, count: usize, field: &'static str) -> Result<Vec<T>, DecodeError> {
         let element_bytes = size_of::<T>().max(1);
         self.allocate(count.saturating_mul(element_bytes), field)?;
@@ -349,7 +349,7 @@ impl Reader {
         Ok(Some(elements))
     }
 
-    /// Refuses the null of an array whose field or version has none.
+    /// Rejects a null array in a non-nullable field.
     pub(crate) fn present<T>(&self, value: Option<T>, field: &'static str) -> Result<T, DecodeError> {
         value.ok_or_else(|| self.error(field, DecodeProblem::Null))
     }
@@ -405,7 +405,7 @@ impl Reader {
         Ok(count)
     }
 
-    /// Enters the next tagged field: its tag, and where the reader ended before.
+    /// Enters the next tagged field. Returns its tag and the reader's previous end.
     pub(crate) fn enter_tag(&mut self, field: &'static str) -> Result<(u32, usize), DecodeError> {
         let tag = self.unsigned_varint(field)?;
         let size = self
@@ -447,7 +447,7 @@ impl Reader {
         Ok(())
     }
 
-    /// The tagged fields of a struct that knows none.
+    /// Reads the tagged fields of a struct whose schema defines none.
     pub(crate) fn unknown_tags(
         &mut self,
         unknown: &mut UnknownTaggedFields,

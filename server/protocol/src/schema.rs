@@ -1,8 +1,8 @@
-//! Where the lengths and counts of an encoded message are, for tests that put hostile values there.
+//! The positions of length and count fields in an encoded message, for tests that corrupt them.
 //!
-//! Decode with [`crate::Reader::traced`], then read [`crate::Reader::trace`]: it lists each length field in the order read.
+//! Decode with [`crate::Reader::traced`]. [`crate::Reader::trace`] then lists the length fields in order.
 
-/// What a length field counts.
+/// The kind of item that a length field describes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LengthKind {
     String,
@@ -28,7 +28,7 @@ pub enum LengthEncoding {
 /// A length or count within an encoded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LengthField {
-    /// Of the first byte, from the start of what the reader was given.
+    /// The position of the first byte in the reader's input.
     pub position: usize,
     /// Bytes that the length field itself takes.
     pub width: usize,

@@ -1,4 +1,4 @@
-//! Tagged fields (KIP-482): those that are known while they are written, and those that are not known at all.
+//! Encodes known tagged fields and preserves unknown ones (KIP-482).
 
 use bytes::Bytes;
 
@@ -37,12 +37,12 @@ impl UnknownTaggedFields {
             .map(|field| &field.value)
     }
 
-    /// Adds a field behind all others: what is read is kept as it was, and put in order when it is written.
+    /// Adds a field at the end. Fields keep their decoded order and are sorted when encoded.
     pub(crate) fn append(&mut self, tag: u32, value: Bytes) {
         self.0.get_or_insert_default().push(UnknownTaggedField { tag, value });
     }
 
-    /// Adds a field. The wire wants tags in ascending order, so a field goes behind those with tags up to its own.
+    /// Inserts a field in ascending tag order, as the protocol requires.
     pub fn push(&mut self, tag: u32, value: Bytes) {
         let fields = self.0.get_or_insert_default();
         let at = fields.partition_point(|field| field.tag <= tag);
@@ -60,7 +60,7 @@ impl TaggedFields {
         TaggedFields { fields: Vec::new() }
     }
 
-    /// The place to write the value of `tag` to.
+    /// Returns the writer for the value of `tag`.
     pub(crate) fn field(&mut self, tag: u32) -> &mut Writer {
         self.fields.push((tag, Writer::new()));
         &mut self.fields.last_mut().expect("pushed above").1

@@ -1,4 +1,4 @@
-//! All messages at once: against Kafka's bytes, against their own notation, and against hostile bytes.
+//! Tests all messages against Kafka's encoding, their schemas and malformed input.
 
 mod corpus;
 mod golden;

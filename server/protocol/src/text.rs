@@ -1,4 +1,4 @@
-//! A string of the wire.
+//! The string type of protocol messages.
 
 use std::borrow::{Borrow, Cow};
 use std::fmt;
@@ -23,7 +23,7 @@ impl Text {
     }
 }
 
-/// As `str`, which [`Borrow`] demands.
+/// Hashes like `str`, as [`Borrow`] requires.
 impl Hash for Text {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.as_str().hash(state);

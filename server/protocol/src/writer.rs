@@ -7,14 +7,14 @@ use crate::{EncodeError, Text};
 
 /// Byte fields from this size on are segments of their own; below, a copy costs less than another segment.
 const SEGMENT_BYTES_MIN: usize = 4096;
-/// The longest length that the wire can hold: compact lengths are one more, and read by Kafka as an int32.
+/// The maximum encodable length. A compact length is stored plus one, and Kafka reads it as an int32.
 const LENGTH_MAX: usize = i32::MAX as usize - 1;
 
-/// What has been written so far.
+/// The output buffer for encoded messages.
 #[derive(Default)]
 pub struct Writer {
     buffer: Vec<u8>,
-    /// Segments from elsewhere, each with the place in `buffer` before which it stands.
+    /// Shared segments, each with its insertion position in `buffer`.
     inserted: Vec<(usize, Bytes)>,
     inserted_bytes: usize,
 }
@@ -81,7 +81,7 @@ impl Writer {
         whole.into()
     }
 
-    /// Bytes without a length before them.
+    /// Writes bytes without a length prefix.
     pub fn raw(&mut self, bytes: &Bytes) {
         if bytes.len() < SEGMENT_BYTES_MIN {
             self.buffer.extend_from_slice(bytes);
@@ -115,7 +115,7 @@ impl Writer {
         &mut self.buffer
     }
 
-    /// All that `other` has written, behind what `self` has.
+    /// Appends the contents of `other`.
     pub(crate) fn append(&mut self, other: Writer) {
         let offset = self.buffer.len();
         self.buffer.extend_from_slice(&other.buffer);

@@ -1,11 +1,12 @@
-//! The task that owns the node: takes operations as they come, syncs what they appended together, answers what is synced.
+//! The task that owns the quorum node. It processes operations in arrival order, syncs their records together and
+//! responds once they are synced.
 //!
 //! ```text
 //!  operations ──▶ decide, append ──▶ decide, append ──▶ …
-//!                       └── sync (on a thread that may block) ──▶ answer all it covers, publish their images
+//!                       └── sync (on the blocking pool) ──▶ publish images, respond to the synced operations
 //! ```
 //!
-//! While a sync runs, further operations are decided and appended; the next sync covers them all.
+//! More operations are processed while a sync runs. The next sync covers all of them.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -27,13 +28,13 @@ use crate::metadata_log::WrittenSnapshot;
 use crate::node::{Moment, Node, NodeError, NodeOptions, disk_refused};
 use crate::snapshot_file::SnapshotError;
 
-/// Operations that wait to be decided; more make their senders wait.
+/// The maximum number of queued operations. Further senders wait.
 const COMMANDS_MAX: usize = 1024;
-/// Operations decided before the sync is looked at again.
+/// The maximum number of operations processed before the sync is polled again.
 const COMMANDS_PER_ROUND: usize = 256;
-/// Operations that wait for their commit; with more, none is taken on.
+/// The maximum number of operations awaiting their commit. At this limit no more are accepted.
 const WAITING_MAX: usize = 8192;
-/// How often the node is told the time.
+/// The interval of the node's timer ticks.
 const TICK: Duration = Duration::from_millis(100);
 
 /// A running node of the quorum.
@@ -42,11 +43,11 @@ pub struct Quorum {
     task: JoinHandle<Result<(), NodeError>>,
 }
 
-/// Opens the node on this thread, which may take as long as reading the metadata log does, and starts its task. When this
-/// returns the node leads and its first image is committed.
+/// Opens the node and starts its task. Blocks while the metadata log is read. On return, the node is the leader and its
+/// first image is committed.
 ///
 /// # Errors
-/// If the log cannot be read or written, or the voter set is not this node alone.
+/// If the log cannot be read or written, or this node is not the only voter.
 pub fn start<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Result<Quorum, NodeError> {
     let clock = Clock(Instant::now());
     let (node_id, cluster_id) = (
@@ -93,7 +94,7 @@ impl Quorum {
         }
     }
 
-    /// Stops the node in good order. Operations that still wait are refused.
+    /// Stops the node cleanly. Operations that are still queued fail.
     ///
     /// # Errors
     /// If the log could not be closed.
@@ -116,7 +117,7 @@ impl Clock {
     }
 }
 
-/// The operating system's.
+/// Entropy from the operating system.
 struct SystemEntropy;
 
 impl Entropy for SystemEntropy {
@@ -125,11 +126,11 @@ impl Entropy for SystemEntropy {
     }
 }
 
-/// An answer that waits for its commit.
+/// A response that waits for its commit.
 struct Waiting {
     after: Offset,
     response: Response,
-    /// What is answered instead if the disk does not take it.
+    /// The response to send instead if the write fails.
     refused_by_disk: Option<Response>,
     answer: oneshot::Sender<Result<Response, ControllerError>>,
 }
@@ -151,7 +152,7 @@ impl<D: Disk> Driver<D> {
         let ended = self.serve(&mut commands).await;
         self.publisher.end();
         ended?;
-        // A sync or snapshot that is running still writes to the log's folder.
+        // A running sync or snapshot still writes to the log's directory.
         if let Some(sync) = self.sync.take() {
             let done = sync.await.map_err(|_| NodeError::Panicked)?;
             self.node.synced(done, self.clock.now())?;
@@ -188,7 +189,7 @@ impl<D: Disk> Driver<D> {
                     self.snapshot = None;
                     let written = self.node.snapshot_done(done?, self.clock.now());
                     for answer in self.snapshot_answers.drain(..) {
-                        // Whoever asked may have gone.
+                        // The caller may have stopped waiting.
                         let _gone = answer.send(written);
                     }
                 }
@@ -218,7 +219,7 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    /// False when the node is to stop.
+    /// Handles a command. Returns false if the node must stop.
     fn take_on(&mut self, command: Command) -> Result<bool, NodeError> {
         match command {
             Command::Stop => return Ok(false),
@@ -242,7 +243,7 @@ impl<D: Disk> Driver<D> {
                 }),
                 Err(refusal) => {
                     let response = refused(&request, &refusal).ok_or(ControllerError::NotServed);
-                    // Whoever asked may have gone.
+                    // The caller may have stopped waiting.
                     let _gone = answer.send(response);
                 }
             },
@@ -250,7 +251,8 @@ impl<D: Disk> Driver<D> {
         Ok(true)
     }
 
-    /// Answers and publishes what the last sync covered, images first: who is answered finds what was said.
+    /// Publishes the committed images, then sends the responses. In this order, a caller sees its change once it has
+    /// the response.
     fn answer_committed(&mut self) {
         for (delta, image) in self.node.take_committed() {
             self.publisher.publish(&delta, image);
@@ -277,7 +279,7 @@ impl<D: Disk> Driver<D> {
     }
 }
 
-/// The outcome of a running job; for ever pending without one.
+/// Waits for the result of a running job. Never resolves if there is none.
 async fn ended<T>(running: &mut Running<T>) -> Result<T, NodeError> {
     match running {
         Some(job) => job.await.map_err(|_| NodeError::Panicked),

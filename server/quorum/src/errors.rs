@@ -1,4 +1,4 @@
-//! A refused operation as the response of its API.
+//! Builds the error response of each controller API.
 
 use metadata::Refusal;
 use model::ErrorCode;
@@ -18,7 +18,7 @@ use protocol::messages::incremental_alter_configs_response::{
 use protocol::messages::list_partition_reassignments_response::ListPartitionReassignmentsResponse;
 use protocol::{Request, Response, Text};
 
-/// The response that refuses all of `request`; `None` for an API that the controller does not decide.
+/// Returns a response that fails all of `request`, or `None` if the controller does not handle the API.
 pub(crate) fn refused(request: &Request, refusal: &Refusal) -> Option<Response> {
     let code = refusal.code.code();
     let message = || refusal.message.as_deref().map(Text::from);
@@ -133,7 +133,7 @@ pub(crate) fn refused(request: &Request, refusal: &Refusal) -> Option<Response> 
     })
 }
 
-/// What is told to those who wait when the controller stops.
+/// The error for requests that are pending when the controller stops.
 pub(crate) fn stopping() -> Refusal {
     Refusal {
         code: ErrorCode::NotController,

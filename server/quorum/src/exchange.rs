@@ -1,18 +1,19 @@
-//! A stopped node's directory changes hands, from Apache Kafka to us or back: what `log import` and `log export` do.
+//! Migrates a stopped node's log directory between Apache Kafka and Millstream. Implements `log import` and
+//! `log export`.
 //!
 //! ```text
 //!  source (read, locked)                    target
 //!  partitions, checkpoints ───── copied ──▶ the same files
-//!  __cluster_metadata-0 ─ read ─▶ plan ───▶ one snapshot at the log's end, this node its one voter; quorum-state
+//!  __cluster_metadata-0 ─ read ─▶ plan ───▶ one snapshot at the log end, this node as the only voter; quorum-state
 //!                                  │
-//!                                  └──────▶ notices: what is kept and has no effect there
+//!                                  └──────▶ notices: data that is kept but has no effect in the target
 //! ```
 //!
-//! - Nothing is written before the plan stands, and the plan is a function of what was read.
-//! - The metadata is handed over as what it says, not as the bytes that say it: whatever is in the target was read and
-//!   understood here (docs/decisions/0013).
-//! - The node keeps its id, its cluster and its directory's id; topics keep their ids, partitions their epochs, and the
-//!   next epochs are above all that were.
+//! - Nothing is written until the plan is complete. The plan depends only on the data that was read.
+//! - The metadata is decoded and re-encoded, not copied, so the target holds only records that this version understands
+//!   (docs/decisions/0013).
+//! - The node id, cluster id, directory id, topic ids and partition epochs are preserved. New epochs are higher than
+//!   all earlier ones.
 
 mod groups;
 mod notice;
@@ -38,57 +39,57 @@ pub use notice::Notice;
 pub use plan::{Plan, Refusal, Source, plan};
 pub use source::SourceMetadata;
 
-/// Below the target: the log directory.
+/// The name of the log directory within the target.
 pub const LOG_FOLDER: &str = "log";
 
-/// What the metadata of older releases began with; the log has it, too.
+/// The initial metadata of older Kafka releases. The log holds the same records.
 const BOOTSTRAP_CHECKPOINT: &str = "bootstrap.checkpoint";
 
-/// Who takes over.
+/// The direction of a migration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Direction {
-    /// We, from Kafka or from another node of ours.
+    /// To Millstream, from Kafka or another Millstream node.
     Import,
-    /// Kafka, from us.
+    /// From Millstream to Kafka.
     Export,
 }
 
-/// What is to be taken over.
+/// The source and direction of a migration.
 #[derive(Clone, Debug)]
 pub struct Request {
     /// A log directory.
     pub source: PathBuf,
-    /// The log directory with the metadata log, if it is another one.
+    /// The directory of the metadata log, if it differs from `source`.
     pub metadata_directory: Option<PathBuf>,
     pub direction: Direction,
 }
 
-/// Why it is not.
+/// The reason why a migration failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ExchangeError {
     #[error(transparent)]
     Properties(#[from] MetaPropertiesError),
     #[error(transparent)]
     Transfer(#[from] TransferError),
-    #[error("{} has no metadata log: name the directory that has it (metadata.log.dir) with --metadata-dir", .0.display())]
+    #[error("{} has no metadata log: pass the metadata.log.dir directory with --metadata-dir", .0.display())]
     NoMetadataLog(PathBuf),
-    #[error("the metadata log of {}", .path.display())]
+    #[error("cannot read the metadata log of {}", .path.display())]
     Metadata {
         path: PathBuf,
         #[source]
         error: MetadataLogError,
     },
-    #[error("{} cannot be taken over", .path.display())]
+    #[error("{} cannot be migrated", .path.display())]
     Refused {
         path: PathBuf,
         #[source]
         refusal: Refusal,
     },
-    #[error("{} lies within {}, or the other way round", .target.display(), .source_directory.display())]
+    #[error("target {} and source {} must not contain each other", .target.display(), .source_directory.display())]
     Within { target: PathBuf, source_directory: PathBuf },
-    #[error("writing the metadata")]
+    #[error("cannot write the metadata")]
     Snapshot(#[from] SnapshotError),
-    #[error("using {}", .path.display())]
+    #[error("cannot access {}", .path.display())]
     Io {
         path: PathBuf,
         #[source]
@@ -96,7 +97,7 @@ pub enum ExchangeError {
     },
 }
 
-/// A source that was looked at and can be taken over. No node starts on it meanwhile.
+/// A validated source that can be migrated. It stays locked, so that no node starts on it.
 pub struct Exchange<D: Disk> {
     disk: D,
     _locks: Vec<SourceLock<D::File>>,
@@ -105,18 +106,18 @@ pub struct Exchange<D: Disk> {
     plan: Plan,
 }
 
-/// A file that is put beside the log directory.
+/// A file to write next to the log directory.
 #[derive(Clone, Debug)]
-pub struct Beside<'a> {
+pub struct ExtraFile<'a> {
     pub name: &'a str,
     pub text: &'a str,
 }
 
 impl<D: Disk> Exchange<D> {
-    /// Locks and reads a source, and decides.
+    /// Locks and reads a source and plans its migration.
     ///
     /// # Errors
-    /// If a node runs there, or it cannot be taken over; nothing has been changed then.
+    /// If a node is running on the source, or it cannot be migrated. Nothing is changed in that case.
     pub fn examine(disk: D, request: &Request) -> Result<Self, ExchangeError> {
         let source = &request.source;
         let metadata_directory = request.metadata_directory.as_ref().unwrap_or(source);
@@ -132,7 +133,8 @@ impl<D: Disk> Exchange<D> {
             refusal,
         };
         if !inventory.clean && !inventory.partitions.is_empty() {
-            // Whatever else is wrong may be so for this reason; a controller alone leaves no mark.
+            // Report this first, because it may cause other errors. A controller-only node writes no clean shutdown
+            // marker.
             return Err(refused(Refusal::NotClean));
         }
         let metadata = source::read(&disk, metadata_directory).map_err(|error| match error {
@@ -165,22 +167,22 @@ impl<D: Disk> Exchange<D> {
         &self.plan
     }
 
-    /// Bytes of the files that will be taken along.
+    /// Returns the total size of the files to migrate.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         let files = self.inventory.partitions.iter().flat_map(|partition| &partition.files);
         files.map(|file| file.size_bytes).sum()
     }
 
-    /// Makes `target/log`, which must not be there, nor anything else in `target`. Paths are absolute.
+    /// Creates `target/log`. `target` must be empty or missing. Paths must be absolute.
     ///
     /// # Errors
-    /// If something is there, or the disk fails: then there is no `target/log`, and a later attempt begins anew.
+    /// If `target` is not empty, or the disk fails. `target/log` is then not created, and a later attempt starts over.
     pub fn carry_out(
         self,
         target: &Path,
         options: CopyOptions,
-        beside: &[Beside<'_>],
+        beside: &[ExtraFile<'_>],
         now: Timestamp,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Tally, ExchangeError> {
@@ -214,7 +216,7 @@ impl<D: Disk> Exchange<D> {
         Ok(tally)
     }
 
-    /// The folder of the metadata log, with a snapshot and an empty log behind it.
+    /// Writes the metadata log directory with a snapshot and an empty log.
     fn write_metadata(&self, log_directory: &Path, now: Timestamp) -> Result<(), ExchangeError> {
         let directory = metadata_directory(log_directory);
         let io = |error| ExchangeError::Io {

@@ -1,7 +1,7 @@
-//! Formatting: gives log directories their identity and a controller its first checkpoint, as Kafka's `storage format
-//! --standalone` does (KIP-853).
+//! Formats log directories and writes the controller's bootstrap checkpoint, like Kafka's `storage format --standalone`
+//! (KIP-853).
 //!
-//! The checkpoint is written before the identity of its directory, so a directory that says whose it is has everything.
+//! The checkpoint is written before `meta.properties`, so a directory that has that file is completely formatted.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,21 +16,20 @@ use storage::log_directory::{self, DirectoryError, MetaProperties};
 use crate::metadata_log::metadata_directory;
 use crate::snapshot_file::{self, Frame, SnapshotError};
 
-/// What to format.
+/// The directories to format and the identity to give them.
 #[derive(Clone, Debug)]
 pub struct FormatRequest<'a> {
     pub cluster_id: &'a str,
     pub node_id: BrokerId,
-    /// All log directories, the metadata directory among them.
+    /// All log directories, including the metadata directory.
     pub log_directories: &'a [PathBuf],
     pub metadata_directory: &'a Path,
-    /// Where the controller listens, by listener name: its node becomes the one voter. `None` for a node that is only a
-    /// broker.
+    /// The controller's endpoints by listener name. This node becomes the only voter. `None` for a broker-only node.
     pub controller_endpoints: Option<Vec<VoterEndpoint>>,
     pub now: Timestamp,
 }
 
-/// What was made.
+/// The result of formatting.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Formatted {
     /// The ids given to the log directories, in their order.
@@ -40,17 +39,17 @@ pub struct Formatted {
 /// Why a node cannot be formatted.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    #[error("the metadata directory {0} is none of the log directories")]
+    #[error("the metadata directory {0} is not one of the log directories")]
     NotALogDirectory(PathBuf),
-    #[error("directory {0} has been formatted before")]
+    #[error("directory {0} is already formatted")]
     AlreadyFormatted(PathBuf),
-    #[error("a controller needs an endpoint to be reached at")]
+    #[error("a controller needs at least one endpoint")]
     NoEndpoint,
     #[error(transparent)]
     Directory(#[from] DirectoryError),
-    #[error("writing the first checkpoint")]
+    #[error("cannot write the bootstrap checkpoint")]
     Snapshot(#[from] SnapshotError),
-    #[error("formatting {path}")]
+    #[error("cannot format {path}")]
     Io {
         path: PathBuf,
         #[source]
@@ -58,10 +57,10 @@ pub enum FormatError {
     },
 }
 
-/// Formats all directories of a node. None may have been formatted before.
+/// Formats all directories of a node.
 ///
 /// # Errors
-/// If one has, or the disk fails.
+/// If any directory is already formatted, or the disk fails.
 pub fn format<D: Disk>(
     disk: &D,
     request: &FormatRequest<'_>,

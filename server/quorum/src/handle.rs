@@ -1,4 +1,4 @@
-//! The way to the controller from within its process: for the broker of a combined node, and for the listener.
+//! The in-process handle to the controller, used by the controller listener and by the broker of a combined node.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use crate::image_publisher::{ImageStream, Publisher};
 /// Why there is no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ControllerError {
-    #[error("the controller does not serve this API")]
+    #[error("the controller does not support this API")]
     NotServed,
     #[error("the controller has stopped")]
     Stopped,
 }
 
-/// What the driver is asked for.
+/// A command for the driver task.
 pub(crate) enum Command {
     Call {
         request: Box<Request>,
@@ -44,11 +44,11 @@ pub struct ControllerHandle {
 }
 
 impl ControllerHandle {
-    /// Has the request decided. The response comes when what it says is on the disk of a majority; a refusal is in the
-    /// response's error codes.
+    /// Submits a request. Returns once its records are durable on a majority of the voters. A rejection is reported in
+    /// the response's error codes.
     ///
     /// # Errors
-    /// If the controller has no such operation, or stops before it is committed: then it may or may not be.
+    /// If the controller does not support the API, or stops before the commit. After a stop, the outcome is unknown.
     pub async fn call(&self, request: impl Into<Request>, version: i16) -> Result<Response, ControllerError> {
         let (answer, response) = oneshot::channel();
         let command = Command::Call {
@@ -63,7 +63,7 @@ impl ControllerHandle {
         response.await.map_err(|_| ControllerError::Stopped)?
     }
 
-    /// Everything that is committed, first all at once, then change by change.
+    /// Subscribes to the committed metadata: first the full image, then each change.
     #[must_use]
     pub fn subscribe(&self) -> ImageStream {
         self.publisher.subscribe()
@@ -92,7 +92,7 @@ impl ControllerHandle {
         self.node_id
     }
 
-    /// The finalized level of `kraft.version`, which is in no image.
+    /// The finalized level of `kraft.version`, which is not part of the image.
     #[must_use]
     pub fn kraft_version(&self) -> i16 {
         self.kraft_version
@@ -103,7 +103,7 @@ impl ControllerHandle {
         &self.cluster_id
     }
 
-    /// The response to one who asks a controller that is about to stop.
+    /// Returns the error response for a request to a stopping controller.
     pub(crate) fn refused_by_stopping(request: &Request) -> Option<Response> {
         crate::errors::refused(request, &stopping())
     }

@@ -1,7 +1,7 @@
-//! The controller's listener: which APIs it serves, and who answers them.
+//! The APIs of the controller listener and their handlers.
 //!
-//! What the controller decides goes to it as it is; the few others are a file each. The raft APIs between voters are not
-//! served, since there is one voter.
+//! Controller operations are passed to the controller unchanged. Each other API has its own file. The Raft APIs between
+//! voters are not supported, because there is only one voter.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub(crate) mod api_versions;
 pub(crate) mod describe_cluster;
 pub(crate) mod describe_quorum;
 
-/// What the controller decides, in Kafka's versions, by ascending key.
+/// The controller operations, with the same versions as in Kafka.
 const DECIDED: [(ApiKey, RangeInclusive<i16>); 12] = [
     (ApiKey::CreateTopics, 2..=7),
     (ApiKey::DeleteTopics, 1..=6),
@@ -31,7 +31,7 @@ const DECIDED: [(ApiKey, RangeInclusive<i16>); 12] = [
     (ApiKey::AssignReplicasToDirs, 0..=0),
 ];
 
-/// The controller as connections of its listener see it.
+/// Dispatches the requests of the controller listener.
 pub struct ControllerDispatch {
     handle: ControllerHandle,
     versions: Vec<ApiVersionRange>,

@@ -1,14 +1,14 @@
-//! Committed images on their way to the brokers of this process, in order and bounded.
+//! Delivers committed metadata images to the brokers in this process, in order and with bounded memory.
 //!
-//! Each subscriber has one slot. When it takes longer than the next commit, what it has not seen becomes one larger
-//! delta: it never misses a change, it holds nobody up, and nothing queues.
+//! Each subscriber has one slot. If a subscriber falls behind, its unseen changes are merged into one delta. It never
+//! misses a change or blocks the publisher, and no queue grows.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use metadata::{Delta, Image};
 use tokio::sync::{Notify, watch};
 
-/// What changed, and what it led to.
+/// A metadata delta and the resulting image.
 #[derive(Clone, Debug)]
 pub struct Published {
     pub delta: Arc<Delta>,
@@ -33,13 +33,13 @@ impl Slot {
     }
 }
 
-/// The receiving end. The first image comes as the delta from nothing.
+/// The receiving end. The first delta contains the whole image.
 pub struct ImageStream {
     slot: Arc<Slot>,
 }
 
 impl ImageStream {
-    /// The next change; `None` once the controller has stopped and everything was taken.
+    /// Returns the next change, or `None` once the controller has stopped and all changes were received.
     pub async fn next(&mut self) -> Option<Published> {
         loop {
             let arrived = self.slot.arrived.notified();
@@ -60,7 +60,7 @@ impl ImageStream {
     }
 }
 
-/// The sending end, shared by the driver and those who hand out subscriptions.
+/// The sending end, shared by the driver and the controller handles.
 #[derive(Clone)]
 pub(crate) struct Publisher {
     shared: Arc<Mutex<Shared>>,
@@ -116,7 +116,7 @@ impl Publisher {
     pub(crate) fn publish(&self, delta: &Delta, image: Arc<Image>) {
         let mut shared = self.lock();
         let is_first = !std::mem::replace(&mut shared.has_image, true);
-        // A slot that nobody holds any more is dropped.
+        // Remove the slots of dropped subscribers.
         shared.slots.retain(|slot| Arc::strong_count(slot) > 1);
         for slot in &shared.slots {
             let mut pending = slot.lock();

@@ -1,4 +1,4 @@
-//! Runs the controller quorum's node: the metadata log on a disk, the raft core and the controller, behind one handle.
+//! Runs a node of the controller quorum: the metadata log, the Raft core and the controller, behind one handle.
 //!
 //! ```text
 //!  handlers/ ──▶ ControllerHandle ──▶ driver (one task) ──▶ node: raft + controller + metadata log
@@ -6,8 +6,8 @@
 //!            ◀── ImageStream ◀───────────── image_publisher ◀──────┘
 //! ```
 //!
-//! [`Node`](node::Node) is synchronous and knows no clock: what it decides follows from its inputs, so the same code runs
-//! on a simulated disk. The driver gives it time, entropy, and a thread for syncs. Whatever is answered is on the disk.
+//! [`Node`](node::Node) is synchronous and deterministic and reads no clock, so the same code runs on a simulated disk.
+//! The driver supplies time, entropy and a thread for syncs. Every acknowledged change is on disk.
 
 mod driver;
 mod errors;

@@ -1,13 +1,13 @@
-//! The folder `__cluster_metadata-0`: the log, its snapshots and `quorum-state`.
+//! The `__cluster_metadata-0` directory: the metadata log, its snapshots and `quorum-state`.
 //!
 //! ```text
-//!  snapshot        what it holds     │ log
+//!  records covered by the snapshot   │ log
 //!  ────────────────────────────────▶ │ ────────────────────────▶ end
-//!                     snapshot's end ┘ the log begins at or below
+//!                snapshot end offset ┘ the log starts at or before this offset
 //! ```
 //!
-//! The state at a start is the newest snapshot and the log from its end on. How far the log is synced is recorded in a
-//! checkpoint of its own in the folder, since the one of the directory belongs to the broker.
+//! At startup, the state is the newest snapshot plus the log after it. The recovery point has its own checkpoint file
+//! in this directory, because the log directory's checkpoint belongs to the broker.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -34,67 +34,71 @@ pub const METADATA_TOPIC: &str = "__cluster_metadata";
 pub(crate) const QUORUM_STATE: &str = "quorum-state";
 pub(crate) const QUORUM_STATE_BYTES_MAX: usize = 64 << 10;
 const PARTITION_METADATA: &str = "partition.metadata";
-/// Read at once while replaying.
+/// The read size during replay.
 const REPLAY_BYTES: usize = 4 << 20;
-/// What one batch of ours may hold, as Kafka's.
+/// The maximum batch size, as in Kafka.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 
 /// Why the metadata log cannot be read or written. The node stops.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataLogError {
-    #[error("{what}: the disk failed")]
+    #[error("{what}")]
     Io {
         what: &'static str,
         #[source]
         error: io::Error,
     },
-    #[error("opening the metadata log")]
+    #[error("cannot open the metadata log")]
     Open(#[from] OpenError),
-    #[error("reading the metadata log")]
+    #[error("cannot read the metadata log")]
     Read(#[from] ReadError),
-    #[error("appending to the metadata log")]
+    #[error("cannot append to the metadata log")]
     Append(#[from] AppendError),
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     #[error(transparent)]
     QuorumState(#[from] QuorumStateError),
-    #[error("recovery point of the metadata log")]
+    #[error("cannot read the recovery point of the metadata log")]
     Checkpoint(#[from] CheckpointError),
-    #[error("the batch at offset {offset} is damaged")]
+    #[error("the batch at offset {offset} is corrupt")]
     Batch {
         offset: Offset,
         #[source]
         error: BatchError,
     },
-    #[error("the record at offset {offset} cannot be read")]
+    #[error("cannot decode the record at offset {offset}")]
     Decode {
         offset: Offset,
         #[source]
         error: DecodeError,
     },
-    #[error("the control record at offset {offset} cannot be")]
+    #[error("the control record at offset {offset} is invalid")]
     Control {
         offset: Offset,
         #[source]
         error: ControlRecordError,
     },
-    #[error("the record at offset {offset} does not fit what is before it")]
+    #[error("the record at offset {offset} is inconsistent with earlier records")]
     Replay {
         offset: Offset,
         #[source]
         error: ReplayError,
     },
-    #[error("snapshot {id} has a record that does not fit what is before it")]
+    #[error("snapshot {id} has a record that is inconsistent with earlier records")]
     SnapshotReplay {
         id: SnapshotId,
         #[source]
         error: ReplayError,
     },
-    #[error("the log begins at {log_start}, behind the end {snapshot_end} of the newest snapshot")]
+    #[error(
+        "records are missing: the log starts at offset {log_start}, but the newest snapshot ends at {snapshot_end}"
+    )]
     Gap { log_start: Offset, snapshot_end: Offset },
-    #[error("the log is damaged between {from} and {to}: restore the folder from another controller or a backup")]
+    #[error(
+        "the log is corrupt between offsets {from} and {to}: restore the directory from another controller or a backup"
+    )]
     Damaged { from: Offset, to: Offset },
-    #[error("the folder has no checkpoint and no log: format the metadata directory first")]
+    #[error("no metadata checkpoint or log found: format the metadata directory first")]
     NotFormatted,
 }
 
@@ -104,7 +108,7 @@ impl MetadataLogError {
     }
 }
 
-/// How the log behaves.
+/// The segment and retention settings of the metadata log.
 #[derive(Clone, Copy, Debug)]
 pub struct MetadataLogOptions {
     /// `metadata.log.segment.bytes`
@@ -129,25 +133,25 @@ impl Default for MetadataLogOptions {
     }
 }
 
-/// What the folder held when it was opened.
+/// The state loaded when the log was opened.
 pub(crate) struct Loaded {
     pub(crate) replay: Replay,
     pub(crate) quorum: QuorumRecords,
     pub(crate) quorum_state: QuorumState,
-    /// The data records of the checkpoint that formatting wrote; empty if a later snapshot has taken its place.
+    /// The data records of the bootstrap checkpoint. Empty if a later snapshot has replaced it.
     pub(crate) bootstrap: Vec<MetadataRecord>,
 }
 
-/// One kept snapshot.
+/// A retained snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Snapshot {
     id: SnapshotId,
     size_bytes: u64,
-    /// When it was written, or for one found at the start, when that was.
+    /// The time the snapshot was written, or the startup time if it already existed then.
     since: Timestamp,
 }
 
-/// The folder, open.
+/// The open metadata log with its snapshots.
 pub(crate) struct MetadataLog<D: Disk> {
     disk: D,
     directory: PathBuf,
@@ -156,20 +160,20 @@ pub(crate) struct MetadataLog<D: Disk> {
     snapshots: Vec<Snapshot>,
 }
 
-/// Where the folder is within a log directory.
+/// Returns the path of the metadata log within a log directory.
 pub(crate) fn metadata_directory(log_directory: &Path) -> PathBuf {
     log_directory.join(format!("{METADATA_TOPIC}-0"))
 }
 
 fn metadata_partition() -> TopicPartition {
     TopicPartition {
-        topic: TopicName::new(METADATA_TOPIC).expect("the name follows the rules"),
+        topic: TopicName::new(METADATA_TOPIC).expect("the topic name is valid"),
         partition: PartitionIndex::new(0),
     }
 }
 
 impl<D: Disk> MetadataLog<D> {
-    /// Opens the folder and replays it.
+    /// Opens the metadata log and replays it.
     pub(crate) fn open(
         disk: D,
         log_directory: &Path,
@@ -178,9 +182,10 @@ impl<D: Disk> MetadataLog<D> {
     ) -> Result<(Self, Loaded), MetadataLogError> {
         let directory = metadata_directory(log_directory);
         let io = MetadataLogError::io;
-        disk.create_directory(&directory).map_err(io("making the folder"))?;
-        write_partition_metadata(&disk, &directory).map_err(io("writing partition.metadata"))?;
-        let ids = snapshot_file::list(&disk, &directory).map_err(io("listing snapshots"))?;
+        disk.create_directory(&directory)
+            .map_err(io("cannot create the metadata log directory"))?;
+        write_partition_metadata(&disk, &directory).map_err(io("cannot write partition.metadata"))?;
+        let ids = snapshot_file::list(&disk, &directory).map_err(io("cannot list the metadata snapshots"))?;
         let recovery_point = recovery_point(&disk, &directory)?;
         let start = Start {
             clean: false,
@@ -195,13 +200,16 @@ impl<D: Disk> MetadataLog<D> {
             });
         }
         if recovery.bytes_cut > 0 {
-            tracing::warn!(bytes = recovery.bytes_cut, "cut a torn tail off the metadata log");
+            tracing::warn!(
+                bytes = recovery.bytes_cut,
+                "truncated an incomplete write at the end of the metadata log"
+            );
         }
         let newest = ids.last().copied();
         if let Some(id) = newest.filter(|id| log.log_end_offset() < id.end_offset) {
-            // The snapshot holds more than the log, which a crash may have taken: the snapshot was synced first.
+            // The snapshot is ahead of the log. It was synced first, and a crash may have lost the end of the log.
             let restarted = log.restart_at(id.end_offset, now, |point| record_point(&disk, &directory, point));
-            restarted.map_err(io("starting the log anew"))?;
+            restarted.map_err(io("cannot restart the metadata log at the snapshot's end offset"))?;
         }
         let mut this = MetadataLog {
             snapshots: ids
@@ -219,14 +227,16 @@ impl<D: Disk> MetadataLog<D> {
         };
         let loaded = this.load(newest)?;
         if this.log.synced_offset() < this.log.log_end_offset() {
-            this.log.sync_now().map_err(io("syncing what was recovered"))?;
+            this.log
+                .sync_now()
+                .map_err(io("cannot sync the recovered metadata log"))?;
         }
         Ok((this, loaded))
     }
 
-    /// Whether there is room for what users add.
-    pub(crate) fn takes_growth(&self) -> bool {
-        self.disk.takes_growth()
+    /// Whether the disk has space for new user data.
+    pub(crate) fn accepts_new_data(&self) -> bool {
+        self.disk.accepts_new_data()
     }
 
     fn load(&mut self, newest: Option<SnapshotId>) -> Result<Loaded, MetadataLogError> {
@@ -245,7 +255,7 @@ impl<D: Disk> MetadataLog<D> {
         };
         let mut from = self.log.log_start_offset();
         match newest {
-            // What formatting wrote is repeated by the first leader, and counts from there.
+            // The bootstrap records take effect when the first leader appends them to the log.
             Some(SnapshotId::BOOTSTRAP) => loaded.bootstrap = contents.records,
             Some(id) => {
                 for record in &contents.records {
@@ -307,20 +317,20 @@ impl<D: Disk> MetadataLog<D> {
         ControllerEpoch::new(in_log.max(in_snapshot))
     }
 
-    /// One that is lost or damaged is made anew from the log's epochs.
+    /// Reads `quorum-state`. A missing or corrupt file is rebuilt from the log's epochs.
     fn read_quorum_state(&self) -> Result<QuorumState, MetadataLogError> {
         let path = self.directory.join(QUORUM_STATE);
         match read_small_file(&self.disk, &path, QUORUM_STATE_BYTES_MAX) {
             Ok(bytes) => match QuorumState::parse(&String::from_utf8_lossy(&bytes)) {
                 Err(error @ QuorumStateError::Version(_)) => Err(error.into()),
                 Err(error) => {
-                    tracing::warn!(path = %path.display(), %error, "the file is damaged and is made anew");
+                    tracing::warn!(path = %path.display(), %error, "quorum-state is corrupt; rebuilding it");
                     Ok(QuorumState::default())
                 }
                 Ok(state) => Ok(state),
             },
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(QuorumState::default()),
-            Err(error) => Err(MetadataLogError::io("reading quorum-state")(error)),
+            Err(error) => Err(MetadataLogError::io("cannot read quorum-state")(error)),
         }
     }
 
@@ -332,7 +342,7 @@ impl<D: Disk> MetadataLog<D> {
     ) -> Result<(), MetadataLogError> {
         let text = state.render(version, voters);
         let saved = replace_file(&self.disk, &self.directory.join(QUORUM_STATE), text.as_bytes());
-        saved.map_err(MetadataLogError::io("writing quorum-state"))
+        saved.map_err(MetadataLogError::io("cannot write quorum-state"))
     }
 
     /// Appends control records as one batch. Returns the log's end.
@@ -355,7 +365,7 @@ impl<D: Disk> MetadataLog<D> {
         )
     }
 
-    /// Appends data records as one batch; all bear the same time, as Kafka's readers demand. Returns the log's end.
+    /// Appends data records as one batch. All have the same timestamp, as Kafka requires. Returns the log end offset.
     pub(crate) fn append_data(
         &mut self,
         epoch: ControllerEpoch,
@@ -396,18 +406,19 @@ impl<D: Disk> MetadataLog<D> {
         self.log.begin_sync()
     }
 
-    /// Takes in how a sync went. Returns how far the log is synced.
+    /// Applies the result of a sync. Returns the synced offset.
     pub(crate) fn synced(&mut self, done: SyncDone) -> Result<Offset, MetadataLogError> {
         let io = MetadataLogError::io;
-        let synced = self.log.synced(done).map_err(io("syncing the metadata log"))?;
+        let synced = self.log.synced(done).map_err(io("cannot sync the metadata log"))?;
         if self.log.recovery_point_due() {
-            record_point(&self.disk, &self.directory, synced).map_err(io("recording the recovery point"))?;
+            record_point(&self.disk, &self.directory, synced)
+                .map_err(io("cannot write the recovery point of the metadata log"))?;
             self.log.recovery_point_recorded(synced);
         }
         Ok(synced)
     }
 
-    /// A writer of a snapshot of `image`, for a thread that may block.
+    /// Returns a job that writes a snapshot of `image`. Run it on a thread that may block.
     pub(crate) fn snapshot_job(&self, image: Image, quorum: QuorumRecords, now: Timestamp) -> SnapshotJob<D> {
         SnapshotJob {
             disk: self.disk.clone(),
@@ -418,13 +429,13 @@ impl<D: Disk> MetadataLog<D> {
         }
     }
 
-    /// The newest snapshot but the one that formatting wrote.
+    /// Returns the newest snapshot, excluding the bootstrap checkpoint.
     pub(crate) fn newest_snapshot(&self) -> Option<SnapshotId> {
         let newest = self.snapshots.last().map(|snapshot| snapshot.id);
         newest.filter(|id| *id != SnapshotId::BOOTSTRAP)
     }
 
-    /// Counts a snapshot that a job has written.
+    /// Registers a snapshot that a job has written.
     pub(crate) fn snapshot_written(&mut self, written: WrittenSnapshot, now: Timestamp) {
         self.snapshots.push(Snapshot {
             id: written.id,
@@ -438,8 +449,8 @@ impl<D: Disk> MetadataLog<D> {
         self.log.size_bytes()
     }
 
-    /// Lets go of the oldest snapshot and the log below the next, as long as log and snapshots are too large or that
-    /// snapshot too old. The newest snapshot always stays.
+    /// Deletes the oldest snapshot and the log up to the next snapshot while the size or age limit is exceeded. The
+    /// newest snapshot is always kept.
     pub(crate) fn clean(&mut self, committed: Offset, now: Timestamp) -> Result<(), MetadataLogError> {
         let io = MetadataLogError::io;
         while let [oldest, next, ..] = self.snapshots.as_slice() {
@@ -454,25 +465,29 @@ impl<D: Disk> MetadataLog<D> {
             }
             self.log
                 .delete_records_before(next.id.end_offset, committed)
-                .map_err(|_| io::Error::other("the log's start cannot pass its committed end"))
-                .map_err(io("moving the log's start"))?;
+                .map_err(|_| io::Error::other("the log start offset cannot exceed the high watermark"))
+                .map_err(io("cannot advance the start offset of the metadata log"))?;
             self.log
                 .enforce_retention(now, committed)
-                .map_err(io("removing old segments"))?;
+                .map_err(io("cannot delete old metadata log segments"))?;
             let path = snapshot_file::path(&self.directory, oldest.id);
-            self.disk.remove_file(&path).map_err(io("removing an old snapshot"))?;
+            self.disk
+                .remove_file(&path)
+                .map_err(io("cannot delete an old metadata snapshot"))?;
             self.snapshots.remove(0);
         }
         Ok(())
     }
 
-    /// Ends the log in good order.
+    /// Closes the log cleanly.
     pub(crate) fn close(mut self) -> Result<(), MetadataLogError> {
         let end = self
             .log
             .close()
-            .map_err(MetadataLogError::io("closing the metadata log"))?;
-        record_point(&self.disk, &self.directory, end).map_err(MetadataLogError::io("recording the recovery point"))
+            .map_err(MetadataLogError::io("cannot close the metadata log"))?;
+        record_point(&self.disk, &self.directory, end).map_err(MetadataLogError::io(
+            "cannot write the recovery point of the metadata log",
+        ))
     }
 }
 
@@ -492,7 +507,7 @@ pub(crate) struct WrittenSnapshot {
 }
 
 impl<D: Disk> SnapshotJob<D> {
-    /// Blocks for as long as the disk takes.
+    /// Writes the snapshot. Blocks on the disk.
     pub(crate) fn run(self) -> Result<WrittenSnapshot, SnapshotError> {
         let id = SnapshotId {
             end_offset: self.image.end_offset,
@@ -556,7 +571,7 @@ fn log_options(options: MetadataLogOptions) -> LogOptions {
     LogOptions {
         segment_size_bytes: options.segment_size_bytes,
         segment_ms: options.segment_ms,
-        // Only what a snapshot covers goes: `MetadataLog::clean`.
+        // Only records covered by a snapshot are deleted, by `MetadataLog::clean`.
         retention_ms: None,
         retention_bytes: None,
         max_message_bytes: BATCH_BYTES_MAX,

@@ -1,8 +1,8 @@
-//! One node of the quorum, synchronous: inputs change its log and state, and what they led to counts once it is synced.
+//! One synchronous quorum node. Inputs change its log and state, and the changes take effect once they are synced.
 //!
-//! The order within an operation: decide on the image, check each record by reading it back, replay, append. What does
-//! not replay never reaches the log; what cannot be appended is taken back. While a batch is being synced, what is
-//! decided waits and becomes one batch behind it.
+//! An operation is decided on the current image. Its records are then verified by decoding them, replayed and appended.
+//! Records that fail to replay never reach the log, and a failed append is rolled back. Operations decided during a
+//! sync are buffered and written as one batch afterwards.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -30,18 +30,18 @@ mod unwritten;
 
 use unwritten::Unwritten;
 
-/// How often old snapshots and their log are looked at.
+/// The interval of retention checks for snapshots and the log.
 const CLEAN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What a node is told by its configuration.
+/// The configuration of a quorum node.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
     pub controller: ControllerOptions,
-    /// Of the metadata directory.
+    /// The id of the metadata directory.
     pub directory_id: DirectoryId,
-    /// Drawn anew for each process.
+    /// A new random id for each process.
     pub incarnation_id: Uuid,
-    /// Where the controller listens, as others reach it.
+    /// The controller's advertised endpoints.
     pub endpoints: Vec<Endpoint>,
     pub log: MetadataLogOptions,
     /// `metadata.log.max.record.bytes.between.snapshots`
@@ -53,7 +53,7 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
-    /// Kafka's defaults for everything that has one.
+    /// Creates options with Kafka's defaults.
     #[must_use]
     pub fn new(controller: ControllerOptions, directory_id: DirectoryId, incarnation_id: Uuid) -> Self {
         NodeOptions {
@@ -69,38 +69,38 @@ impl NodeOptions {
     }
 }
 
-/// Why a node cannot go on.
+/// A fatal error of a quorum node.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     #[error(transparent)]
     Log(#[from] MetadataLogError),
     #[error(transparent)]
     Raft(#[from] raft::StartError),
-    #[error("a control record of this node cannot be")]
+    #[error("this node generated an invalid control record")]
     Control(#[from] ControlRecordError),
-    #[error("writing a snapshot")]
+    #[error("cannot write a snapshot")]
     Snapshot(#[from] SnapshotError),
-    #[error("the metadata log has no metadata.version that this node knows")]
+    #[error("the metadata log has no metadata.version that this node supports")]
     NoMetadataVersion,
     #[error("the controller task ended unexpectedly")]
     Panicked,
 }
 
-/// Both clocks at once.
+/// A reading of the wall clock and the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
     pub(crate) wall: Timestamp,
     pub(crate) monotonic: Monotonic,
 }
 
-/// An operation that has been decided: the response counts once everything below `after` is committed.
+/// A decided operation. Its response may be sent once all offsets below `after` are committed.
 #[derive(Debug)]
 pub(crate) struct Called {
     pub(crate) response: Response,
     pub(crate) after: Offset,
 }
 
-/// Whether this node decides, or waits for that.
+/// Whether this node is the active controller or is waiting to become it.
 enum Role {
     Waiting(Replay),
     Active(Controller),
@@ -115,7 +115,7 @@ pub(crate) struct Node<D: Disk> {
     role: Role,
     /// Images that are appended and not yet committed, the oldest first. Bounded by what one sync covers.
     uncommitted: VecDeque<(Offset, Delta, Arc<Image>)>,
-    /// What became committed since the last [`Node::take_committed`].
+    /// The images committed since the last [`Node::take_committed`].
     committed: VecDeque<(Delta, Arc<Image>)>,
     unwritten: Unwritten,
     refused_after: Option<Offset>,
@@ -135,7 +135,8 @@ struct SnapshotState {
 }
 
 impl<D: Disk> Node<D> {
-    /// Opens the log, replays it and stands for election. With its first [`Node::begin_sync`] done it leads.
+    /// Opens and replays the log and starts an election. The node leads once its first [`Node::begin_sync`] has
+    /// completed.
     pub(crate) fn open(disk: D, log_directory: &Path, options: NodeOptions, now: Moment) -> Result<Self, NodeError> {
         let (log, loaded) = MetadataLog::open(disk, log_directory, options.log, now.wall)?;
         let Loaded {
@@ -191,7 +192,7 @@ impl<D: Disk> Node<D> {
         Ok(node)
     }
 
-    /// Carries out effects, and those that they lead to, in order.
+    /// Executes effects in order, including those that they trigger.
     fn execute(&mut self, effects: Vec<Effect>, now: Moment) -> Result<(), NodeError> {
         let mut queue = VecDeque::from(effects);
         while let Some(effect) = queue.pop_front() {
@@ -203,15 +204,15 @@ impl<D: Disk> Node<D> {
                     self.raft.on_quorum_state_saved(state.epoch, &mut more);
                 }
                 Effect::AppendControl { epoch, records } => self.append_control(epoch, &records, now, &mut more)?,
-                // The shell asks by `begin_sync`.
+                // The driver polls `begin_sync` instead.
                 Effect::Sync => {}
                 Effect::AdvanceHighWatermark(offset) => self.advance(offset),
                 Effect::Lead { epoch } => {
-                    tracing::info!(epoch = epoch.get(), "leads the controller quorum");
+                    tracing::info!(epoch = epoch.get(), "became leader of the controller quorum");
                     self.activate(now)?;
                 }
                 Effect::Resign { epoch } => {
-                    tracing::info!(epoch = epoch.get(), "gives up leading the controller quorum")
+                    tracing::info!(epoch = epoch.get(), "resigned as leader of the controller quorum")
                 }
             }
             queue.extend(more);
@@ -252,7 +253,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// The start of this node's epoch is committed: it decides from here on.
+    /// Activates the controller after the first batch of this node's epoch is committed.
     fn activate(&mut self, now: Moment) -> Result<(), NodeError> {
         let Role::Waiting(replay) = &mut self.role else {
             return Ok(());
@@ -269,7 +270,7 @@ impl<D: Disk> Node<D> {
         if controller.image().features.metadata_version().is_none() {
             return Err(NodeError::NoMetadataVersion);
         }
-        // Levels before controllers could register do without.
+        // Older metadata versions do not support controller registration.
         if let Ok(outcome) = controller.register_controller(&registration) {
             self.append(outcome.records, now)?
                 .map_err(|_| NodeError::NoMetadataVersion)?;
@@ -309,14 +310,14 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Where the log will end with all that is decided.
+    /// Returns the log end offset including the records not yet written.
     fn decided_end(&self) -> Offset {
         let unwritten = i64::try_from(self.unwritten.record_count()).expect("fewer than 2^63 records wait");
         self.log.log_end_offset().plus(unwritten)
     }
 
-    /// Appends the records of one decision, at once or behind the sync that is awaited. The inner error says that nothing
-    /// of it will be, and why.
+    /// Appends the records of one operation, immediately or after the pending sync. An inner error means that none of
+    /// them will be appended.
     fn append(&mut self, records: Vec<MetadataRecord>, now: Moment) -> Result<Result<(), Refusal>, NodeError> {
         if records.is_empty() {
             return Ok(Ok(()));
@@ -349,7 +350,7 @@ impl<D: Disk> Node<D> {
         self.write(now)
     }
 
-    /// Writes the next batch. If the disk refuses it, it and all that was decided after it are taken back.
+    /// Writes the next batch. If the write fails, that batch and all later operations are rolled back.
     fn write(&mut self, now: Moment) -> Result<Result<(), Refusal>, NodeError> {
         let Some(batch) = self.unwritten.pop() else {
             return Ok(Ok(()));
@@ -362,7 +363,7 @@ impl<D: Disk> Node<D> {
             Err(error) => {
                 tracing::error!(
                     error = &error as &dyn std::error::Error,
-                    "an append to the metadata log failed"
+                    "cannot append to the metadata log"
                 );
                 self.take_back(batch.before);
                 return Ok(Err(disk_refused()));
@@ -384,12 +385,12 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Where the log ended when the disk refused what was to follow: who waits for more is refused. Told once.
+    /// Returns, once, the log end offset at the last failed write. Operations that wait for a later offset must fail.
     pub(crate) fn take_refused_after(&mut self) -> Option<Offset> {
         self.refused_after.take()
     }
 
-    /// Decides one request. `Err` of the inner result says why not.
+    /// Handles one request. The inner error is the reason for a rejection.
     pub(crate) fn call(
         &mut self,
         request: &Request,
@@ -405,7 +406,7 @@ impl<D: Disk> Node<D> {
                 after: Offset::ZERO,
             }));
         }
-        if grows(request) && !self.log.takes_growth() {
+        if grows(request) && !self.log.accepts_new_data() {
             return Ok(Err(disk_refused()));
         }
         let decided = match self.active() {
@@ -420,7 +421,7 @@ impl<D: Disk> Node<D> {
             Err(refusal) => return Ok(Err(refusal)),
         };
         let appended = self.append(outcome.records, now)?;
-        // Without records the answer may still rest on some that are not committed yet.
+        // Even without records, the response may depend on uncommitted ones.
         let after = self.decided_end();
         Ok(appended.map(|()| Called {
             response: outcome.response,
@@ -428,7 +429,7 @@ impl<D: Disk> Node<D> {
         }))
     }
 
-    /// What time brings: no-ops, brokers that are not heard of, old log that may go.
+    /// Runs periodic work: appends no-op records, fences brokers with expired sessions and applies retention.
     pub(crate) fn tick(&mut self, now: Moment) -> Result<(), NodeError> {
         if self.active().is_err() {
             return Ok(());
@@ -438,7 +439,7 @@ impl<D: Disk> Node<D> {
         {
             tracing::warn!(
                 broker_id = outcome.response.get(),
-                "fences a broker that is not heard of any more"
+                "fencing a broker whose session has expired"
             );
             if self.append(outcome.records, now)?.is_err() {
                 break;
@@ -446,7 +447,7 @@ impl<D: Disk> Node<D> {
         }
         if now.monotonic.since(self.last_no_op) >= self.options.no_op_interval {
             self.last_no_op = now.monotonic;
-            // A refusal is a full disk, which is logged; the next one tries again.
+            // A failure means a full disk and is already logged. The next no-op tries again.
             let _refused = self.append(vec![NoOpRecord::default().into()], now)?;
         }
         if now.monotonic.since(self.last_clean) >= CLEAN_INTERVAL {
@@ -456,7 +457,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// A sync that has to run, if one has.
+    /// Returns the next sync to run, if one is needed.
     pub(crate) fn begin_sync(&mut self) -> Option<SyncHandle<D>> {
         self.log.begin_sync()
     }
@@ -467,7 +468,7 @@ impl<D: Disk> Node<D> {
         self.raft.on_synced(synced, &mut effects);
         self.execute(effects, now)?;
         if self.log.is_synced() {
-            // Those who wait for it are told by `take_refused_after`.
+            // Waiting operations learn of a failure through `take_refused_after`.
             let _refused = self.write(now)?;
         }
         Ok(())
@@ -489,17 +490,17 @@ impl<D: Disk> Node<D> {
         self.high_watermark
     }
 
-    /// What became committed since the last call, the oldest first.
+    /// Returns the images committed since the last call, oldest first.
     pub(crate) fn take_committed(&mut self) -> VecDeque<(Delta, Arc<Image>)> {
         std::mem::take(&mut self.committed)
     }
 
-    /// Asks for a snapshot of what is committed now.
+    /// Requests a snapshot of the committed state.
     pub(crate) fn request_snapshot(&mut self) {
         self.snapshots.requested = true;
     }
 
-    /// A snapshot that has to be written, if one is due.
+    /// Returns a snapshot job if a snapshot is due.
     pub(crate) fn begin_snapshot(&mut self, now: Moment) -> Option<SnapshotJob<D>> {
         let state = &self.snapshots;
         let grown = self.log.log_size_bytes().saturating_sub(state.log_size_bytes);
@@ -523,7 +524,7 @@ impl<D: Disk> Node<D> {
         )
     }
 
-    /// Takes in how a snapshot went. A failed one is tried again when the next is due.
+    /// Applies the result of a snapshot job. A failed snapshot is retried when the next one is due.
     pub(crate) fn snapshot_done(
         &mut self,
         done: Result<WrittenSnapshot, SnapshotError>,
@@ -540,14 +541,14 @@ impl<D: Disk> Node<D> {
             Err(error) => {
                 tracing::error!(
                     error = &error as &dyn std::error::Error,
-                    "a snapshot of the metadata failed"
+                    "cannot write a metadata snapshot"
                 );
                 None
             }
         }
     }
 
-    /// Stops in good order; everything appended is synced.
+    /// Syncs all appended records and stops cleanly.
     pub(crate) fn stop(mut self, now: Moment) -> Result<(), NodeError> {
         self.settle(now)?;
         let mut effects = Vec::new();
@@ -558,11 +559,11 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// What those are told whose records the disk did not take.
+/// The error for operations whose records could not be written.
 pub(crate) fn disk_refused() -> Refusal {
     Refusal {
         code: ErrorCode::KafkaStorageError,
-        message: Some("the controller's disk refused the write".to_owned()),
+        message: Some("the controller cannot write to its disk".to_owned()),
     }
 }
 
@@ -582,14 +583,14 @@ fn replay_sealed(
 }
 
 fn impossible(error: &(dyn std::error::Error + 'static)) -> Refusal {
-    tracing::error!(error, "a decision of the controller made records that cannot be");
+    tracing::error!(error, "a controller operation generated invalid records");
     Refusal {
         code: ErrorCode::UnknownServerError,
-        message: Some("the controller made a record that cannot be".to_owned()),
+        message: Some("the controller generated an invalid record".to_owned()),
     }
 }
 
-/// Voters of the checkpoint that formatting wrote are still to be put into the log; those of a later snapshot were there.
+/// Voters from the bootstrap checkpoint must still be appended to the log. Voters from a later snapshot already were.
 fn source_of_snapshot<D: Disk>(log: &MetadataLog<D>) -> VoterSetSource {
     match log.newest_snapshot() {
         Some(id) => VoterSetSource::Log(id.end_offset),
@@ -597,7 +598,7 @@ fn source_of_snapshot<D: Disk>(log: &MetadataLog<D>) -> VoterSetSource {
     }
 }
 
-/// Whether a request asks for more of what takes room: on a full disk the rest of it is kept for what makes room.
+/// Whether a request needs more disk space. On a full disk, the remaining space is kept for operations that free space.
 fn grows(request: &Request) -> bool {
     matches!(request, Request::CreateTopics(_) | Request::CreatePartitions(_))
 }

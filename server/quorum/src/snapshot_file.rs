@@ -1,4 +1,4 @@
-//! Checkpoint files: a snapshot of the metadata, named by where it ends (KIP-630).
+//! Checkpoint files. Each is a metadata snapshot, named by its end offset and epoch (KIP-630).
 //!
 //! ```text
 //!  control batch   SnapshotHeader, KRaftVersion, KRaftVoters
@@ -6,8 +6,8 @@
 //!  control batch   SnapshotFooter
 //! ```
 //!
-//! Offsets inside count from 0, epochs are that of the snapshot. A file gets its name only when all of it is on the disk;
-//! one without header or footer is refused.
+//! Offsets within the file start at 0, and all batches have the snapshot's epoch. A file gets its final name only after
+//! it is fully synced. A file without a header or footer is rejected.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -24,21 +24,21 @@ use storage::disk::{DirectoryEntry, Disk, File, OpenMode, read_small_file};
 
 /// A batch of a snapshot is closed at this size.
 const BATCH_BYTES: usize = 1 << 20;
-/// A batch of a snapshot is closed at this number of records, Kafka's limit for one.
+/// The maximum number of records per snapshot batch, as in Kafka.
 const BATCH_RECORDS: i32 = 10_000;
-/// No snapshot is larger; a million partitions take about 100 MiB.
+/// The maximum snapshot size. A million partitions take about 100 MiB.
 const SNAPSHOT_BYTES_MAX: usize = 2 << 30;
 
 /// Why a snapshot cannot be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    #[error("snapshot {id}: the disk failed")]
+    #[error("cannot read or write snapshot {id}")]
     Io {
         id: SnapshotId,
         #[source]
         error: io::Error,
     },
-    #[error("snapshot {id} has a damaged batch")]
+    #[error("snapshot {id} has a corrupt batch")]
     Batch {
         id: SnapshotId,
         #[source]
@@ -50,23 +50,23 @@ pub enum SnapshotError {
         #[source]
         error: DecodeError,
     },
-    #[error("snapshot {id} has a control record that cannot be")]
+    #[error("snapshot {id} has an invalid control record")]
     Control {
         id: SnapshotId,
         #[source]
         error: ControlRecordError,
     },
-    #[error("snapshot {id}: a record cannot be written")]
+    #[error("cannot encode a record of snapshot {id}")]
     Record {
         id: SnapshotId,
         #[source]
         error: RecordError,
     },
-    #[error("snapshot {id} does not begin with a header and end with a footer")]
+    #[error("snapshot {id} has a missing or misplaced header or footer")]
     Incomplete { id: SnapshotId },
 }
 
-/// What a snapshot holds.
+/// The contents of a snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
     pub(crate) quorum: QuorumRecords,
@@ -74,10 +74,10 @@ pub(crate) struct Contents {
     pub(crate) records: Vec<MetadataRecord>,
 }
 
-/// What is written into a snapshot beside the records.
+/// The contents of a snapshot other than its data records.
 pub(crate) struct Frame<'a> {
     pub(crate) id: SnapshotId,
-    /// The time of the last batch of the log that it covers.
+    /// The timestamp of the last log batch that the snapshot covers.
     pub(crate) last_timestamp: Timestamp,
     pub(crate) kraft_version: KRaftVersion,
     pub(crate) voters: &'a VoterSet,
@@ -88,7 +88,7 @@ pub(crate) fn path(directory: &Path, id: SnapshotId) -> PathBuf {
     directory.join(format!("{id}{}", SnapshotId::EXTENSION))
 }
 
-/// Writes a snapshot so that it is there whole or not at all. Returns its size in bytes.
+/// Writes a snapshot atomically. Returns its size in bytes.
 pub(crate) fn write<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -177,7 +177,7 @@ pub(crate) fn append_control(
     records: &[ControlRecord],
     now: Timestamp,
 ) -> Result<(), BatchError> {
-    const UNWRITABLE: BatchError = BatchError::Unbuildable("a control record cannot be written");
+    const UNWRITABLE: BatchError = BatchError::Unbuildable("cannot encode a control record");
     for record in records {
         let key = record.key_bytes().map_err(|_| UNWRITABLE)?;
         let value = record.value_bytes().map_err(|_| UNWRITABLE)?;
@@ -232,7 +232,7 @@ pub(crate) fn read<D: Disk>(disk: &D, directory: &Path, id: SnapshotId) -> Resul
     }
 }
 
-/// The complete snapshots in `directory`, the oldest first. Parts that a crash left are removed.
+/// Lists the complete snapshots in `directory`, oldest first. Deletes partial files left by a crash.
 pub(crate) fn list<D: Disk>(disk: &D, directory: &Path) -> io::Result<Vec<SnapshotId>> {
     let entries = disk.list(directory)?;
     for entry in entries.iter().filter(|entry| !entry.is_directory) {
@@ -244,7 +244,7 @@ pub(crate) fn list<D: Disk>(disk: &D, directory: &Path) -> io::Result<Vec<Snapsh
     Ok(among(&entries))
 }
 
-/// The complete snapshots among the names of a directory, the oldest first.
+/// Returns the complete snapshots among directory entries, oldest first.
 pub(crate) fn among(entries: &[DirectoryEntry]) -> Vec<SnapshotId> {
     let files = entries.iter().filter(|entry| !entry.is_directory);
     let named = files.filter_map(|entry| entry.name.strip_suffix(SnapshotId::EXTENSION)?.parse().ok());
@@ -253,7 +253,7 @@ pub(crate) fn among(entries: &[DirectoryEntry]) -> Vec<SnapshotId> {
     found
 }
 
-/// The epoch of a snapshot as one of the log's.
+/// Converts a controller epoch to a leader epoch of the log.
 pub(crate) fn leader_epoch(epoch: ControllerEpoch) -> LeaderEpoch {
     LeaderEpoch::new(epoch.get())
 }

@@ -1,7 +1,7 @@
-//! Candidate: has raised the epoch and votes for itself.
+//! The candidate role: the node has incremented the epoch and votes for itself.
 //!
-//! Its own vote counts once it is on disk. Left for leader at a majority of votes, which in a set of one voter is that
-//! vote.
+//! Its own vote counts once it is on disk. It becomes leader with a majority of votes. With one voter, its own vote is
+//! the majority.
 
 use model::ControllerEpoch;
 
@@ -14,7 +14,7 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// What must be on disk before the vote counts.
+    /// Returns the state that must be on disk before the vote counts.
     pub(crate) fn vote(&self, node: ReplicaKey) -> QuorumState {
         QuorumState {
             epoch: self.epoch,
@@ -23,7 +23,7 @@ impl Candidate {
         }
     }
 
-    /// All votes of the set are in.
+    /// Becomes leader after receiving all votes.
     pub(crate) fn win(&self) -> Leader {
         Leader::new(self.epoch)
     }

@@ -1,4 +1,4 @@
-//! What the quorum itself writes into the log and into snapshots (KIP-595, KIP-630, KIP-853).
+//! The control records that the quorum writes to the log and to snapshots (KIP-595, KIP-630, KIP-853).
 
 use model::{BrokerId, Offset, Timestamp};
 use protocol::internal_records::control::{
@@ -8,18 +8,18 @@ use protocol::messages::{leader_change_message, voters_record};
 
 use crate::{KRaftVersion, ReplicaKey, Voter, VoterEndpoint, VoterSet};
 
-/// A control record whose values cannot be.
+/// A control record has invalid values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ControlRecordError {
     #[error("voter id {0} is negative")]
     VoterId(i32),
-    #[error("voter {0} stands in the voter set twice")]
+    #[error("voter {0} appears twice in the voter set")]
     RepeatedVoter(BrokerId),
-    #[error("kraft.version {0} is not known")]
+    #[error("kraft.version {0} is not supported")]
     KRaftVersion(i16),
 }
 
-/// The first records of an epoch. The voters follow the leader change where the log does not hold them yet.
+/// Returns the first records of an epoch: the leader change, followed by the voter set if it is not in the log yet.
 #[must_use]
 pub fn epoch_start(leader: BrokerId, voters: &VoterSet, bootstrap: Option<KRaftVersion>) -> Vec<ControlRecord> {
     let id_of = |voter_id: i32| leader_change_message::Voter {
@@ -38,7 +38,7 @@ pub fn epoch_start(leader: BrokerId, voters: &VoterSet, bootstrap: Option<KRaftV
     records
 }
 
-/// The control records that a snapshot begins with. Voters are left out where the configuration names them.
+/// Returns the control records that start a snapshot. Voters are omitted if they come from the configuration.
 #[must_use]
 pub fn snapshot_header(
     last_contained_log_time: Timestamp,
@@ -98,7 +98,7 @@ fn voters_record(voters: &VoterSet) -> ControlRecord {
     })
 }
 
-/// What the control records seen so far say of the quorum: the last of each kind is in force.
+/// The quorum state from the control records read so far. The last record of each type applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumRecords {
     pub kraft_version: Option<KRaftVersion>,
@@ -106,10 +106,10 @@ pub struct QuorumRecords {
 }
 
 impl QuorumRecords {
-    /// Takes in a control record; `offset` is its place in the log, `None` in a snapshot.
+    /// Applies a control record. `offset` is its log offset, or `None` for a snapshot record.
     ///
     /// # Errors
-    /// If the record names a version or voters that cannot be.
+    /// If the record has an invalid version or voter set.
     pub fn see(&mut self, offset: Option<Offset>, record: &ControlRecord) -> Result<(), ControlRecordError> {
         match record {
             ControlRecord::KRaftVersion(record) => {

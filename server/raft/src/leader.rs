@@ -1,7 +1,8 @@
-//! Leader: appends, and knows what is committed.
+//! The leader role: appends records and tracks the high watermark.
 //!
-//! The high watermark is the offset that a majority of voters has synced, this node among them only with what its own
-//! disk has; it moves once it passes the start of the epoch (Raft, section 5.4.2). Left for resigned at shutdown.
+//! The high watermark is the offset that a majority of voters has synced. The leader also counts only its synced
+//! records. The high watermark advances only after it passes the start of the epoch (Raft, section 5.4.2). The leader
+//! resigns at shutdown.
 
 use model::{BrokerId, ControllerEpoch, Offset};
 
@@ -15,11 +16,11 @@ pub(crate) struct Leader {
     high_watermark: Option<Offset>,
 }
 
-/// What a synced offset did.
+/// The effect of a sync on the high watermark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Advance {
     None,
-    /// The first of the epoch.
+    /// The first advance in this epoch.
     First(Offset),
     Further(Offset),
 }
@@ -33,7 +34,7 @@ impl Leader {
         }
     }
 
-    /// What the file says once this node leads. No vote is noted: whoever leads an epoch cannot vote in it.
+    /// Returns the leader's `quorum-state`. It records no vote, because a leader cannot vote again in its epoch.
     pub(crate) fn state(&self, node: ReplicaKey) -> QuorumState {
         QuorumState {
             epoch: self.epoch,
@@ -64,7 +65,7 @@ impl Leader {
     }
 }
 
-/// What DescribeQuorum tells (KIP-836, KIP-853). The leader counts as having fetched just now.
+/// The data for DescribeQuorum (KIP-836, KIP-853). The leader's last fetch time is the current time.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuorumDescription {
     pub leader: BrokerId,
@@ -72,6 +73,6 @@ pub struct QuorumDescription {
     /// `None` until the start of the epoch is committed.
     pub high_watermark: Option<Offset>,
     pub voters: VoterSet,
-    /// Where the leader's log ends.
+    /// The leader's log end offset.
     pub log_end: Offset,
 }

@@ -1,20 +1,20 @@
-//! Elects one controller and agrees with it on the metadata log: KRaft (KIP-595, KIP-630, KIP-853) without any IO.
+//! Controller election and consensus on the metadata log: KRaft (KIP-595, KIP-630, KIP-853) without I/O.
 //!
-//! [`Raft`] takes inputs (`on_…`) and hands out [`Effect`]s, which its shell executes in order. One file a role says what
-//! a node in that role may do and when it leaves it:
+//! [`Raft`] takes inputs (`on_…`) and returns [`Effect`]s, which the caller executes in order. Each role has one file
+//! with its actions and transitions:
 //!
 //! ```text
-//!              no votes from elsewhere needed            vote on disk
+//!                  no other votes needed                 vote on disk
 //!  unattached ─────────────────────────────▶ candidate ───────────────▶ leader ──shutdown──▶ resigned
 //! ```
 //!
-//! What is here is what a quorum of one voter needs; a voter set with other voters is refused at the start
-//! ([`StartError::OtherVoters`]), so no election can ever be won that others did not grant.
+//! Only a single-voter quorum is implemented. A voter set with other voters is rejected at startup
+//! ([`StartError::OtherVoters`]), so the node can never win an election without their votes.
 //!
 //! Invariants:
-//! - A start raises the epoch, and the epoch and its vote are on disk before this node counts the vote.
-//! - The high watermark covers synced records only, and only once a record of the leader's own epoch is among them.
-//! - The first records of an epoch are its LeaderChange, and the voter set where the log does not hold it yet.
+//! - Each startup increments the epoch. The epoch and the vote are on disk before the vote counts.
+//! - The high watermark covers only synced records, and advances only once they include a record of the leader's epoch.
+//! - An epoch starts with a LeaderChange record, followed by the voter set if it is not in the log yet.
 
 mod candidate;
 mod control_records;

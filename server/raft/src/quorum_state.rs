@@ -1,37 +1,37 @@
-//! The file `quorum-state`: the epoch a node is in and the vote it gave, so that no restart lets it vote twice.
+//! The `quorum-state` file. It stores a node's epoch and vote, so that the node cannot vote twice after a restart.
 //!
-//! One line of JSON as Apache Kafka 4.4.0 writes it. `data_version` 1 belongs to kraft.version 1; version 0 has a cluster
-//! id that is always empty, an applied offset that is always 0, and the voters' ids in place of the voted directory.
+//! The format is one line of JSON, as written by Apache Kafka 4.4.0. `data_version` 1 corresponds to kraft.version 1.
+//! Version 0 has an empty cluster id, an applied offset of 0, and the voter ids instead of the voted directory.
 
 use model::{BrokerId, ControllerEpoch, DirectoryId, Uuid};
 use serde::Deserialize;
 
 use crate::{KRaftVersion, ReplicaKey};
 
-/// What the file holds.
+/// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct QuorumState {
     pub epoch: ControllerEpoch,
     /// The leader of that epoch, once known.
     pub leader: Option<BrokerId>,
-    /// Whom this node voted for in that epoch; the directory is unknown at kraft.version 0.
+    /// The candidate that this node voted for in that epoch. The directory is unknown at kraft.version 0.
     pub voted: Option<(BrokerId, Option<DirectoryId>)>,
 }
 
-/// A file that is not the state of a quorum.
+/// An invalid `quorum-state` file.
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumStateError {
-    #[error("quorum-state is no JSON of the expected fields")]
+    #[error("quorum-state is not valid JSON with the expected fields")]
     Json(#[source] serde_json::Error),
-    #[error("quorum-state has data_version {0}, 0 and 1 are known")]
+    #[error("quorum-state has data_version {0}; only 0 and 1 are supported")]
     Version(i64),
     #[error("quorum-state has leaderEpoch {0}, which is negative")]
     Epoch(i32),
-    #[error("quorum-state has a votedDirectoryId that is no UUID")]
+    #[error("quorum-state has a votedDirectoryId that is not a valid UUID")]
     Directory(#[source] model::ids::UuidError),
 }
 
-/// The greatest file that is read: real ones have about a hundred bytes.
+/// The maximum number of bytes parsed. A real file has about a hundred.
 const FILE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Deserialize)]
@@ -53,10 +53,10 @@ struct FileVoter {
 }
 
 impl QuorumState {
-    /// Reads either version.
+    /// Parses either version.
     ///
     /// # Errors
-    /// If the text is not such a line, or a number in it cannot be.
+    /// If the text is malformed or has an invalid value.
     pub fn parse(text: &str) -> Result<Self, QuorumStateError> {
         let text = text.get(..text.len().min(FILE_BYTES_MAX)).unwrap_or_default();
         let file: File = serde_json::from_str(text).map_err(QuorumStateError::Json)?;
@@ -75,11 +75,11 @@ impl QuorumState {
         })
     }
 
-    /// The voters that stand in the file at kraft.version 0, where the configuration names them and no log does; empty in a
-    /// file of version 1.
+    /// Returns the voters listed in a version 0 file, which come from the configuration and are not in the log. Empty
+    /// for version 1.
     ///
     /// # Errors
-    /// If the text is not such a line.
+    /// If the text is malformed.
     pub fn static_voters(text: &str) -> Result<Vec<BrokerId>, QuorumStateError> {
         let text = text.get(..text.len().min(FILE_BYTES_MAX)).unwrap_or_default();
         let file: File = serde_json::from_str(text).map_err(QuorumStateError::Json)?;
@@ -90,7 +90,7 @@ impl QuorumState {
             .collect())
     }
 
-    /// The line for a node that knows `version`; `voters` stand in it at version 0.
+    /// Renders the file for `version`. Only version 0 includes `voters`.
     #[must_use]
     pub fn render(&self, version: KRaftVersion, voters: &[ReplicaKey]) -> String {
         let leader = self.leader.map_or(-1, BrokerId::get);

@@ -1,4 +1,4 @@
-//! The node's part in the quorum: which role it has, and how inputs reach that role.
+//! The Raft state machine: holds the node's current role and routes inputs to it.
 
 use model::{BrokerId, ControllerEpoch, Offset};
 
@@ -9,34 +9,34 @@ use crate::resigned::Resigned;
 use crate::unattached::Unattached;
 use crate::{Effect, KRaftVersion, QuorumDescription, QuorumState, ReplicaKey, VoterSet, VoterSetSource};
 
-/// What a node finds on its disk when it starts.
+/// The state read from disk at startup.
 #[derive(Clone, Debug)]
 pub struct Start {
     pub node: ReplicaKey,
-    /// The file; the default where there is none.
+    /// The contents of `quorum-state`, or the default if the file is missing.
     pub quorum_state: QuorumState,
     pub kraft_version: KRaftVersion,
     pub voters: VoterSet,
     pub voters_source: VoterSetSource,
-    /// Where the log ends and what epoch its last batch has, all of it synced.
+    /// The log end offset and the epoch of the last batch. The whole log is synced.
     pub log_end: Offset,
     pub last_epoch: ControllerEpoch,
 }
 
-/// Why a node does not take part.
+/// The reason why a node cannot join the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
     #[error("the voter set is empty: format the metadata directory first")]
     NoVoters,
     #[error("node {node} is not in the voter set, which is {voters}")]
     NotAVoter { node: ReplicaKey, voters: String },
-    #[error("the voter set is {voters}: a quorum of more than the one voter {node} is not supported")]
+    #[error("the voter set is {voters}: only a quorum with the single voter {node} is supported")]
     OtherVoters { node: ReplicaKey, voters: String },
-    #[error("epochs are used up")]
+    #[error("the controller epoch has reached its maximum")]
     EpochsUsedUp,
 }
 
-/// An append that came to a node which does not lead.
+/// An operation requires the leader, but this node is not the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this node does not lead the quorum")]
 pub struct NotLeader;
@@ -71,11 +71,11 @@ pub struct Raft {
 }
 
 impl Raft {
-    /// Starts in the epoch of the file, and stands for election in the next one. If the log is of a later epoch, the file was
-    /// lost or replaced by an older one; the one voter there is can have voted for nobody else.
+    /// Starts in the stored epoch and begins an election in the next one. If the log has a later epoch, `quorum-state`
+    /// was lost or replaced by an older copy. This is safe, because the only voter cannot have voted for another node.
     ///
     /// # Errors
-    /// If the node is not the one voter.
+    /// If the node is not the only voter.
     pub fn start(start: Start, effects: &mut Vec<Effect>) -> Result<Self, StartError> {
         check_voters(start.node, &start.voters)?;
         let epoch = start.quorum_state.epoch.max(start.last_epoch);
@@ -130,7 +130,7 @@ impl Raft {
         &self.voters
     }
 
-    /// The leader of the epoch, as far as known here.
+    /// Returns the leader of the current epoch, if known.
     #[must_use]
     pub fn leader(&self) -> Option<BrokerId> {
         matches!(self.role, Role::Leader(_)).then_some(self.node.id)
@@ -170,7 +170,8 @@ impl Raft {
         }
     }
 
-    /// The file of `epoch` is on disk. For a candidate that is its own vote, and with one voter the election.
+    /// Reports that the `quorum-state` of `epoch` is on disk. A candidate then counts its own vote, which wins a
+    /// single-voter election.
     pub fn on_quorum_state_saved(&mut self, epoch: ControllerEpoch, effects: &mut Vec<Effect>) {
         if epoch != self.epoch() {
             return;
@@ -196,7 +197,7 @@ impl Raft {
         self.log_end = end;
         if let Role::Leader(leader) = &mut self.role {
             if self.voters_source == VoterSetSource::Bootstrap {
-                // LeaderChange, KRaftVersion, KRaftVoters: a voter set counts from its append on.
+                // The batch is LeaderChange, KRaftVersion, KRaftVoters. A voter set takes effect when it is appended.
                 self.voters_source = VoterSetSource::Log(start.plus(2));
             }
             leader.on_appended(end);

@@ -1,4 +1,5 @@
-//! Resigned: led this epoch and has given it up, at shutdown. It appends nothing more. The next start raises the epoch.
+//! The resigned role: the node led this epoch and resigned at shutdown. It appends no more records. The next startup
+//! increments the epoch.
 
 use model::ControllerEpoch;
 

@@ -1,4 +1,4 @@
-//! Snapshots are named by what they hold (KIP-630): all records below an offset, the last of them of an epoch.
+//! Snapshot ids (KIP-630). A snapshot is identified by its exclusive end offset and the epoch of its last record.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -14,24 +14,24 @@ pub struct SnapshotId {
     pub epoch: ControllerEpoch,
 }
 
-/// A text that names no snapshot.
+/// An invalid snapshot name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not OFFSET-EPOCH with 20 and 10 digits")]
 pub struct SnapshotIdError(String);
 
 impl SnapshotId {
-    /// What formatting a controller writes. It is never sent to others.
+    /// The id of the checkpoint written by formatting. It is never sent to other nodes.
     pub const BOOTSTRAP: SnapshotId = SnapshotId {
         end_offset: Offset::ZERO,
         epoch: ControllerEpoch::ZERO,
     };
-    /// The ending of a complete snapshot's file.
+    /// The file extension of a complete snapshot.
     pub const EXTENSION: &str = ".checkpoint";
-    /// Added to that while the file is written.
+    /// The additional extension while the file is being written.
     pub const PART_EXTENSION: &str = ".part";
 }
 
-/// The greater one is the newer: first by epoch, then by offset.
+/// Orders by epoch, then by offset. A newer snapshot is greater.
 impl Ord for SnapshotId {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.epoch, self.end_offset).cmp(&(other.epoch, other.end_offset))

@@ -1,7 +1,6 @@
-//! Unattached: in an epoch whose leader is not known, and no candidate. Where a node starts.
+//! The unattached role, in which a node starts. The node knows no leader for its epoch and is not a candidate.
 //!
-//! Left for candidate at the election timer. The only voter of its set has nobody to wait for, so its timer has always
-//! run out.
+//! It becomes a candidate when the election timer expires. A single voter does so immediately.
 
 use model::ControllerEpoch;
 
@@ -13,7 +12,7 @@ pub(crate) struct Unattached {
 }
 
 impl Unattached {
-    /// The next epoch's candidate; `None` when epochs are used up.
+    /// Becomes a candidate in the next epoch. Returns `None` if the epoch would overflow.
     pub(crate) fn stand(&self) -> Option<Candidate> {
         let epoch = self.epoch.next()?;
         Some(Candidate { epoch })

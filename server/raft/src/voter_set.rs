@@ -1,4 +1,4 @@
-//! Who votes (KIP-853): each voter's id, the id of its metadata directory, and where it can be reached.
+//! The voter set (KIP-853): each voter's node id, metadata directory id and endpoints.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,11 +6,11 @@ use std::fmt;
 use model::{BrokerId, DirectoryId, Offset};
 use protocol::Text;
 
-/// One replica of the metadata log: a node that comes back with an empty disk is another replica.
+/// Identifies a replica of the metadata log. A node that restarts with an empty disk is a different replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReplicaKey {
     pub id: BrokerId,
-    /// Zero where the directory is not known (kraft.version 0).
+    /// Zero if the directory is unknown (kraft.version 0).
     pub directory: DirectoryId,
 }
 
@@ -46,7 +46,7 @@ impl KRaftVersion {
     }
 }
 
-/// Where a voter listens under one listener name.
+/// A voter's endpoint for one listener name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VoterEndpoint {
     pub name: Text,
@@ -59,19 +59,19 @@ pub struct VoterEndpoint {
 pub struct Voter {
     pub key: ReplicaKey,
     pub endpoints: Vec<VoterEndpoint>,
-    /// The levels of kraft.version it supports, least and greatest.
+    /// The minimum and maximum supported kraft.version.
     pub kraft_versions: (i16, i16),
 }
 
-/// The voters by id. Ids are unique: that is what makes it a map.
+/// The voters, keyed by their unique node ids.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct VoterSet(BTreeMap<BrokerId, Voter>);
 
-/// Where the voter set in force stands.
+/// The location of the current voter set.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum VoterSetSource {
-    /// In the checkpoint that formatting wrote (offset 0, epoch 0), which is never sent to others: the first leader
-    /// repeats it in the log.
+    /// The bootstrap checkpoint (offset 0, epoch 0). It is never sent to other nodes, so the first leader copies the
+    /// set to the log.
     Bootstrap,
     /// In a later snapshot, or in the log at this offset.
     Log(Offset),
@@ -102,7 +102,7 @@ impl VoterSet {
         self.0.is_empty()
     }
 
-    /// Whether `replica` votes: same id, and the same directory unless the set does not know it.
+    /// Whether `replica` is a voter. The node id must match, and so must the directory id if the set has one.
     #[must_use]
     pub fn is_voter(&self, replica: ReplicaKey) -> bool {
         self.get(replica.id)

@@ -1,18 +1,20 @@
-//! The high watermark: the end of what every in-sync replica has, so that no election can take it back.
+//! The high watermark: the offset up to which all in-sync replicas have the log. No election can discard records below
+//! it.
 //!
 //! ```text
 //!   log start        high watermark        synced        log end
 //!   ├── readable ───────┤                    │              │
-//!                       └─ min over the in-sync replicas of what each counts as its own:
-//!                          `fsync`: the synced offset, `replicated`: the log end
+//!                       └─ the minimum over all in-sync replicas of
+//!                          `fsync`: the synced offset, `replicated`: the log end offset
 //! ```
-//! It never moves back.
+//! It never decreases.
 
 use model::Offset;
 use storage::Durability;
 
-/// What this node counts of its own log: what fdatasync has returned for, so that an acknowledged record survives the loss
-/// of power, or as with Kafka what stands in the page cache, which survives the end of the process.
+/// Returns this replica's contribution to the high watermark. `fsync` counts records after fdatasync, so acknowledged
+/// records survive a power failure. `replicated` counts records in the page cache, as Kafka does, so they survive a
+/// process crash.
 pub(crate) fn counted(durability: Durability, synced: Offset, log_end: Offset) -> Offset {
     match durability {
         Durability::Fsync => synced,

@@ -1,7 +1,8 @@
-//! What keeps a partition the same wherever it is stored, and tells what of it may be seen: the leader's side.
+//! The leader side of partition replication. It determines which records are committed and visible.
 //!
-//! Deterministic and synchronous: appends, finished syncs and time come in, effects go out, and the shell carries them
-//! out in order. There is one replica a partition so far, so the high watermark follows this node's own disk.
+//! The crate is deterministic and synchronous. Its inputs are appends, completed syncs and time. It returns effects,
+//! which the caller executes in order. Each partition currently has one replica, so the high watermark follows the
+//! local disk.
 
 mod high_watermark;
 pub mod replica;

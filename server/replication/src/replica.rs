@@ -1,9 +1,9 @@
-//! A partition's replica on this node: its log, how far it may be read, and who waits for it to get further.
+//! The local replica of a partition: its log, its high watermark and the requests waiting for it to advance.
 //!
-//! - Everything that changes the log passes through here; readers go by a `LogReader` beside it.
-//! - One sync runs at a time and serves all that was appended before it began (group commit). It starts at once where
-//!   somebody waits, and within the shell's flush interval where nobody does.
-//! - After a failed sync the log is offline: nobody who waits is told of success, and nothing is appended again.
+//! - All changes to the log pass through this type. Readers use a separate `LogReader`.
+//! - One sync runs at a time and covers everything appended before it started (group commit). It starts immediately if
+//!   a request is waiting, and otherwise within the broker's flush interval.
+//! - A failed sync takes the log offline. All waiters and later appends fail.
 
 use std::io;
 
@@ -15,17 +15,16 @@ use storage::{
 use crate::high_watermark::counted;
 use crate::waiters::{WaiterId, WaiterNumbers, Waiters};
 
-/// What the shell is to do, in the order given.
+/// An action for the caller to execute, in order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// Take [`Replica::begin_sync`] to a thread that may wait for the disk.
+    /// Call [`Replica::begin_sync`] and run the sync on a thread that may block.
     Sync,
-    /// There are unsynced bytes for which nobody waits: sync them within the flush interval.
+    /// There is unsynced data without a waiter. Sync it within the flush interval.
     SyncSoon,
-    /// What this waiter waited for has come: a producer's records are below the high watermark, or a consumer has more
-    /// to read than when it looked.
+    /// The wait succeeded: a producer's records are below the high watermark, or a consumer has new records to read.
     Reached(WaiterId),
-    /// The wait is over without success: the log is offline.
+    /// The wait failed because the log is offline.
     Failed(WaiterId),
 }
 
@@ -33,7 +32,8 @@ pub enum Effect {
 #[derive(Clone, Copy, Debug)]
 pub struct Produced<'a> {
     pub batch: IncomingBatch<'a>,
-    /// Whether to ask for a [`WaiterId`] that is reached once the records are committed; where they are already there is none.
+    /// Whether to return a [`WaiterId`] that is reached when the records are committed. None is returned if they
+    /// already are.
     pub wait: bool,
 }
 
@@ -45,16 +45,16 @@ pub struct Replica<D: Disk> {
     producers: Waiters,
     consumers: Waiters,
     numbers: WaiterNumbers,
-    /// A sync is under way.
+    /// A sync is running.
     syncing: bool,
-    /// The shell has been told that there are unsynced bytes, and has not begun a sync since.
+    /// A sync has been requested from the caller and has not started yet.
     announced: bool,
     offline: bool,
 }
 
 impl<D: Disk> Replica<D> {
-    /// Leads with a log as it was opened. What a crash left in it unsynced is synced first, so that all of it is committed:
-    /// it may have been acknowledged in the mode that counts the page cache.
+    /// Creates the leader replica for a newly opened log. Data left unsynced by a crash is synced first, so that all of
+    /// it is committed. It may already have been acknowledged in `replicated` mode.
     ///
     /// # Errors
     /// If the disk fails.
@@ -82,7 +82,7 @@ impl<D: Disk> Replica<D> {
         &self.log
     }
 
-    /// For what the housekeeping does to a log: retention, options, checkpoints. Appends go by [`Replica::append`].
+    /// Returns the log for maintenance: retention, options and checkpoints. Use [`Replica::append`] to append.
     pub fn log_mut(&mut self) -> &mut PartitionLog<D> {
         &mut self.log
     }
@@ -97,40 +97,40 @@ impl<D: Disk> Replica<D> {
         self.high_watermark
     }
 
-    /// The same log goes on in another place, with everything in it on the disk. No sync may be under way.
+    /// Replaces the log with a fully synced copy in another directory. No sync may be running.
     pub fn replace_log(&mut self, log: PartitionLog<D>, effects: &mut Vec<Effect>) {
         assert_eq!(
             (log.log_start_offset(), log.log_end_offset(), self.syncing),
             (self.log.log_start_offset(), self.log.log_end_offset(), false),
-            "the log in the other place is the same"
+            "the replacement log has the same offset range and no sync is running"
         );
         self.log = log;
         self.advance(effects);
     }
 
-    /// Whether a sync is under way.
+    /// Whether a sync is running.
     #[must_use]
     pub fn is_syncing(&self) -> bool {
         self.syncing
     }
 
-    /// The controller has elected this node again.
+    /// Sets the new leader epoch after a re-election of this node.
     pub fn set_leader_epoch(&mut self, leader_epoch: LeaderEpoch) {
         self.log.begin_epoch(leader_epoch);
         self.leader_epoch = leader_epoch;
     }
 
-    /// Other settings hold from now on. The high watermark stays where it is if it would go back by them.
+    /// Applies new settings. They never lower the high watermark.
     pub fn set_options(&mut self, options: LogOptions, effects: &mut Vec<Effect>) {
         self.log.set_options(options);
         self.advance(effects);
         self.want_sync(effects);
     }
 
-    /// Appends one batch; `origin` says whose, and `wait` is that of [`Produced`].
+    /// Appends one batch from `origin`. See [`Produced`] for `wait`.
     ///
     /// # Errors
-    /// As [`PartitionLog::append`].
+    /// See [`PartitionLog::append`].
     pub fn append(
         &mut self,
         batch: &[u8],
@@ -151,7 +151,7 @@ impl<D: Disk> Replica<D> {
         outcomes.pop().expect("each batch has an outcome")
     }
 
-    /// As [`Replica::append`] for each of several batches, which are written together where that is possible.
+    /// Like [`Replica::append`] for several batches, which are written together if possible.
     pub fn append_all(
         &mut self,
         produced: &[Produced<'_>],
@@ -179,7 +179,7 @@ impl<D: Disk> Replica<D> {
         outcomes
     }
 
-    /// Waits until there is more to read than up to `seen`. `None` if there is already.
+    /// Registers a waiter for records beyond `seen`. Returns `None` if they are already readable.
     pub fn wait_for_more(&mut self, seen: Offset, effects: &mut Vec<Effect>) -> Option<WaiterId> {
         if self.high_watermark > seen || self.offline {
             return None;
@@ -189,14 +189,14 @@ impl<D: Disk> Replica<D> {
         Some(waiter)
     }
 
-    /// The waiter has gone.
+    /// Unregisters a waiter.
     pub fn forget(&mut self, waiter: WaiterId) {
         if !self.producers.remove(waiter) {
             self.consumers.remove(waiter);
         }
     }
 
-    /// What to sync, if there is anything and no other sync is under way.
+    /// Starts a sync if there is unsynced data and no sync is running.
     pub fn begin_sync(&mut self) -> Option<SyncHandle<D>> {
         self.announced = false;
         if self.syncing || self.offline {
@@ -222,7 +222,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Nothing more is written: whoever waits is told that it was in vain.
+    /// Takes the replica offline and fails all waiters.
     pub fn go_offline(&mut self, effects: &mut Vec<Effect>) {
         self.offline = true;
         effects.extend(
@@ -247,7 +247,7 @@ impl<D: Disk> Replica<D> {
         effects.extend(self.consumers.take_reached(counted).map(Effect::Reached));
     }
 
-    /// Asks for a sync where there is something to sync that somebody waits for, or that nobody has been told of yet.
+    /// Requests a sync if unsynced data has a waiter or has not been reported to the caller yet.
     fn want_sync(&mut self, effects: &mut Vec<Effect>) {
         let dirty = self.log.synced_offset() < self.log.log_end_offset();
         if self.durability() == Durability::Replicated || self.syncing || !dirty {

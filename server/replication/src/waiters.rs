@@ -1,14 +1,14 @@
-//! Those who wait for a partition to reach an offset: producers for durability, consumers for something to read.
+//! The requests waiting for a partition to reach an offset. Producers wait for durability, and consumers for new
+//! records.
 //!
-//! The shell keeps whatever it needs to wake a waiter under the [`WaiterId`]; each id comes out once, either when its
-//! offset is reached or when the waiter takes it back. How many there can be is bounded by the connections and by the
-//! requests that each may have under way.
+//! The caller stores each waiter's wake-up handle under its [`WaiterId`]. Each id is removed once, when its offset is
+//! reached or the wait is cancelled. The limits on connections and in-flight requests bound the number of waiters.
 
 use std::collections::BTreeSet;
 
 use model::Offset;
 
-/// Tells one waiter of a partition from the others.
+/// Identifies a waiter within a partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct WaiterId {
     offset: Offset,
@@ -21,12 +21,12 @@ pub(crate) struct Waiters {
     waiting: BTreeSet<WaiterId>,
 }
 
-/// Numbers waiters, so that no two of a partition have the same id whatever they wait for.
+/// Numbers the waiters, so that ids are unique across a partition's producers and consumers.
 #[derive(Debug, Default)]
 pub(crate) struct WaiterNumbers(u64);
 
 impl Waiters {
-    /// Waits until `offset` (exclusive end) is reached.
+    /// Adds a waiter for `offset`, an exclusive end offset.
     pub(crate) fn add(&mut self, offset: Offset, numbers: &mut WaiterNumbers) -> WaiterId {
         let number = numbers.0;
         let id = WaiterId { offset, number };
@@ -35,12 +35,12 @@ impl Waiters {
         id
     }
 
-    /// Gives up waiting; false if the offset has been reached meanwhile.
+    /// Cancels a wait. Returns false if the offset has already been reached.
     pub(crate) fn remove(&mut self, id: WaiterId) -> bool {
         self.waiting.remove(&id)
     }
 
-    /// Takes out all who waited for `end` or less, by ascending offset and, within one offset, in the order they came.
+    /// Removes the waiters for offsets up to `end` and returns them ordered by offset, then by arrival.
     pub(crate) fn take_reached(&mut self, end: Offset) -> impl Iterator<Item = WaiterId> + use<> {
         let later = self.waiting.split_off(&WaiterId {
             offset: end.plus(1),
@@ -49,7 +49,7 @@ impl Waiters {
         std::mem::replace(&mut self.waiting, later).into_iter()
     }
 
-    /// Takes out everybody: the partition has been deleted or has lost its leader.
+    /// Removes all waiters, because the partition was deleted or lost its leader.
     pub(crate) fn take_all(&mut self) -> impl Iterator<Item = WaiterId> + use<> {
         std::mem::take(&mut self.waiting).into_iter()
     }

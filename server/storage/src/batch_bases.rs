@@ -1,17 +1,19 @@
-//! Where the batches of a cleaned segment begin: the file `.bases` beside it.
+//! The `.bases` file, which lists the base offset of every batch in a cleaned segment.
 //!
 //! ```text
-//! 0   format, 0
-//! 4   checksum (CRC-32C) of all behind it
-//! 8   bytes of the log file
-//! 16  CRC-32C over the checksums of its batches: whose the list is
-//! 20  base offset of each batch, less the segment's; four bytes each, ascending
+//! 0   format version, 0
+//! 4   CRC-32C of the rest of the file
+//! 8   size of the log file in bytes
+//! 16  CRC-32C of the batch checksums, which identifies the segment
+//! 20  base offset of each batch, relative to the segment; four bytes each, ascending
 //! ```
-//! No checksum covers a batch's base offset. Elsewhere the neighbours bear it out, for batches follow one another without a
-//! gap; compaction leaves gaps, in which a batch could be moved. So the cleaner writes down what it has written.
-//! - All numbers are big-endian. Kafka passes over the file, and a segment that it has cleaned again is told by size and
-//!   checksums: the list is of no use then, and dropped.
-//! - A list that is missing or of no use makes nothing unreadable.
+//! A batch's checksum does not cover its base offset. Batches are normally contiguous, so their neighbours confirm it.
+//! Compaction leaves gaps in which a corrupt base offset would go unnoticed, so the cleaner records the offsets it
+//! writes.
+//! - All numbers are big-endian.
+//! - Kafka ignores this file. If Kafka cleans the segment again, the size and checksums no longer match and the file is
+//!   discarded.
+//! - The segment stays readable if this file is missing or invalid.
 
 use std::io;
 
@@ -24,29 +26,29 @@ use crate::segment::{Wait, fill};
 
 const FORMAT: u32 = 0;
 const HEADER_BYTES: usize = 20;
-/// Where what the checksum covers begins.
+/// The position of the first byte that the checksum covers.
 const CHECKSUMMED_FROM: usize = 8;
 const ENTRY_BYTES: usize = 4;
-/// No segment has more batches: each takes 61 bytes at least.
+/// The maximum number of batches in a segment. A batch takes at least 61 bytes.
 const ENTRIES_MAX: u64 = i32::MAX.unsigned_abs() as u64 / 61 + 1;
-/// How many entries a reader takes at a time.
+/// The number of entries read at a time.
 const CHUNK_ENTRIES: u64 = 256;
 
-/// The list of a segment that readers hold.
+/// The open `.bases` file of a segment, shared by readers.
 #[derive(Debug)]
 pub(crate) struct BatchBases<F> {
     file: F,
     entries: u64,
 }
 
-/// The list in memory, checked.
+/// The verified contents of a `.bases` file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Bases {
     segment: Offset,
     relative: Vec<u32>,
 }
 
-/// Walks along the list as a reader walks along the batches.
+/// Advances through the entries in step with a reader of the batches.
 pub(crate) struct Cursor<'b, F> {
     bases: &'b BatchBases<F>,
     wait: Wait,
@@ -56,7 +58,7 @@ pub(crate) struct Cursor<'b, F> {
     chunk_from: u64,
 }
 
-/// Notes the batches that are written.
+/// Collects the base offsets of batches as they are written.
 #[derive(Debug, Default)]
 pub(crate) struct Writer {
     entries: Vec<u8>,
@@ -64,13 +66,13 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Takes a batch in that begins `relative` above the segment's base.
+    /// Adds a batch. `relative` is its base offset relative to the segment.
     pub(crate) fn note(&mut self, header: &BatchHeader, relative: u32) {
         self.entries.extend_from_slice(&relative.to_be_bytes());
         self.fingerprint = fingerprint_with(self.fingerprint, header);
     }
 
-    /// The file of a segment of so many bytes.
+    /// Returns the file contents for a segment of `log_bytes` bytes.
     pub(crate) fn finish(self, log_bytes: u64) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.entries.len());
         bytes.extend_from_slice(&FORMAT.to_be_bytes());
@@ -89,10 +91,10 @@ fn fingerprint_with(fingerprint: u32, header: &BatchHeader) -> u32 {
 }
 
 impl<F: File> BatchBases<F> {
-    /// Takes the list over for a segment of `log_bytes`; `None` if it is not one of such a segment.
+    /// Opens the list for a segment of `log_bytes` bytes. Returns `None` if the format or size does not match.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub(crate) fn open(file: F, log_bytes: u64) -> io::Result<Option<Self>> {
         let size = file.size_bytes()?;
         let Some(entries) = size
@@ -111,10 +113,10 @@ impl<F: File> BatchBases<F> {
         Ok(is_of_it.then_some(BatchBases { file, entries }))
     }
 
-    /// The whole list, if it is sound and that of the first `log_bytes` of `log`.
+    /// Loads all entries, if the file is valid and matches the first `log_bytes` of `log`.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub(crate) fn load(&self, log: &F, log_bytes: u64, segment: Offset) -> io::Result<Option<Bases>> {
         let entries_bytes = usize::try_from(self.entries).unwrap_or(usize::MAX) * ENTRY_BYTES;
         let mut bytes = vec![0; HEADER_BYTES + entries_bytes];
@@ -144,10 +146,10 @@ impl<F: File> BatchBases<F> {
         }
     }
 
-    /// A cursor at the batch that begins at `relative`; behind the last one if none does.
+    /// Returns a cursor at the batch that starts at `relative`, or past the end if there is none.
     ///
     /// # Errors
-    /// As the disk says; [`io::ErrorKind::WouldBlock`] where waiting is refused.
+    /// Returns any I/O error, or [`io::ErrorKind::WouldBlock`] if a non-blocking read would block.
     pub(crate) fn at(&self, relative: u32, wait: Wait) -> io::Result<Cursor<'_, F>> {
         let mut cursor = self.first(wait);
         let (mut low, mut high) = (0, self.entries);
@@ -170,10 +172,10 @@ impl<F: File> BatchBases<F> {
 }
 
 impl<F: File> Cursor<'_, F> {
-    /// Whether the next batch begins at `relative`; the cursor moves on.
+    /// Returns whether the next batch starts at `relative`, and advances the cursor.
     ///
     /// # Errors
-    /// As the disk says; [`io::ErrorKind::WouldBlock`] where waiting is refused.
+    /// Returns any I/O error, or [`io::ErrorKind::WouldBlock`] if a non-blocking read would block.
     pub(crate) fn next_is(&mut self, relative: u32) -> io::Result<bool> {
         let next = self.peek()?;
         self.entry += 1;
@@ -201,7 +203,7 @@ impl<F: File> Cursor<'_, F> {
 }
 
 impl Bases {
-    /// Where the first batch at or above `offset` begins.
+    /// Returns the first batch base offset at or above `offset`.
     pub(crate) fn next_from(&self, offset: Offset) -> Option<Offset> {
         let relative = offset.since(self.segment);
         let at = self.relative.partition_point(|base| i64::from(*base) < relative);

@@ -17,11 +17,11 @@ use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 use crate::disk::{Disk, read_file_if_there, read_small_file, replace_file};
 
-/// Everything below was synced.
+/// Recovery points. All records below them have been synced.
 pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
-/// Logs whose start is not that of their first segment.
+/// Log start offsets that differ from the base offset of the first segment.
 pub const LOG_START_CHECKPOINT: &str = "log-start-offset-checkpoint";
-/// Compacted logs: everything below was cleaned.
+/// The offsets up to which compacted logs have been cleaned.
 pub const CLEANER_CHECKPOINT: &str = "cleaner-offset-checkpoint";
 /// High watermarks.
 pub const HIGH_WATERMARK_CHECKPOINT: &str = "replication-offset-checkpoint";
@@ -35,12 +35,12 @@ const CHECKPOINT_BYTES_MAX: usize = 256 << 20;
 /// Offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
 
-/// Why a checkpoint cannot be read.
+/// An error reading a checkpoint.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
     #[error("line {line} of the checkpoint {name} is malformed")]
     Malformed { name: String, line: usize },
-    #[error("reading the checkpoint {name}")]
+    #[error("cannot read checkpoint {name}")]
     Io {
         name: String,
         #[source]
@@ -48,10 +48,10 @@ pub enum CheckpointError {
     },
 }
 
-/// The offsets of the checkpoint `name` in `directory`; none if there is no such file.
+/// Reads the checkpoint `name` in `directory`. A missing file yields no offsets.
 ///
 /// # Errors
-/// If the file is there but cannot be read or is malformed.
+/// Fails if the file exists but is unreadable or malformed.
 pub fn read_checkpoint<D: Disk>(disk: &D, directory: &Path, name: &str) -> Result<Offsets, CheckpointError> {
     let bytes = match read_small_file(disk, &directory.join(name), CHECKPOINT_BYTES_MAX) {
         Ok(bytes) => bytes,
@@ -69,10 +69,10 @@ pub fn read_checkpoint<D: Disk>(disk: &D, directory: &Path, name: &str) -> Resul
     })
 }
 
-/// Replaces the checkpoint `name` in `directory`; durable when this returns.
+/// Durably replaces the checkpoint `name` in `directory`.
 ///
 /// # Errors
-/// As the disk says; the old checkpoint stands then.
+/// Returns any I/O error. The old checkpoint then remains.
 pub fn write_checkpoint<D: Disk>(disk: &D, directory: &Path, name: &str, offsets: &Offsets) -> io::Result<()> {
     let text = to_text(offsets);
     if COPIED.contains(&name) {
@@ -117,9 +117,9 @@ fn to_text(offsets: &Offsets) -> String {
     text
 }
 
-/// The offsets, or the number of the first wrong line.
+/// Returns the offsets, or the number of the first malformed line.
 fn parse(text: &str) -> Result<Offsets, usize> {
-    // Kafka makes some of these files before it has anything to say.
+    // Kafka creates some of these files empty.
     if text.is_empty() {
         return Ok(Offsets::new());
     }

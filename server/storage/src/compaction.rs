@@ -1,24 +1,26 @@
-//! Compaction: of each key only the last record stays (KIP-58, KIP-280's default strategy, KIP-534).
+//! Log compaction, which keeps only the last record of each key (KIP-58, KIP-280's default strategy, KIP-534).
 //!
 //! ```text
 //! log start        first dirty offset        bound: high watermark, first unstable offset, age
 //! |----- clean part -----|------ dirty part ------|--- left alone ---|-- active segment --|
 //!                        |---- as much as the key map holds ---->|
 //! ```
-//! A round has four steps, and only the first and the last need the log's lock:
-//! 1. [`PartitionLog::compaction_view`] and [`View::backlog`] tell how much is dirty, [`PartitionLog::begin_cleaning`]
-//!    takes a snapshot of what is to be cleaned.
-//! 2. [`Cleaning::map_keys`] reads the dirty part and notes where each key stands last.
-//! 3. [`Cleaning::clean_group`] writes some neighbouring segments anew as one, into `.cleaned` files.
-//! 4. [`PartitionLog::swap_in`] puts that in their place: `.cleaned` becomes `.swap`, the old ones `.deleted`, `.swap` the
-//!    segment. A crash leaves the old segments or the new one: with a `.swap` log the next start finishes the exchange.
+//! A cleaning round has four steps. Only the first and the last need the log's lock:
+//! 1. [`PartitionLog::compaction_view`] and [`View::backlog`] measure the dirty part. [`PartitionLog::begin_cleaning`]
+//!    takes a snapshot of the segments to clean.
+//! 2. [`Cleaning::map_keys`] reads the dirty part and records the last offset of each key.
+//! 3. [`Cleaning::clean_group`] rewrites a group of adjacent segments as one, into `.cleaned` files.
+//! 4. [`PartitionLog::swap_in`] replaces the group. It renames `.cleaned` to `.swap`, the old files to `.deleted`, and
+//!    `.swap` to the final names. A crash leaves either the old segments or the new one. If a `.swap` log exists, the
+//!    next start completes the swap.
 //!
-//! - Offsets never change, and the last batch of what a group of segments held stays, emptied if need be: so a log has no
-//!   gap between its segments that could be taken for a loss.
-//! - Groups are swapped in from the front, each durable before the next: what outlives a crash never lacks a tombstone
-//!   whose victims are still there.
-//! - The last batch of each producer stays, emptied if need be, so that its sequence outlives the producer snapshots.
-//! - Batches keep producer, epoch, sequence, leader epoch, timestamp type and compression.
+//! Invariants:
+//! - Offsets never change. The last batch of a group is kept, even if empty, so no gap between segments can be mistaken
+//!   for data loss.
+//! - Groups are swapped in offset order, and each swap is durable before the next. A crash therefore never drops a
+//!   tombstone while the records it deletes remain.
+//! - The last batch of each producer is kept, even if empty, so its sequence number outlives the producer snapshots.
+//! - Batches keep their producer, epoch, sequence, leader epoch, timestamp type and compression.
 
 mod batch_filter;
 mod cleaner;
@@ -37,7 +39,7 @@ pub use plan::{Backlog, View};
 pub use swap::SwapError;
 pub(crate) use swap::complete_swaps;
 
-/// The topic's settings of compaction.
+/// The compaction settings of a topic.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CompactionOptions {
     /// `min.cleanable.dirty.ratio`
@@ -61,15 +63,15 @@ impl Default for CompactionOptions {
     }
 }
 
-/// What one round may use.
+/// The resource limits of one cleaning round.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CleaningLimits {
     /// Memory of the key map: `log.cleaner.dedupe.buffer.size`, divided by the threads.
     pub map_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`
     pub map_load_factor: f64,
-    /// What is read, and what is written, at a time: half of `log.cleaner.io.buffer.size`, divided by the threads. A batch
-    /// that is larger is read whole.
+    /// The size of each read and write: half of `log.cleaner.io.buffer.size`, divided by the number of threads. A
+    /// larger batch is read in one piece.
     pub buffer_bytes: usize,
 }
 
@@ -83,22 +85,22 @@ impl Default for CleaningLimits {
     }
 }
 
-/// Told of each piece that was read or written, in bytes; may wait, and may say that the round is to stop.
+/// A throttle, called with the byte count of each read or write. It may block or stop the round.
 pub type Pace<'a> = dyn FnMut(usize) -> ControlFlow<()> + 'a;
 
-/// Why a round did not come to its end.
+/// An error that ended a cleaning round early.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
-    #[error("the batch at offset {0} is damaged")]
+    #[error("the batch at offset {0} is corrupt")]
     Damaged(Offset),
     #[error("the keys of the batch at offset {0} do not fit into the map: log.cleaner.dedupe.buffer.size is too small")]
     MapTooSmall(Offset),
     #[error("there are more than {0} aborted transactions")]
     TooManyAborted(usize),
-    /// The pace said so.
+    /// The throttle stopped the round.
     #[error("stopped")]
     Stopped,
-    #[error("cleaning the log")]
+    #[error("cannot clean the log")]
     Io(#[from] io::Error),
 }
 

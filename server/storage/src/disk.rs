@@ -1,11 +1,10 @@
-//! The one door to the file system: a directory tree of files that are read and written at positions.
+//! The file system interface: a directory tree of files with positional reads and writes.
 //!
-//! Everything above speaks to [`Disk`] and [`File`], so that [`SimDisk`] can stand in for the machine's disk and lose,
-//! tear or refuse what a real one may lose, tear or refuse. Calls are synchronous and may block; the shell runs those
-//! that do on its own threads.
+//! All other code uses [`Disk`] and [`File`], so [`SimDisk`] can replace the real disk and simulate lost writes, torn
+//! writes and errors. Calls are synchronous and may block. The caller runs blocking calls on its own threads.
 //!
-//! What is on a disk after a crash: the bytes of a file as of its last [`File::sync`], or any part of what was written
-//! since; the names of a directory as of its last [`Disk::sync_directory`], or any later state.
+//! After a crash, a file has its contents as of the last [`File::sync`], plus any part of later writes. A directory has
+//! its entries as of the last [`Disk::sync_directory`], or any later state.
 
 mod guarded;
 mod real;
@@ -17,7 +16,7 @@ use std::path::Path;
 use model::Timestamp;
 use rustix::io::Errno;
 
-pub use guarded::{DirectoryFailure, FailureKind, GuardedDisk, GuardedFigures, GuardedFile, RESERVE_FILE, Shortage};
+pub use guarded::{DirectoryFailure, DiskStatistics, FailureKind, GuardedDisk, GuardedFile, RESERVE_FILE, Shortage};
 pub use real::{OpenFiles, RealDisk, RealFile};
 pub use sim::{Fault, Operation, SimDisk, SimFile};
 
@@ -25,11 +24,11 @@ pub use sim::{Fault, Operation, SimDisk, SimFile};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OpenMode {
     Read,
-    /// The file must be there.
+    /// The file must exist.
     ReadWrite,
-    /// For reading and writing; made if it is not there.
+    /// Opens for reading and writing, and creates a missing file.
     Create,
-    /// For writing, emptied if it is there.
+    /// Opens for writing, and truncates an existing file.
     Replace,
 }
 
@@ -40,9 +39,9 @@ pub struct DirectoryEntry {
     pub is_directory: bool,
 }
 
-/// How large the file system under a directory is, and what of it can still be written.
+/// The free space and capacity of a file system.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Room {
+pub struct DiskSpace {
     pub available_bytes: u64,
     pub capacity_bytes: u64,
 }
@@ -52,47 +51,47 @@ pub trait Disk: Clone + Send + Sync + 'static {
     type File: File;
 
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Self::File>;
 
-    /// The names in `directory`, sorted. Names that are not UTF-8 are left out: nothing here makes such.
+    /// Lists `directory`, sorted by name. Skips names that are not UTF-8, which this crate never creates.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn list(&self, directory: &Path) -> io::Result<Vec<DirectoryEntry>>;
 
-    /// Makes `directory` and what is missing above it; no error if it is there.
+    /// Creates `directory` and any missing parents. Succeeds if it already exists.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn create_directory(&self, directory: &Path) -> io::Result<()>;
 
-    /// Gives a file or directory another name, replacing a file that has it.
+    /// Renames a file or directory, replacing any file at `to`.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes `directory` with everything in it.
+    /// Removes `directory` recursively.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn remove_directory(&self, directory: &Path) -> io::Result<()>;
 
-    /// Makes the names in `directory` durable.
+    /// Makes the entries of `directory` durable.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn sync_directory(&self, directory: &Path) -> io::Result<()>;
 
-    /// Makes a file `to` with the bytes of `from`, which are durable when this returns; its name is not.
+    /// Copies `from` to `to`. Syncs the contents of the new file, but not its directory entry.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn copy_file(&self, from: &Path, to: &Path) -> io::Result<()> {
         let source = self.open(from, OpenMode::Read)?;
         let target = self.open(to, OpenMode::Replace)?;
@@ -108,34 +107,34 @@ pub trait Disk: Clone + Send + Sync + 'static {
         }
     }
 
-    /// Gives the file `from` a second name, in the same file system.
+    /// Creates a hard link to `from` in the same file system.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn link_file(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// The room in the file system that `directory` lies in.
+    /// Returns the free space and capacity of the file system that contains `directory`.
     ///
     /// # Errors
-    /// As the file system says.
-    fn room(&self, directory: &Path) -> io::Result<Room>;
+    /// Returns any I/O error.
+    fn room(&self, directory: &Path) -> io::Result<DiskSpace>;
 
-    /// Tells one start of the machine from another: what was written within one is there, synced or not. `None` if unknown.
+    /// Returns the id of the current boot, or `None` if unknown. Unsynced writes are not lost within one boot.
     fn boot_id(&self) -> Option<String>;
 
-    /// Whether there is room for what users add; what takes away or keeps order is tried in any case.
-    fn takes_growth(&self) -> bool {
+    /// Whether there is space for new user data. Deletion and maintenance are attempted regardless.
+    fn accepts_new_data(&self) -> bool {
         true
     }
 }
 
-/// How much of a file is copied at a time.
+/// The number of bytes copied at a time.
 const COPY_BYTES: usize = 1 << 20;
 
-/// An open file. Clones share it; it stays readable after its name is gone.
+/// An open file. Clones share it, and it stays readable after it is unlinked.
 pub trait File: Clone + Send + Sync + 'static {
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn size_bytes(&self) -> io::Result<u64>;
 
     /// The file's modification time, or `None` if it is unknown.
@@ -147,48 +146,48 @@ pub trait File: Clone + Send + Sync + 'static {
     /// Sets the modification time if the file system allows it. Otherwise the file only looks newer than it is.
     fn set_modified(&self, time: Timestamp);
 
-    /// Reads what is there at `position`, at most `buffer.len()` bytes; 0 at the end.
+    /// Reads up to `buffer.len()` bytes at `position`. Returns 0 at the end of the file.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
 
-    /// As [`File::read_at`], but only what needs no waiting for a device.
+    /// Like [`File::read_at`], but does not wait for the device.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if nothing can be had without waiting.
+    /// Returns [`io::ErrorKind::WouldBlock`] if no data is available without waiting.
     fn read_at_nowait(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
 
-    /// Writes all of `parts`, one behind the other, from `position` on.
+    /// Writes all `parts` in order, starting at `position`.
     ///
     /// # Errors
-    /// As the file system says; a part may have been written.
+    /// Returns any I/O error. The write may be partial.
     fn write_all_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<()>;
 
     /// # Errors
-    /// As the file system says.
+    /// Returns any I/O error.
     fn truncate(&self, size_bytes: u64) -> io::Result<()>;
 
-    /// Takes room for the file's first `size_bytes` and makes the file that long, so that the room is nobody else's.
+    /// Allocates disk space for the first `size_bytes` and extends the file to that size.
     ///
     /// # Errors
-    /// As the file system says; a part may have been taken.
+    /// Returns any I/O error. The allocation may be partial.
     fn allocate(&self, size_bytes: u64) -> io::Result<()>;
 
-    /// Takes room for `bytes` from `position` on, of which the file's size and content know nothing. Where that cannot be had
-    /// nothing follows: it only makes later writes cheaper, and [`File::truncate`] gives it back.
-    fn take_room(&self, _position: u64, _bytes: u64) {}
+    /// Preallocates `bytes` at `position` without changing the file's size or contents. Failure is ignored, because
+    /// this only speeds up later writes. [`File::truncate`] releases the space.
+    fn preallocate(&self, _position: u64, _bytes: u64) {}
 
-    /// Keeps other processes, and other openings of this one, from locking the file while this opening of it lives.
+    /// Locks the file until this handle is closed. The lock excludes other processes and other handles in this process.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if it is locked.
+    /// Returns [`io::ErrorKind::WouldBlock`] if the file is already locked.
     fn lock(&self) -> io::Result<()>;
 
-    /// Makes the file's bytes durable (fdatasync).
+    /// Makes the file's contents durable (fdatasync).
     ///
     /// # Errors
-    /// As the file system says. After an error nothing is known about what is on the disk.
+    /// Returns any I/O error. The state on disk is then unknown.
     fn sync(&self) -> io::Result<()>;
 }
 
@@ -208,10 +207,11 @@ pub fn read_exact_at(file: &impl File, buffer: &mut [u8], position: u64) -> io::
     Ok(())
 }
 
-/// The whole of a small file.
+/// Reads an entire small file.
 ///
 /// # Errors
-/// [`io::ErrorKind::NotFound`] if it is not there, [`io::ErrorKind::FileTooLarge`] above `size_max`.
+/// Returns [`io::ErrorKind::NotFound`] if it does not exist, or [`io::ErrorKind::FileTooLarge`] if it exceeds
+/// `size_max`.
 pub fn read_small_file<D: Disk>(disk: &D, path: &Path, size_max: usize) -> io::Result<Vec<u8>> {
     let file = disk.open(path, OpenMode::Read)?;
     let size = usize::try_from(file.size_bytes()?).unwrap_or(usize::MAX);
@@ -223,10 +223,10 @@ pub fn read_small_file<D: Disk>(disk: &D, path: &Path, size_max: usize) -> io::R
     Ok(content)
 }
 
-/// The whole of a small file; `None` if it is not there.
+/// Reads an entire small file, or returns `None` if it does not exist.
 ///
 /// # Errors
-/// As [`read_small_file`] otherwise.
+/// See [`read_small_file`] for other errors.
 pub fn read_file_if_there<D: Disk>(disk: &D, path: &Path, size_max: usize) -> io::Result<Option<Vec<u8>>> {
     match read_small_file(disk, path, size_max) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -234,11 +234,11 @@ pub fn read_file_if_there<D: Disk>(disk: &D, path: &Path, size_max: usize) -> io
     }
 }
 
-/// Puts `content` into the place of the file at `path` so that a crash leaves either the old or the new content: written
-/// beside it under the suffix `.tmp`, synced, renamed, the directory synced.
+/// Atomically replaces the file at `path`, so a crash leaves either the old or the new contents. Writes and syncs a
+/// `.tmp` file, renames it, and syncs the directory.
 ///
 /// # Errors
-/// As the file system says; the old content stands then.
+/// Returns any I/O error. The old contents then remain.
 pub fn replace_file<D: Disk>(disk: &D, path: &Path, content: &[u8]) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
@@ -253,10 +253,10 @@ pub fn replace_file<D: Disk>(disk: &D, path: &Path, content: &[u8]) -> io::Resul
     }
 }
 
-/// Removes a file that may be gone already.
+/// Removes a file if it exists.
 ///
 /// # Errors
-/// As the file system says.
+/// Returns any I/O error.
 pub(crate) fn remove_file_if_there<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
     match disk.remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -264,13 +264,13 @@ pub(crate) fn remove_file_if_there<D: Disk>(disk: &D, path: &Path) -> io::Result
     }
 }
 
-/// Whether `error` says that there is no room, which may pass, rather than that the disk is broken.
+/// Whether `error` means that the disk is full. This may be temporary and is not a disk failure.
 #[must_use]
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Whether `error` says that no more files may be open, of this process or of all, rather than that the disk is broken.
+/// Whether `error` means that the process or the system has reached its open file limit. This is not a disk failure.
 #[must_use]
 pub fn is_out_of_files(error: &io::Error) -> bool {
     let code = error.raw_os_error();

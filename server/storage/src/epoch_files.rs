@@ -1,18 +1,18 @@
-//! The leader epochs of a log on the disk: Kafka's `leader-epoch-checkpoint`, and a copy beside it that vouches for itself.
+//! Stores the leader epochs of a log in Kafka's `leader-epoch-checkpoint` and in a checksummed copy.
 //!
 //! ```text
-//! 1f2e3d4c                                  CRC-32C of all behind this line        `leader-epoch-checkpoint.copy`
-//! 6c1f0d5e-8a0b-4c0e-9d55-3a4f0f2d7c11      the machine's boot it was written in, if that is known
+//! 1f2e3d4c                                  CRC-32C of the following lines         `leader-epoch-checkpoint.copy`
+//! 6c1f0d5e-8a0b-4c0e-9d55-3a4f0f2d7c11      boot id at the time of writing, if known
 //! 0                                         the checkpoint
 //! 1
 //! 3 1200
 //! ```
-//! - The copy is written first, and is on the disk before a record of a new epoch is acknowledged. Where both say the same they are
-//!   right.
-//! - Where they differ, because one is damaged or older, or Kafka has written the log since, the batches decide. So they do where
-//!   the copy is torn or damaged.
-//! - Within one boot nothing is lost that was written: a batch of an epoch that a copy from this boot does not know is damaged. From
-//!   an earlier one, the copy may be older than the end of the log.
+//! - The copy is written first and is durable before a record of a new epoch is acknowledged. If the files agree, they
+//!   are trusted.
+//! - They differ if one is corrupt or stale, or if Kafka has since written to the log. The batches then decide, as they
+//!   do if the copy is torn or corrupt.
+//! - Writes are not lost within one boot, so a batch is corrupt if its epoch is missing from a copy written in this
+//!   boot. A copy from an earlier boot may be older than the end of the log.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -23,19 +23,19 @@ use crate::leader_epochs::LeaderEpochs;
 
 pub(crate) const CHECKPOINT_BYTES_MAX: usize = 16 << 20;
 
-/// A copy that is whole.
+/// The contents of a valid copy.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct EpochCopy {
     pub(crate) epochs: LeaderEpochs,
-    /// It was written since the machine was started.
+    /// Whether the copy was written during the current boot.
     pub(crate) is_of_this_boot: bool,
 }
 
-/// Writes both files. What is returned has to be synced, and so has the folder where the copy is a new name in it, before anything
-/// that was appended in a new epoch is acknowledged.
+/// Writes both files. Before acknowledging records of a new epoch, sync the returned file, and the directory if the
+/// copy is a new file.
 ///
 /// # Errors
-/// As the disk says.
+/// Returns any I/O error.
 pub(crate) fn write<D: Disk>(disk: &D, directory: &Path, epochs: &LeaderEpochs) -> io::Result<D::File> {
     let text = epochs.to_text();
     let copy = disk.open(&directory.join(LEADER_EPOCH_COPY), OpenMode::Replace)?;
@@ -47,25 +47,25 @@ pub(crate) fn write<D: Disk>(disk: &D, directory: &Path, epochs: &LeaderEpochs) 
     Ok(copy)
 }
 
-/// Writes both files; the epochs are durable when this returns.
+/// Writes both files and makes the epochs durable.
 ///
 /// # Errors
-/// As the disk says.
+/// Returns any I/O error.
 pub(crate) fn write_durably<D: Disk>(disk: &D, directory: &Path, epochs: &LeaderEpochs) -> io::Result<()> {
     write(disk, directory, epochs)?.sync()?;
     disk.sync_directory(directory)
 }
 
-/// What the copy of a checkpoint says.
+/// Returns the contents of the copy for `checkpoint`.
 pub(crate) fn copy_of<D: Disk>(disk: &D, checkpoint: &str) -> String {
     let behind = format!("{}\n{checkpoint}", disk.boot_id().unwrap_or_default());
     format!("{:08x}\n{behind}", crc32c::crc32c(behind.as_bytes()))
 }
 
-/// `None` if there is no copy, or none that is whole.
+/// Reads the copy. Returns `None` if it is missing or invalid.
 ///
 /// # Errors
-/// As the disk says.
+/// Returns any I/O error.
 pub(crate) fn read_copy<D: Disk>(disk: &D, directory: &Path) -> io::Result<Option<EpochCopy>> {
     let bytes = read_file_if_there(disk, &directory.join(LEADER_EPOCH_COPY), CHECKPOINT_BYTES_MAX)?;
     Ok(bytes.as_deref().and_then(parse_copy).map(|(boot, epochs)| EpochCopy {

@@ -1,11 +1,11 @@
-//! What the files of a partition are called: twenty digits of an offset and a suffix, as Kafka names them.
+//! The names of a partition's files: a 20-digit offset and a suffix, as in Kafka.
 
 use std::path::{Path, PathBuf};
 
 use model::Offset;
 
 pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
-/// See [`crate::epoch_files`]. Kafka passes over it.
+/// See [`crate::epoch_files`]. Kafka ignores this file.
 pub(crate) const LEADER_EPOCH_COPY: &str = "leader-epoch-checkpoint.copy";
 
 /// The kinds of files whose names are offsets.
@@ -16,7 +16,7 @@ pub(crate) enum Kind {
     TimeIndex,
     TransactionIndex,
     ProducerSnapshot,
-    /// See [`crate::batch_bases`]. Not a file that Kafka knows.
+    /// See [`crate::batch_bases`]. Kafka does not use this file.
     Bases,
 }
 
@@ -24,14 +24,14 @@ pub(crate) enum Kind {
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 /// Marks files that a cleaner has not finished.
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
-/// Marks files that are on their way into the place of others.
+/// Marks files that are about to replace others.
 pub(crate) const SWAP_SUFFIX: &str = ".swap";
 /// Marks files of [`crate::disk::replace_file`] that were not finished.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 
 const DIGITS: usize = 20;
 
-/// The file at `path` under a suffix of the above.
+/// Appends one of the suffixes above to `path`.
 pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
@@ -67,12 +67,12 @@ impl Kind {
         }
     }
 
-    /// Where the file of this kind for `offset` is.
+    /// Returns the path of the file of this kind for `offset`.
     pub(crate) fn path(self, directory: &Path, offset: Offset) -> PathBuf {
         directory.join(format!("{:0width$}{}", offset.get(), self.suffix(), width = DIGITS))
     }
 
-    /// Which file `name` is, if it is one of these.
+    /// Parses a file name into its kind and offset.
     pub(crate) fn parse(name: &str) -> Option<(Kind, Offset)> {
         let (digits, suffix) = name.split_at_checked(DIGITS)?;
         if !digits.bytes().all(|byte| byte.is_ascii_digit()) {

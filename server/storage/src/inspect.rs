@@ -1,10 +1,9 @@
-//! Looks at the files of a log from outside, for the operator: what stands in them, whether it holds together, and their
-//! indexes made anew.
+//! Operator tools that dump and verify log files and rebuild their indexes.
 //!
-//! - No node is needed, and none is disturbed: [`verify`] and the readers only read, and take no lock. Only [`rebuild`]
-//!   writes, under the lock of the log directory, and never into a log.
-//! - Every byte may be foreign. What is read at a time is bounded by names: a length field in a file decides nothing.
-//! - What is found is handed out as it is found, so that a directory full of damage needs no memory.
+//! - The tools do not need or disturb a running node. [`verify`] and the readers are read-only and take no lock. Only
+//!   [`rebuild`] writes. It holds the log directory's lock and never modifies a `.log` file.
+//! - All input is untrusted. Constants bound each read, regardless of length fields in the file.
+//! - Findings are reported as they occur, so memory use does not grow with their number.
 
 mod batch_file;
 mod finding;
@@ -17,7 +16,7 @@ mod snapshot_check;
 mod target;
 pub mod verify;
 
-pub use batch_file::{BATCH_BYTES_MAX, BatchAt, BatchFile, ReadBatchError, Step, Stretch, Unreadable};
+pub use batch_file::{BATCH_BYTES_MAX, BatchAt, BatchFile, ReadBatchError, Step, Unreadable, UnreadableRange};
 pub use finding::{Fault, Finding, Severity};
 pub(crate) use slots::TRANSACTION_ENTRY_BYTES;
 pub use slots::{
@@ -27,11 +26,11 @@ pub use slots::{
 pub use snapshot_check::check_snapshot;
 pub use target::{LockedDirectory, Target, TargetError, lock};
 
-/// Who is told what a look at files brings, as it goes.
+/// Receives findings and progress during an inspection.
 pub trait Watcher {
-    /// Something is not as it should be.
+    /// Reports a finding.
     fn found(&mut self, finding: Finding);
 
-    /// So many bytes of logs were read since the last call.
+    /// Reports the number of log bytes read since the last call.
     fn read(&mut self, bytes: u64);
 }

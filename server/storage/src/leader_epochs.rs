@@ -1,4 +1,4 @@
-//! Which leader epoch began at which offset: Kafka's `leader-epoch-checkpoint` (KIP-101, KIP-279).
+//! The start offset of each leader epoch: Kafka's `leader-epoch-checkpoint` (KIP-101, KIP-279).
 //!
 //! ```text
 //! 0            version
@@ -22,19 +22,19 @@ pub struct EpochStart {
     pub start_offset: Offset,
 }
 
-/// An epoch and how far it reaches.
+/// An epoch and its end offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct EpochSpan {
     /// `None` where the epochs are not known.
     pub(crate) epoch: Option<LeaderEpoch>,
-    /// The first offset of another epoch.
+    /// The start offset of the next epoch.
     pub(crate) until: Offset,
 }
 
-/// Where an epoch ended: the answer to OffsetForLeaderEpoch.
+/// The end of an epoch, as returned by OffsetForLeaderEpoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct EpochEnd {
-    /// The asked epoch, or the greatest one below it that this log knows.
+    /// The requested epoch, or the largest known epoch below it.
     pub epoch: LeaderEpoch,
     /// The first offset after it.
     pub end_offset: Offset,
@@ -51,8 +51,8 @@ impl LeaderEpochs {
         &self.entries
     }
 
-    /// Notes that `epoch` wrote at `start_offset`. Entries that contradict it (from a later epoch, or from later on in the
-    /// log) go. True if anything changed.
+    /// Records that `epoch` wrote at `start_offset`. Removes conflicting entries with a later epoch or offset. Returns
+    /// true if anything changed.
     pub fn assign(&mut self, epoch: LeaderEpoch, start_offset: Offset) -> bool {
         if self
             .latest()
@@ -77,7 +77,7 @@ impl LeaderEpochs {
         after.checked_sub(1).map(|at| self.entries[at].epoch)
     }
 
-    /// The epoch under which the record at `offset` was written, and how far that reaches.
+    /// Returns the epoch of the record at `offset`, and the end of that epoch.
     pub(crate) fn span_of(&self, offset: Offset) -> EpochSpan {
         let after = self.entries.partition_point(|entry| entry.start_offset <= offset);
         EpochSpan {
@@ -86,7 +86,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// Where `epoch` ended in a log whose end is `log_end_offset`; `None` for epochs above the latest.
+    /// Returns the end of `epoch` in a log that ends at `log_end_offset`, or `None` for an epoch above the latest.
     #[must_use]
     pub fn end_of(&self, epoch: LeaderEpoch, log_end_offset: Offset) -> Option<EpochEnd> {
         let latest = self.latest()?;
@@ -106,14 +106,15 @@ impl LeaderEpochs {
         Some(EpochEnd { epoch, end_offset })
     }
 
-    /// Forgets epochs that begin at or after `end`. True if anything changed.
+    /// Removes epochs that start at or after `end`. Returns true if anything changed.
     pub fn truncate_from_end(&mut self, end: Offset) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| entry.start_offset < end);
         self.entries.len() != before
     }
 
-    /// Forgets epochs that end at or before `start`; the one that holds `start` begins there. True if anything changed.
+    /// Removes epochs that end at or before `start`, and makes the epoch that contains `start` begin there. Returns
+    /// true if anything changed.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
         let after = self.entries.partition_point(|entry| entry.start_offset <= start);
         let Some(current) = after.checked_sub(1) else {
@@ -127,7 +128,7 @@ impl LeaderEpochs {
         true
     }
 
-    /// Lets the first epoch begin at `start` where that lies before it. True if anything changed.
+    /// Moves the start of the first epoch back to `start`, if that is earlier. Returns true if anything changed.
     pub(crate) fn reach_back_to(&mut self, start: Offset) -> bool {
         match self.entries.first_mut() {
             Some(first) if first.start_offset > start => {
@@ -151,7 +152,7 @@ impl LeaderEpochs {
         text
     }
 
-    /// `None` if `text` is no such checkpoint.
+    /// Parses a checkpoint. Returns `None` if `text` is malformed.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
         let mut lines = text.lines();

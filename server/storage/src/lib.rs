@@ -1,7 +1,7 @@
-//! One partition's log on a disk: segments, indexes, producers, epochs, checkpoints, recovery.
+//! Partition logs on disk: segments, indexes, producer state, leader epochs, checkpoints and recovery.
 //!
-//! Files are byte for byte what Apache Kafka 4.4.0 writes and reads. The crate is deterministic and synchronous: time is an
-//! argument and the disk a trait, so that the same code runs on a machine's disk and on a simulated one that fails.
+//! The files are byte for byte compatible with Apache Kafka 4.4.0. The crate is deterministic and synchronous. Time is
+//! an argument and the disk is a trait, so the same code runs on a real disk and on a simulated disk with faults.
 
 mod batch_bases;
 mod checkpoint;

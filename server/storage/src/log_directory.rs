@@ -1,14 +1,14 @@
-//! One of a node's `log.dirs`: whose it is, whether it was left in good order, and the folders of its partitions.
+//! One of a node's `log.dirs`: its identity, clean shutdown marker and partition directories.
 //!
 //! ```text
 //! meta.properties                     cluster, node and directory id
-//! .kafka_cleanshutdown                there only if the last stop was clean; taken away at start
-//! .millstream_time                    what time it was when the node last knew it
+//! .kafka_cleanshutdown                exists only after a clean shutdown; removed at startup
+//! .millstream_time                    the node's last known time
 //! recovery-point-offset-checkpoint    and the other checkpoints
-//! first-0/                            one folder a partition; partition.metadata in it names the topic's id
-//! first-0.0123…-delete/               deleted, to be removed
-//! first-0.0123…-stray/                not in the metadata: kept for the operator
-//! first-0.0123…-future/               on its way here from another directory of the node
+//! first-0/                            one directory per partition; its partition.metadata has the topic id
+//! first-0.0123…-delete/               deleted, pending removal
+//! first-0.0123…-stray/                not in the metadata; kept for the operator
+//! first-0.0123…-future/               being moved here from another log directory of the node
 //! ```
 
 mod checked_offsets;
@@ -41,24 +41,24 @@ pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(crate) const LOCK_FILE: &str = ".lock";
 pub(crate) const SMALL_FILE_BYTES_MAX: usize = 64 << 10;
 
-/// Why a log directory cannot be used.
+/// An error using a log directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
     #[error(transparent)]
     MetaProperties(#[from] MetaPropertiesError),
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
-    #[error("folder {folder} holds topic id {found}, {expected} is wanted")]
+    #[error("directory {folder} has topic id {found}, expected {expected}")]
     TopicId {
         folder: String,
         found: TopicId,
         expected: TopicId,
     },
-    #[error("partition.metadata of {0} is damaged: write the topic's id into it again")]
+    #[error("partition.metadata of {0} is corrupt: rewrite it with the topic's id")]
     PartitionMetadata(String),
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
-    #[error("using the log directory")]
+    #[error("cannot access the log directory")]
     Io(#[from] io::Error),
 }
 
@@ -69,7 +69,7 @@ pub struct LogDirectory<D: Disk> {
     _lock: D::File,
     path: PathBuf,
     properties: MetaProperties,
-    /// The broker epoch of a clean end, -1 in it for "not known"; `None` if the end was not clean.
+    /// The broker epoch at the last shutdown, or -1 if unknown. `None` if the shutdown was unclean.
     previous_broker_epoch: Option<i64>,
     recovery_points: Offsets,
     log_starts: Offsets,
@@ -77,10 +77,10 @@ pub struct LogDirectory<D: Disk> {
     cleaned_to: Offsets,
 }
 
-/// Gives a directory its identity, as `storage format` does.
+/// Writes the identity of a directory, as `storage format` does.
 ///
 /// # Errors
-/// If it has one already, or the disk fails.
+/// Fails if the directory is already formatted, or on an I/O error.
 pub fn format<D: Disk>(disk: &D, path: &Path, properties: &MetaProperties) -> Result<(), DirectoryError> {
     disk.create_directory(path)?;
     match MetaProperties::read(disk, path) {
@@ -93,7 +93,7 @@ pub fn format<D: Disk>(disk: &D, path: &Path, properties: &MetaProperties) -> Re
         let is_here = above.as_os_str().is_empty();
         match disk.sync_directory(if is_here { Path::new(".") } else { above }) {
             Ok(()) => {}
-            // It is another's, so was there before.
+            // This ancestor belongs to another user, so it already existed.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => break,
             Err(error) => return Err(error.into()),
         }
@@ -102,10 +102,11 @@ pub fn format<D: Disk>(disk: &D, path: &Path, properties: &MetaProperties) -> Re
 }
 
 impl<D: Disk> LogDirectory<D> {
-    /// Opens a formatted directory. The sign of a clean end is taken away: whoever stops in good order puts a new one.
+    /// Opens a formatted directory and removes the clean shutdown marker, which the next clean shutdown writes again. A
+    /// directory without an id gets `new_directory_id`.
     ///
     /// # Errors
-    /// If it was not formatted, or its files cannot be read. A directory without id gets `new_directory_id`.
+    /// Fails if the directory is not formatted or its files cannot be read.
     pub fn open(disk: D, path: &Path, new_directory_id: Uuid) -> Result<Self, DirectoryError> {
         let mut properties = MetaProperties::read(&disk, path)?;
         if properties.directory_id.is_none() || properties.version == 0 {
@@ -119,11 +120,11 @@ impl<D: Disk> LogDirectory<D> {
             _ => error.into(),
         })?;
         let previous_broker_epoch = clean_shutdown::take(&disk, path)?;
-        // What each of them says can be found out again: from the logs how far those are sound, from the epochs where they
-        // begin, and by cleaning what is clean.
-        let recovery_points = read_if_sound(&disk, path, RECOVERY_POINT_CHECKPOINT)?;
+        // Every checkpoint can be rebuilt: the valid range by reading the logs, the log start offsets from the leader
+        // epochs, and the cleaner offsets by cleaning again.
+        let recovery_points = read_checkpoint_or_empty(&disk, path, RECOVERY_POINT_CHECKPOINT)?;
         let log_starts = checked_offsets::log_starts(&disk, path)?;
-        let high_watermarks = read_if_sound(&disk, path, HIGH_WATERMARK_CHECKPOINT)?;
+        let high_watermarks = read_checkpoint_or_empty(&disk, path, HIGH_WATERMARK_CHECKPOINT)?;
         let cleaned_to = checked_offsets::cleaned_to(&disk, path)?;
         let path = path.to_owned();
         Ok(LogDirectory {
@@ -154,7 +155,7 @@ impl<D: Disk> LogDirectory<D> {
         &self.properties
     }
 
-    /// Whether the last stop was in good order.
+    /// Whether the last shutdown was clean.
     #[must_use]
     pub fn was_clean(&self) -> bool {
         self.previous_broker_epoch.is_some()
@@ -166,31 +167,32 @@ impl<D: Disk> LogDirectory<D> {
         self.previous_broker_epoch.filter(|epoch| *epoch >= 0)
     }
 
-    /// Leaves the sign of a clean end: the last thing to do, after all logs are closed and the checkpoints written.
+    /// Writes the clean shutdown marker. Call this last, after closing all logs and writing the checkpoints.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn mark_clean(&self, broker_epoch: Option<i64>) -> io::Result<()> {
         clean_shutdown::put(&self.disk, &self.path, broker_epoch)
     }
 
-    /// What time it was when the node last knew it; `None` if nothing sound says it.
+    /// Returns the node's last known time, or `None` if the file is missing or invalid.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn known_time(&self) -> io::Result<Option<KnownTime>> {
         known_time::read(&self.disk, &self.path)
     }
 
     /// # Errors
-    /// As the disk says; what was known before stands then.
+    /// Returns any I/O error. The previous time then remains.
     pub fn write_known_time(&self, known: KnownTime) -> io::Result<()> {
         known_time::write(&self.disk, &self.path, known)
     }
 
-    /// What is known of the log of `partition` before it is opened. A high watermark below the recovery point counts in its
-    /// place: a flipped digit must not make records missing that never were. Nothing else counts in its place, for what
-    /// replicas have in memory may be above what is on the disk.
+    /// Returns the checkpointed state needed to open the log of `partition`.
+    ///
+    /// A lower high watermark overrides the recovery point, so a corrupt digit cannot cause a false report of lost
+    /// records. A higher one does not, because replicas may hold records in memory that are not on disk.
     #[must_use]
     pub fn start_of(&self, partition: &TopicPartition) -> Start {
         let recovery_point = self.recovery_points.get(partition).copied();
@@ -209,7 +211,7 @@ impl<D: Disk> LogDirectory<D> {
         self.high_watermarks.get(partition).copied().unwrap_or_default()
     }
 
-    /// Everything below was cleaned, as recorded last.
+    /// Returns the last recorded offset up to which the log was cleaned.
     #[must_use]
     pub fn cleaned_to(&self, partition: &TopicPartition) -> Option<Offset> {
         self.cleaned_to.get(partition).copied()
@@ -220,7 +222,7 @@ impl<D: Disk> LogDirectory<D> {
     }
 
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn write_cleaned_to(&self) -> io::Result<()> {
         write_checkpoint(&self.disk, &self.path, CLEANER_CHECKPOINT, &self.cleaned_to)
     }
@@ -238,11 +240,11 @@ impl<D: Disk> LogDirectory<D> {
         self.high_watermarks.insert(partition.clone(), offset);
     }
 
-    /// Forgets partitions whose logs are to go, in the checkpoints too: these would speak of the next logs of their names.
-    /// Where logs go to make room for others, the checkpoints are written once there is some.
+    /// Removes partitions that are being deleted from the checkpoints, so stale entries do not apply to later logs of
+    /// the same name. On a full disk, the checkpoints are written once space is available.
     ///
     /// # Errors
-    /// As the disk says, but for one that is full.
+    /// Returns any I/O error except a full disk.
     pub fn forget(&mut self, partitions: &[TopicPartition]) -> io::Result<()> {
         for (name, offsets) in [
             (RECOVERY_POINT_CHECKPOINT, &mut self.recovery_points),
@@ -258,7 +260,9 @@ impl<D: Disk> LogDirectory<D> {
                 continue;
             }
             match write_checkpoint(&self.disk, &self.path, name, offsets) {
-                Err(error) if is_full(&error) => warn!(name, %error, "the checkpoint still speaks of logs that go"),
+                Err(error) if is_full(&error) => {
+                    warn!(name, %error, "cannot remove stale checkpoint entries for deleted logs")
+                }
                 Err(error) => {
                     offsets.extend(forgotten);
                     return Err(error);
@@ -270,34 +274,34 @@ impl<D: Disk> LogDirectory<D> {
     }
 
     /// # Errors
-    /// As the disk says; so for the other two.
+    /// Returns any I/O error.
     pub fn write_recovery_points(&self) -> io::Result<()> {
         write_checkpoint(&self.disk, &self.path, RECOVERY_POINT_CHECKPOINT, &self.recovery_points)
     }
 
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn write_log_starts(&self) -> io::Result<()> {
         write_checkpoint(&self.disk, &self.path, LOG_START_CHECKPOINT, &self.log_starts)
     }
 
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn write_high_watermarks(&self) -> io::Result<()> {
         write_checkpoint(&self.disk, &self.path, HIGH_WATERMARK_CHECKPOINT, &self.high_watermarks)
     }
 
-    /// Where the log of `partition` is.
+    /// Returns the directory of `partition`.
     #[must_use]
     pub fn partition_path(&self, partition: &TopicPartition) -> PathBuf {
         self.path.join(partition.to_string())
     }
 
-    /// Makes the folder of a partition and writes its topic's id into it; checks the id if it is there. Nothing is synced: the
-    /// first sync of the log does that, before a record counts as durable.
+    /// Creates a partition directory and writes its topic id, or checks the id if it exists. Nothing is synced here.
+    /// The log's first sync does that before any record counts as durable.
     ///
     /// # Errors
-    /// If the folder is another topic's of the same name, or the disk fails.
+    /// Fails if the directory belongs to another topic of the same name, or on an I/O error.
     pub fn create_partition(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<PathBuf, DirectoryError> {
         let path = self.partition_path(partition);
         match self.topic_id_near(partition, topic_id)? {
@@ -318,10 +322,10 @@ impl<D: Disk> LogDirectory<D> {
         Ok(path)
     }
 
-    /// Makes the folder in which a copy of a partition's log grows that is to come here: it has a name ending in `-future`.
+    /// Creates the `-future` directory for a log that is being moved to this log directory.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn create_future(&self, partition: &TopicPartition, topic_id: TopicId, unique: Uuid) -> io::Result<PathBuf> {
         let name = folder::set_aside_name(partition, unique, FolderKind::Future);
         let path = self.path.join(name);
@@ -332,11 +336,11 @@ impl<D: Disk> LogDirectory<D> {
         Ok(path)
     }
 
-    /// Removes such a folder with everything in it. What the checkpoints say of a log that never came here goes first: it
-    /// would speak of the next one of this name.
+    /// Removes a `-future` directory recursively. If the log never arrived, its checkpoint entries are removed first so
+    /// that they do not apply to a later log of the same name.
     ///
     /// # Errors
-    /// If `path` is no such folder of this directory, or the disk fails.
+    /// Fails if `path` is not a `-future` directory of this log directory, or on an I/O error.
     pub fn discard_future(&mut self, path: &Path) -> io::Result<()> {
         let folder = self.folder_at(path, FolderKind::Future)?;
         if !self.has_folder(&folder.partition)? {
@@ -348,7 +352,7 @@ impl<D: Disk> LogDirectory<D> {
         }
     }
 
-    /// Gives a future folder the partition's name, durably.
+    /// Durably renames a `-future` directory to the partition's name.
     pub(crate) fn adopt_future(&self, path: &Path, partition: &TopicPartition) -> io::Result<PathBuf> {
         self.folder_at(path, FolderKind::Future)?;
         let target = self.partition_path(partition);
@@ -360,22 +364,27 @@ impl<D: Disk> LogDirectory<D> {
     fn folder_at(&self, path: &Path, kind: FolderKind) -> io::Result<Folder> {
         let folder = path.file_name().and_then(|name| name.to_str()).and_then(Folder::parse);
         let folder = folder.filter(|folder| path.parent() == Some(&self.path) && folder.kind == kind);
-        folder.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the folder is not of this kind"))
+        folder.ok_or_else(|| {
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the partition directory is not of the expected kind",
+            )
+        })
     }
 
-    /// The topic's id that a folder of this directory holds, in use or not; `None` if nothing sound says it.
+    /// Reads the topic id of a partition directory, in use or not. Returns `None` if the id is missing or malformed.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn topic_id_at(&self, path: &Path) -> io::Result<Option<TopicId>> {
         let bytes = read_file_if_there(&self.disk, &path.join(PARTITION_METADATA), SMALL_FILE_BYTES_MAX)?;
         Ok(bytes.as_deref().and_then(parse_partition_metadata))
     }
 
-    /// As [`LogDirectory::topic_id_of`], where the folder should be that of `expected`.
+    /// Like [`LogDirectory::topic_id_of`], for a directory that should have the id `expected`.
     ///
     /// # Errors
-    /// As there; also where the id in the folder is `expected` with a few bits flipped.
+    /// Also fails if the stored id is `expected` with a few flipped bits.
     pub fn topic_id_near(
         &self,
         partition: &TopicPartition,
@@ -389,10 +398,10 @@ impl<D: Disk> LogDirectory<D> {
         }
     }
 
-    /// Whether there is a folder of that name, be it without an id.
+    /// Whether the partition's directory exists, with or without a topic id.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn has_folder(&self, partition: &TopicPartition) -> io::Result<bool> {
         match self.disk.list(&self.partition_path(partition)) {
             Ok(_) => Ok(true),
@@ -401,18 +410,18 @@ impl<D: Disk> LogDirectory<D> {
         }
     }
 
-    /// The topic id in the folder of `partition`, as [`read_topic_id`] has it.
+    /// Reads the topic id from the directory of `partition`.
     ///
     /// # Errors
-    /// As there.
+    /// See [`read_topic_id`].
     pub fn topic_id_of(&self, partition: &TopicPartition) -> Result<Option<TopicId>, DirectoryError> {
         read_topic_id(&self.disk, &self.partition_path(partition))
     }
 
-    /// The partition folders, those marked for deletion and the stray ones included.
+    /// Lists the partition directories, including deleted and stray ones.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn folders(&self) -> io::Result<Vec<Folder>> {
         let entries = self.disk.list(&self.path)?;
         Ok(entries
@@ -422,27 +431,27 @@ impl<D: Disk> LogDirectory<D> {
             .collect())
     }
 
-    /// Takes a partition's folder out of use: it gets a name ending in `-delete`. Returns where it is, for
-    /// [`LogDirectory::remove_folder`] after `file.delete.delay.ms`. `unique` keeps two deletions apart.
+    /// Renames a partition directory with the suffix `-delete`. Returns the new path, to pass to
+    /// [`LogDirectory::remove_folder`] after `file.delete.delay.ms`. `unique` distinguishes repeated deletions.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn delete_partition(&mut self, partition: &TopicPartition, unique: Uuid) -> io::Result<PathBuf> {
         self.set_aside(partition, unique, FolderKind::Deleted)
     }
 
-    /// Sets a folder aside that the metadata does not know: it gets a name ending in `-stray` and is left alone.
+    /// Renames a partition directory that is not in the metadata with the suffix `-stray`. Its contents are kept.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn set_stray_aside(&mut self, partition: &TopicPartition, unique: Uuid) -> io::Result<PathBuf> {
         self.set_aside(partition, unique, FolderKind::Stray)
     }
 
-    /// Gives such a folder the partition's name again, which no folder has now.
+    /// Renames a `-stray` directory back to the partition's name, which must be unused.
     ///
     /// # Errors
-    /// If `path` is no such folder of this directory, or the disk fails.
+    /// Fails if `path` is not a `-stray` directory of this log directory, or on an I/O error.
     pub fn take_stray_back(&self, path: &Path, partition: &TopicPartition) -> io::Result<()> {
         self.folder_at(path, FolderKind::Stray)?;
         self.disk.rename(path, &self.partition_path(partition))?;
@@ -462,16 +471,16 @@ impl<D: Disk> LogDirectory<D> {
         Ok(target)
     }
 
-    /// Removes a folder that was taken out of use, with everything in it.
+    /// Removes a `-delete` directory recursively.
     ///
     /// # Errors
-    /// If `path` is not such a folder of this directory, or the disk fails.
+    /// Fails if `path` is not a `-delete` directory of this log directory, or on an I/O error.
     pub fn remove_folder(&self, path: &Path) -> io::Result<()> {
         let name = path.file_name().and_then(|name| name.to_str()).and_then(Folder::parse);
         if path.parent() != Some(&self.path) || !name.is_some_and(|folder| folder.kind == FolderKind::Deleted) {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "only folders marked for deletion are removed",
+                "only directories marked for deletion can be removed",
             ));
         }
         self.disk.remove_directory(path)
@@ -479,21 +488,21 @@ impl<D: Disk> LogDirectory<D> {
 }
 
 /// The offsets of a checkpoint; none if it is malformed.
-fn read_if_sound<D: Disk>(disk: &D, path: &Path, name: &str) -> Result<Offsets, CheckpointError> {
+fn read_checkpoint_or_empty<D: Disk>(disk: &D, path: &Path, name: &str) -> Result<Offsets, CheckpointError> {
     match read_checkpoint(disk, path, name) {
         Err(error @ CheckpointError::Malformed { .. }) => {
-            error!(path = %path.display(), %error, "a checkpoint is damaged and is made again");
+            error!(path = %path.display(), %error, "rebuilding a corrupt checkpoint");
             Ok(Offsets::new())
         }
         read => read,
     }
 }
 
-/// The topic id in a partition's folder; `None` if there is no folder, or no id in it, as after a crash that came before the
-/// first sync of its log.
+/// Reads the topic id from a partition directory. Returns `None` if the directory or id is missing, for example after a
+/// crash before the log's first sync.
 ///
 /// # Errors
-/// If the file that has it is malformed or cannot be read.
+/// Fails if `partition.metadata` is malformed or unreadable.
 pub fn read_topic_id<D: Disk>(disk: &D, folder: &Path) -> Result<Option<TopicId>, DirectoryError> {
     let Some(bytes) = read_file_if_there(disk, &folder.join(PARTITION_METADATA), SMALL_FILE_BYTES_MAX)? else {
         return Ok(None);
@@ -519,7 +528,7 @@ fn has_no_records<D: Disk>(disk: &D, folder: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Whether two random ids are so alike that one is the other, damaged.
+/// Whether two random ids are so similar that one must be a corrupt copy of the other.
 fn is_damaged_form(found: TopicId, expected: TopicId) -> bool {
     const DIFFERING_BYTES_MAX: usize = 2;
     let pairs = found.as_bytes().iter().zip(expected.as_bytes());

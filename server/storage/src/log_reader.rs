@@ -4,11 +4,10 @@
 //! log start ……………… high watermark ………… log end
 //!      ^ from                ^ up_to (the caller's bound)
 //! ```
-//! A reader sees a snapshot of the segment list and whole batches below the log's end. What it hands out has had its
-//! checksum taken, and stands where offsets and epochs say that it should: damage is an error, never an answer. Where a
-//! reader comes upon bytes that cannot be right, the segment is examined and what is not sound in it quarantined; then it
-//! looks again. A segment that is deleted meanwhile stays readable to those who
-//! hold it.
+//! A reader sees a snapshot of the segment list, and complete batches below the log end offset. It verifies the
+//! checksum, offsets and leader epoch of every batch that it returns, so corrupt data always results in an error. On
+//! invalid bytes, the reader checks the whole segment, quarantines the corrupt ranges and retries. A deleted segment
+//! stays readable for readers that still hold it.
 
 mod buffers;
 mod timestamps;
@@ -29,34 +28,34 @@ use crate::segment::{Segment, Wait, fill};
 
 pub use timestamps::TimestampOffset;
 
-/// No answer is larger, whatever is asked for (but for one batch that is).
+/// The maximum size of a read, regardless of the request. A single batch may exceed it.
 const READ_BYTES_MAX: usize = 64 << 20;
-/// How often a read is tried again when the log was truncated under it.
+/// The maximum number of attempts for a read that races with truncation.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// Offsets whose records are damaged on the disk: kept as evidence, never served.
+/// A range of offsets whose records are corrupt on disk. They are kept for analysis and never served.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DamagedRange {
     pub from: Offset,
-    /// The first sound offset behind it.
+    /// The first valid offset after the range.
     pub to: Offset,
 }
 
-/// Why a read got nothing.
+/// An error reading the log.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    #[error("offset {offset} is outside of the log, which has {log_start_offset} to {log_end_offset}")]
+    #[error("offset {offset} is outside the log's range of {log_start_offset} to {log_end_offset}")]
     OutOfRange {
         offset: Offset,
         log_start_offset: Offset,
         log_end_offset: Offset,
     },
-    #[error("records from offset {0} on are damaged on the disk")]
+    #[error("records starting at offset {0} are corrupt on disk")]
     Corrupt(Offset),
-    /// Only where waiting was refused: ask again on a thread that may wait.
-    #[error("the disk would have to be waited for")]
+    /// Returned only by non-blocking reads. Retry on a thread that may block.
+    #[error("the read would block")]
     WouldBlock,
-    #[error("reading the log")]
+    #[error("cannot read the log")]
     Io(#[source] io::Error),
 }
 
@@ -70,7 +69,7 @@ impl From<io::Error> for ReadError {
     }
 }
 
-/// What to read.
+/// The parameters of a read.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest {
     /// The first wanted offset; the batch that holds it is returned whole.
@@ -83,41 +82,41 @@ pub struct ReadRequest {
     pub wait: Wait,
 }
 
-/// Whole batches, one behind the other.
+/// A sequence of complete batches.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Read {
     pub bytes: Bytes,
-    /// The base offset of the first batch; the asked offset if there is none.
+    /// The base offset of the first batch, or the requested offset if there is none.
     pub first_offset: Offset,
-    /// The offset behind the last batch; the asked offset if there is none.
+    /// The offset after the last batch, or the requested offset if there is none.
     pub next_offset: Offset,
 }
 
-/// Why one look at the log got nothing.
-pub(crate) enum Trouble<F> {
+/// The failure of one read attempt.
+pub(crate) enum LookupFailure<F> {
     Final(ReadError),
-    /// This segment has bytes that cannot be right.
+    /// This segment contains invalid bytes.
     Suspect(Arc<Segment<F>>),
 }
 
-impl<F> From<ReadError> for Trouble<F> {
+impl<F> From<ReadError> for LookupFailure<F> {
     fn from(error: ReadError) -> Self {
-        Trouble::Final(error)
+        LookupFailure::Final(error)
     }
 }
 
-/// What reader and writer share.
+/// The state shared by the writer and the readers.
 pub(crate) struct Shared<D: Disk> {
     pub(crate) segments: ArcSwap<Vec<Arc<Segment<D::File>>>>,
     pub(crate) log_start: AtomicI64,
     pub(crate) log_end: AtomicI64,
     pub(crate) synced: AtomicI64,
-    /// Counts changes of what was already readable.
+    /// Counts changes to data that was already readable.
     pub(crate) truncations: AtomicU64,
     pub(crate) epochs: RwLock<LeaderEpochs>,
     pub(crate) damage: ArcSwap<Vec<DamagedRange>>,
     pub(crate) offline: AtomicBool,
-    /// The log is or was compacted: offsets may have gone with their records.
+    /// The log is or was compacted, so its offsets may have gaps.
     pub(crate) has_gaps: AtomicBool,
     pub(crate) quarantine: Quarantine<D>,
 }
@@ -148,8 +147,9 @@ impl<D: Disk> Shared<D> {
         Offset::new(self.synced.load(Ordering::Acquire))
     }
 
-    /// Whether records from `end` on, where a segment ends, are missing. This log's own cleaner leaves the last batch of each
-    /// segment and a list of where its batches begin; others leave gaps, and then only the offset index tells.
+    /// Whether records are missing after `end`, where a segment's data ends. Millstream's cleaner keeps the last batch
+    /// of each segment and writes a `.bases` file. Other cleaners leave gaps, and then only the offset index can reveal
+    /// a loss.
     pub(crate) fn lacks(&self, segment: &Segment<D::File>, end: Offset, wait: Wait) -> io::Result<bool> {
         if segment.limit().is_none_or(|limit| end >= limit) {
             return Ok(false);
@@ -184,7 +184,7 @@ impl<D: Disk> LogReader<D> {
         self.shared.log_end_offset()
     }
 
-    /// Everything below is on the disk for good.
+    /// The offset below which all records are durable.
     #[must_use]
     pub fn synced_offset(&self) -> Offset {
         self.shared.synced_offset()
@@ -196,7 +196,7 @@ impl<D: Disk> LogReader<D> {
         self.shared.offline.load(Ordering::Acquire)
     }
 
-    /// What is known to be damaged.
+    /// The known corrupt ranges.
     #[must_use]
     pub fn damage(&self) -> Arc<Vec<DamagedRange>> {
         self.shared.damage.load_full()
@@ -208,10 +208,10 @@ impl<D: Disk> LogReader<D> {
         self.shared.segments.load().iter().map(|segment| segment.size()).sum()
     }
 
-    /// How many bytes of log stand before `offset`, by whole batches: for `min_bytes` and lag in bytes.
+    /// Returns the number of bytes between two offsets, in whole batches. Used for `min_bytes` and for lag in bytes.
     ///
     /// # Errors
-    /// As [`LogReader::read`].
+    /// See [`LogReader::read`].
     pub fn bytes_between(&self, from: Offset, to: Offset, wait: Wait) -> Result<u64, ReadError> {
         Ok(self
             .bytes_before(to, wait)?
@@ -242,28 +242,28 @@ impl<D: Disk> LogReader<D> {
         self.shared.with_epochs(LeaderEpochs::latest)
     }
 
-    /// Where `epoch`, or the greatest known one below it, ended; `None` if it is above all known ones.
+    /// Returns the end of `epoch`, or of the largest known epoch below it. Returns `None` if `epoch` is above all known
+    /// epochs.
     #[must_use]
     pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
         let log_end = self.log_end_offset();
         self.shared.with_epochs(|epochs| epochs.end_of(epoch, log_end))
     }
 
-    /// Whole batches from the one that holds `from` on.
+    /// Reads complete batches, starting with the one that contains `from`.
     ///
     /// # Errors
-    /// Out of range below the log's start or above its end; corrupt if the first batch is damaged.
+    /// Fails if `from` is outside the log's range or the first batch is corrupt.
     pub fn read(&self, request: ReadRequest) -> Result<Read, ReadError> {
         self.looking(request.from, request.wait, || self.read_once(request))
     }
 
-    /// Looks until there is an answer that stands: again where the log was truncated under the look, and where that came
-    /// upon damage, once that is quarantined.
+    /// Runs a lookup. Retries after a concurrent truncation, and after quarantining any corruption that it finds.
     fn looking<T>(
         &self,
         from: Offset,
         wait: Wait,
-        look: impl Fn() -> Result<T, Trouble<D::File>>,
+        look: impl Fn() -> Result<T, LookupFailure<D::File>>,
     ) -> Result<T, ReadError> {
         let mut attempts = 1;
         let mut examined: Vec<Offset> = Vec::new();
@@ -273,16 +273,18 @@ impl<D: Disk> LogReader<D> {
             let is_stale = before != self.shared.truncations.load(Ordering::Acquire) && attempts < ATTEMPTS_MAX;
             match result {
                 Ok(found) => return Ok(found),
-                Err(Trouble::Final(ReadError::Corrupt(_) | ReadError::Io(_)) | Trouble::Suspect(_)) if is_stale => {
+                Err(LookupFailure::Final(ReadError::Corrupt(_) | ReadError::Io(_)) | LookupFailure::Suspect(_))
+                    if is_stale =>
+                {
                     attempts += 1;
                 }
-                Err(Trouble::Final(error)) => return Err(error),
-                Err(Trouble::Suspect(_)) if wait == Wait::Refused => return Err(ReadError::WouldBlock),
-                Err(Trouble::Suspect(segment)) if examined.contains(&segment.base_offset) => {
+                Err(LookupFailure::Final(error)) => return Err(error),
+                Err(LookupFailure::Suspect(_)) if wait == Wait::Refused => return Err(ReadError::WouldBlock),
+                Err(LookupFailure::Suspect(segment)) if examined.contains(&segment.base_offset) => {
                     return Err(ReadError::Corrupt(from));
                 }
-                // Each segment once, so this ends.
-                Err(Trouble::Suspect(segment)) => {
+                // Each segment is examined at most once, so the loop terminates.
+                Err(LookupFailure::Suspect(segment)) => {
                     self.shared.examine(&segment)?;
                     examined.push(segment.base_offset);
                 }
@@ -290,7 +292,7 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    fn read_once(&self, request: ReadRequest) -> Result<Read, Trouble<D::File>> {
+    fn read_once(&self, request: ReadRequest) -> Result<Read, LookupFailure<D::File>> {
         let from = request.from;
         let nothing = Read {
             bytes: Bytes::new(),
@@ -327,13 +329,13 @@ impl<D: Disk> LogReader<D> {
                     .lacks(segment, from, request.wait)
                     .map_err(ReadError::from)?
             {
-                return Err(Trouble::Suspect(segment.clone()));
+                return Err(LookupFailure::Suspect(segment.clone()));
             }
         }
         Ok(nothing)
     }
 
-    /// The end of the sound offsets from `from` on.
+    /// Limits `up_to` to the start of the next corrupt range after `from`.
     fn bounded_by_damage(&self, from: Offset, up_to: Offset) -> Result<Offset, ReadError> {
         let damage = self.shared.damage.load();
         match damage.iter().find(|range| from < range.to) {
@@ -349,7 +351,7 @@ impl<D: Disk> LogReader<D> {
         segment: &Arc<Segment<D::File>>,
         request: ReadRequest,
         up_to: Offset,
-    ) -> Result<Option<Read>, Trouble<D::File>> {
+    ) -> Result<Option<Read>, LookupFailure<D::File>> {
         let Some(first) = sound(segment, segment.find(request.from, request.wait))? else {
             return Ok(None);
         };
@@ -364,7 +366,7 @@ impl<D: Disk> LogReader<D> {
             return Ok(Some(nothing));
         }
         let available = usize::try_from(segment.size() - first.position).unwrap_or(usize::MAX);
-        // One that may not be read yet is only looked at: whether it is what it says.
+        // A batch beyond the bound is not returned. It is read only to verify its checksum.
         let wanted = if is_beyond { needed } else { request.max_bytes };
         let size = wanted.min(READ_BYTES_MAX).max(needed).min(available);
         let bytes = buffers::filled(size, |buffer| fill(&segment.log, buffer, first.position, request.wait))
@@ -373,7 +375,7 @@ impl<D: Disk> LogReader<D> {
             let is_sound = Batch::split_first(&bytes).is_ok_and(|(batch, _)| batch.check_crc().is_ok());
             return match is_sound {
                 true => Ok(Some(nothing)),
-                false => Err(Trouble::Suspect(segment.clone())),
+                false => Err(LookupFailure::Suspect(segment.clone())),
             };
         }
         let (is_whole, end_max) = (size == available, segment.end_max());
@@ -407,9 +409,9 @@ impl<D: Disk> LogReader<D> {
                     next_offset = batch.header.next_offset();
                     rest = after;
                 }
-                // The last one may be cut by the size that was asked for.
+                // The size limit may cut off the last batch.
                 Err(BatchError::Truncated { .. }) if size > 0 => break,
-                _ if size == 0 => return Err(Trouble::Suspect(segment.clone())),
+                _ if size == 0 => return Err(LookupFailure::Suspect(segment.clone())),
                 _ => break,
             }
         }
@@ -420,7 +422,7 @@ impl<D: Disk> LogReader<D> {
         }))
     }
 
-    /// The epoch that batches around `offset` have to bear.
+    /// Returns the epoch that the batches around `offset` must have.
     fn span(&self, offset: Offset) -> EpochSpan {
         self.shared.with_epochs(|epochs| epochs.span_of(offset))
     }
@@ -429,14 +431,14 @@ impl<D: Disk> LogReader<D> {
         if header.last_offset() >= span.until {
             *span = self.span(header.last_offset());
         }
-        // No leader has stamped a batch of -1.
+        // -1 means that no leader has set the batch's epoch.
         span.epoch
             .is_none_or(|epoch| epoch.get() == header.partition_leader_epoch || header.partition_leader_epoch == -1)
     }
 }
 
-/// Whether a batch may stand behind `next_offset`: right there, or where its successor bears a gap out. Without one in
-/// sight it has to be looked at again.
+/// Whether a batch starts at `next_offset`, or after a gap that the next batch confirms. If the next batch is not in
+/// the buffer, a later read has to check again.
 #[inline]
 fn follows(header: &BatchHeader, next_offset: Offset, after: &[u8], is_whole: bool) -> bool {
     let first = header.first_offset();
@@ -449,10 +451,10 @@ fn follows(header: &BatchHeader, next_offset: Offset, after: &[u8], is_whole: bo
     }
 }
 
-/// What a look at a segment found; bytes that are no batch in order make it suspect.
-fn sound<T, F: File>(segment: &Arc<Segment<F>>, result: io::Result<T>) -> Result<T, Trouble<F>> {
+/// Converts the result of a segment lookup. Invalid or out-of-order data marks the segment as suspect.
+fn sound<T, F: File>(segment: &Arc<Segment<F>>, result: io::Result<T>) -> Result<T, LookupFailure<F>> {
     result.map_err(|error| match error.kind() {
-        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Trouble::Suspect(segment.clone()),
-        _ => Trouble::Final(error.into()),
+        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => LookupFailure::Suspect(segment.clone()),
+        _ => LookupFailure::Final(error.into()),
     })
 }

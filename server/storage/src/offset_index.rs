@@ -3,9 +3,9 @@
 //! ```text
 //! entry = relative offset u32 | position u32      (big-endian, 8 bytes, both ascending)
 //! ```
-//! An entry names the last offset of a batch and where the batch begins; there is one for every
-//! `index.interval.bytes` of log. Preallocated files end in zeroes, which are no entries. The file can be rebuilt from
-//! the segment, so nothing read from it is trusted: a lookup is a hint where to start scanning.
+//! An entry holds the last offset and the position of a batch. There is one entry for every `index.interval.bytes` of
+//! log. Preallocated files end in zeroes, which are not entries. The file can be rebuilt from the segment and is never
+//! trusted: a lookup only suggests where to start scanning.
 
 use std::io;
 
@@ -13,7 +13,7 @@ use crate::disk::{File, read_exact_at};
 
 pub(crate) const ENTRY_BYTES: usize = 8;
 
-/// Where a batch is: its last offset, relative to the segment's base, and its first byte.
+/// The last offset of a batch, relative to the segment's base offset, and its position.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Entry {
     pub(crate) relative_offset: u32,
@@ -37,10 +37,11 @@ impl Entry {
     }
 }
 
-/// The entries of a file of `count` slots; slots of zeroes at its end are left out.
+/// Reads all entries, ignoring trailing all-zero slots. Returns `None` if the file size is invalid or the entries are
+/// out of order.
 ///
 /// # Errors
-/// As the disk says. `None` if the entries do not ascend.
+/// Returns any I/O error.
 pub(crate) fn read_all(file: &impl File, entries_max: usize) -> io::Result<Option<Vec<Entry>>> {
     let size = usize::try_from(file.size_bytes()?).unwrap_or(usize::MAX);
     if !size.is_multiple_of(ENTRY_BYTES) || size / ENTRY_BYTES > entries_max {

@@ -1,30 +1,30 @@
-//! How one log behaves: the topic's configuration, with Kafka's defaults. All of it may change while the log is open.
+//! The configuration of a log, with Kafka's topic defaults. Every setting can change while the log is open.
 
 use crate::compaction::CompactionOptions;
 use model::record_batch::{Compression, DecompressionLimit, TimestampType};
 
-/// What the broker does about the compression of what producers send.
+/// The compression policy for produced batches.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum CompressionPolicy {
     /// `compression.type=producer`: kept as sent.
     #[default]
     Producer,
-    /// Anything else: batches in another compression are written anew.
+    /// Any other value: batches that use a different codec are recompressed.
     Fixed {
         compression: Compression,
         level: Option<i32>,
     },
 }
 
-/// What an acknowledgement stands for (`millstream.acks.durability`).
+/// The guarantee that an acknowledgement gives (`millstream.acks.durability`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Durability {
-    /// Records are on the disk. A segment is synced before the next one is begun, so that records behind a gap are never
-    /// the remains of a crash but a sign of damage.
+    /// Records are on disk. A segment is synced before the next is created, so records after a gap indicate corruption,
+    /// never a crash.
     #[default]
     Fsync,
-    /// Records are in the memory of the replicas, as in Kafka. Nothing waits for the disk; what a crash leaves behind a
-    /// gap is cut.
+    /// Records are in the replicas' memory, as in Kafka. Nothing waits for the disk. After a crash, records that follow
+    /// a gap are truncated.
     Replicated,
 }
 
@@ -35,7 +35,7 @@ pub struct LogOptions {
     pub segment_size_bytes: u32,
     /// `segment.ms`
     pub segment_ms: i64,
-    /// How much earlier than `segment.ms` to roll: drawn by the shell from 0 up to `segment.jitter.ms`.
+    /// The time subtracted from `segment.ms`. The caller picks it at random between 0 and `segment.jitter.ms`.
     pub segment_jitter_ms: i64,
     /// `segment.index.bytes`
     pub index_size_bytes_max: u32,
@@ -49,7 +49,7 @@ pub struct LogOptions {
     pub delete: bool,
     /// `cleanup.policy` has "compact".
     pub compact: bool,
-    /// What holds where `compact` is set.
+    /// The settings that apply if `compact` is set.
     pub compaction: CompactionOptions,
     /// `max.message.bytes`
     pub max_message_bytes: usize,
@@ -63,9 +63,9 @@ pub struct LogOptions {
     pub compression: CompressionPolicy,
     /// `millstream.acks.durability`
     pub durability: Durability,
-    /// `millstream.produce.validation=records`: compressed batches are opened and checked, too.
+    /// `millstream.produce.validation=records`: compressed batches are also decompressed and validated.
     pub validate_records: bool,
-    /// How large a batch may be when opened.
+    /// The maximum decompressed size of a batch.
     pub decompression_limit: DecompressionLimit,
     /// `producer.id.expiration.ms`
     pub producer_id_expiration_ms: i64,

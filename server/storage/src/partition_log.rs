@@ -1,17 +1,17 @@
-//! One partition's log: the one writer.
+//! The single writer of a partition's log.
 //!
 //! ```text
 //! log start            recovery point     synced          log end
 //! |----- segment -----|----- segment -----|--- active segment ---|
-//!                      recorded in a      on the disk     written
-//!                      checkpoint file    for good
+//!                      recorded in a      durable         written
+//!                      checkpoint file
 //! ```
-//! - Offsets only grow; a batch is written by one call, behind the end that readers see, and then shown to them.
-//! - What is below the synced offset has been through fdatasync. A sync is a handle that the shell runs on a thread of
-//!   its own and reports back; while it runs, appends go on and wait for the next (group commit).
-//! - The synced offset is recorded now and then ([`PartitionLog::recovery_point_due`]). Damage found below the recorded
-//!   point is never cut away.
-//! - After a failed sync nothing is known about the disk: the log is offline for good.
+//! - Offsets only increase. A batch is written in one call, past the end that readers see, and is then made visible.
+//! - Records below the synced offset have been through fdatasync. The caller runs each sync on a separate thread and
+//!   reports the result. Appends continue meanwhile and wait for the next sync (group commit).
+//! - The synced offset is checkpointed periodically ([`PartitionLog::recovery_point_due`]). Corrupt data below that
+//!   recovery point is never truncated.
+//! - After a failed sync the state on disk is unknown, and the log stays offline.
 
 mod active;
 mod leading;
@@ -42,35 +42,35 @@ pub use sync::{SyncDone, SyncHandle};
 pub(crate) use truncation::rewrite_index_files;
 pub use validation::{AppendError, IncomingBatch, ValidatedBatch};
 
-/// Who hands a batch to a leader's log.
+/// The source of a batch appended to a leader's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Origin {
     /// A producer: base offset 0, no control batches, sequences checked.
     Client,
     /// A coordinator or the broker itself: may write transaction markers.
     Coordinator,
-    /// The controller quorum: batches of any size and time, nothing but the checksum is looked at.
+    /// The controller quorum: any size and timestamp is allowed, and only the checksum is verified.
     Quorum,
 }
 
-/// In what role a batch is appended.
+/// The role in which a batch is appended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AppendAs {
-    /// The log gives the offsets and stamps the epoch; exactly one batch.
+    /// Appends exactly one batch. The log assigns its offsets and leader epoch.
     Leader { epoch: LeaderEpoch, origin: Origin },
-    /// The batches have their offsets and epochs from a leader. Gaps are fine; a batch cut short at the end is left out.
+    /// The leader has assigned offsets and epochs. Gaps are allowed, and an incomplete last batch is ignored.
     Follower,
 }
 
-/// What an append did.
+/// The result of an append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Appended {
     pub first_offset: Offset,
     pub last_offset: Offset,
-    /// Where the log stamped the batch.
+    /// Set if the log assigned the batch's timestamp.
     pub log_append_time: Option<Timestamp>,
     pub max_timestamp: Option<Timestamp>,
-    /// The batch was there already: these are its first offsets, nothing was written.
+    /// The batch was already in the log. Nothing was written, and the offsets are those of the original.
     pub is_duplicate: bool,
     pub size_bytes: usize,
 }
@@ -84,13 +84,13 @@ pub struct PartitionLog<D: Disk> {
     active: Active<D::File>,
     producers: ProducerStates,
     sync: SyncState<D::File>,
-    /// The epochs' files lack the latest, which has no batch yet, or are from before the machine was started.
+    /// The epoch files lack the latest epoch, which has no batch yet, or were written in an earlier boot.
     epochs_unwritten: bool,
-    /// The end at which the log was left in good order; `None` if it never was.
+    /// The log end offset at the last clean close, if any.
     closed_at: Option<Offset>,
 }
 
-/// What recovery hands over.
+/// The state that recovery passes to a newly opened log.
 pub(crate) struct Parts<D: Disk> {
     pub(crate) disk: D,
     pub(crate) directory: PathBuf,
@@ -101,11 +101,11 @@ pub(crate) struct Parts<D: Disk> {
     pub(crate) recovery_point: Offset,
     /// Files besides the active segment's that are to be synced first.
     pub(crate) unsynced: Vec<D::File>,
-    /// Whether names in the folder are to be synced with the next files.
+    /// Whether the next sync must include the directory.
     pub(crate) names_changed: bool,
-    /// Whether there is nothing that [`PartitionLog::close`] would have to do.
+    /// Whether [`PartitionLog::close`] has nothing to do.
     pub(crate) is_closed: bool,
-    /// Whether the epochs' files are whole and were written since the machine was started.
+    /// Whether the epoch files are valid and were written during the current boot.
     pub(crate) are_epochs_written: bool,
 }
 
@@ -126,7 +126,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// A handle for reading, of use for as long as anyone holds it.
+    /// Returns a read handle that stays valid as long as it is held.
     #[must_use]
     pub fn reader(&self) -> LogReader<D> {
         LogReader::new(self.shared.clone())
@@ -142,13 +142,14 @@ impl<D: Disk> PartitionLog<D> {
         &self.options
     }
 
-    /// Changes the settings; they count from the next call on.
+    /// Changes the settings, effective from the next call.
     pub fn set_options(&mut self, options: LogOptions) {
         self.shared.has_gaps.fetch_or(options.compact, Ordering::Relaxed);
         self.options = options;
     }
 
-    /// Says that the log was compacted once, whatever its options are now: gaps between its segments are no loss.
+    /// Marks the log as previously compacted, regardless of its current options. Gaps between segments then do not
+    /// count as data loss.
     pub fn note_compacted(&self) {
         self.shared.has_gaps.store(true, Ordering::Relaxed);
     }
@@ -168,7 +169,7 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.synced_offset()
     }
 
-    /// Whether all that the log holds is on the disk for good.
+    /// Whether all records in the log are durable.
     #[must_use]
     pub fn is_synced(&self) -> bool {
         self.synced_offset() >= self.log_end_offset()
@@ -179,7 +180,7 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.offline.load(Ordering::Acquire)
     }
 
-    /// What is known to be damaged; the rest is served, and appends go on at the end.
+    /// The known corrupt ranges. Other records are still served, and appends continue.
     #[must_use]
     pub fn damage(&self) -> Arc<Vec<DamagedRange>> {
         self.shared.damage.load_full()
@@ -190,7 +191,7 @@ impl<D: Disk> PartitionLog<D> {
         &self.producers
     }
 
-    /// Forgets producers that were silent for too long.
+    /// Removes producers that have been idle too long.
     pub fn remove_expired_producers(&mut self, now: Timestamp) {
         self.producers
             .remove_expired(now, self.options.producer_id_expiration_ms);
@@ -203,28 +204,28 @@ impl<D: Disk> PartitionLog<D> {
             .with_epochs(|epochs| epochs.latest().map(|start| start.epoch))
     }
 
-    /// Notes that `epoch` begins at the log's end: what a new leader does before its first append. The checkpoint of the
-    /// epochs follows with that append: each start of a node begins an epoch in every log, and most of them end empty.
+    /// Starts `epoch` at the log end offset. A new leader calls this before its first append. The epoch checkpoint is
+    /// written only with that append, because every node start begins an epoch in every log and most stay empty.
     ///
-    /// Epochs never go back, also where an older copy of the metadata says so: the log stays in its latest then, as the records
-    /// of a later epoch would seem damaged behind an earlier one.
+    /// Epochs never decrease, even with stale metadata. The log then keeps its latest epoch, because out-of-order
+    /// epochs would look like corruption.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         let end = self.log_end_offset();
         let mut epochs = self.shared.epochs.write().unwrap_or_else(PoisonError::into_inner);
         match epochs.latest().map(|latest| latest.epoch) {
             Some(latest) if latest > epoch => {
                 let directory = self.directory.display();
-                warn!(%directory, %epoch, %latest, "the log knows a later leader epoch than the one it is led in");
+                warn!(%directory, %epoch, %latest, "the log has a later leader epoch than the current leader");
             }
             Some(latest) if latest == epoch => {}
             _ => self.epochs_unwritten |= epochs.assign(epoch, end),
         }
     }
 
-    /// Appends `records` in the given role; `now` is the wall clock.
+    /// Appends `records` in the given role. `now` is the wall-clock time.
     ///
     /// # Errors
-    /// Nothing has been appended then. [`AppendError::error_code`] is what a client is told.
+    /// Nothing is appended on error. [`AppendError::error_code`] returns the code for the client.
     pub fn append(&mut self, records: &[u8], role: AppendAs, now: Timestamp) -> Result<Appended, AppendError> {
         if self.is_offline() {
             return Err(AppendError::Offline);
@@ -266,7 +267,7 @@ impl<D: Disk> PartitionLog<D> {
         self.write(&[IoSlice::new(&records[..size])], &notes, now)
     }
 
-    /// Writes batches that are final, and notes them everywhere.
+    /// Writes finalized batches and updates the indexes, epochs and producer state.
     fn write(&mut self, parts: &[IoSlice<'_>], notes: &[Note], now: Timestamp) -> Result<Appended, AppendError> {
         let (first, last) = match notes {
             [(first, _), .., (last, _)] => (first, last),
@@ -290,7 +291,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let segment = self.active.segment.clone();
         let position = segment.size();
-        self.active.take_room(position + size_bytes as u64);
+        self.active.preallocate(position + size_bytes as u64);
         if let Err(error) = segment.log.write_all_at(parts, position) {
             return Err(self.undo_write(position, error));
         }
@@ -317,16 +318,16 @@ impl<D: Disk> PartitionLog<D> {
         })
     }
 
-    /// Brings the indexes' files up to date. Entries that cannot be written stay in memory and are tried again with the
-    /// next; the index can be rebuilt.
+    /// Writes pending index entries. On failure they stay in memory and are retried with the next entries. This is safe
+    /// because the index can be rebuilt.
     fn write_indexes(&mut self) {
         if let Err(error) = self.active.write_indexes(&self.disk, &self.directory) {
-            warn!(%error, directory = %self.directory.display(), "index entries not written");
+            warn!(%error, directory = %self.directory.display(), "cannot write index entries");
         }
     }
 
-    /// Takes back what a failed write may have left behind the end. A full disk may have room again later; any other
-    /// error, or a file that cannot be cut, is a broken disk.
+    /// Truncates any bytes left by a failed write. A full disk may recover. Any other error, or a failed truncation,
+    /// takes the log offline.
     fn undo_write(&mut self, position: u64, error: io::Error) -> AppendError {
         let undone = self.active.segment.log.truncate(position);
         if undone.is_err() || !disk::is_full(&error) {
@@ -335,10 +336,10 @@ impl<D: Disk> PartitionLog<D> {
         AppendError::from_write(error)
     }
 
-    /// Leaves the active segment and begins a new one at the log's end. Nothing happens if it is empty.
+    /// Rolls a new segment at the log end offset. Does nothing if the active segment is empty.
     ///
     /// # Errors
-    /// As the disk says; the log goes on in the old segment then.
+    /// Returns any I/O error. The old segment then stays active.
     pub fn roll(&mut self, now: Timestamp) -> io::Result<()> {
         self.roll_to(self.log_end_offset(), now)
     }
@@ -350,7 +351,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let index_files = self.active.finish_indexes(&self.disk, &self.directory)?;
         let snapshot = self.write_snapshot(base_offset)?;
-        self.active.give_back_room()?;
+        self.active.release_preallocation()?;
         if self.options.durability == Durability::Fsync
             && let Err(error) = self.active.segment.log.sync()
         {
@@ -390,13 +391,13 @@ impl<D: Disk> PartitionLog<D> {
         &self.shared
     }
 
-    /// The disk that the log lies on.
+    /// The disk that stores the log.
     #[must_use]
     pub fn disk(&self) -> &D {
         &self.disk
     }
 
-    /// Lets the epochs' files know those of the batches that are about to be written. The next sync takes them along.
+    /// Adds the epochs of the batches about to be written to the epoch files. The next sync makes them durable.
     fn write_epochs(&mut self, notes: &[Note]) -> io::Result<()> {
         let latest = self.latest_epoch();
         let is_known = |(header, _): &Note| header.leader_epoch().is_none_or(|epoch| Some(epoch) == latest);
@@ -407,7 +408,8 @@ impl<D: Disk> PartitionLog<D> {
         let log_start = self.log_start_offset();
         for (header, _) in notes {
             if let Some(epoch) = header.leader_epoch() {
-                // The first begins where the log does, also where a leader's first batches were compacted away.
+                // The first epoch starts at the log start offset, even if compaction removed the leader's first
+                // batches.
                 let is_first = epochs.entries().is_empty() && self.log_end_offset() == log_start;
                 epochs.assign(epoch, if is_first { log_start } else { header.first_offset() });
             }
@@ -419,7 +421,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Changes the epochs and, if that changed anything, their files, durably; neither if those cannot be written.
+    /// Applies `change` to the epochs and durably writes their files if needed. The epochs are unchanged if the write
+    /// fails.
     pub(crate) fn change_epochs(&mut self, change: impl FnOnce(&mut crate::LeaderEpochs) -> bool) -> io::Result<()> {
         let mut changed = self.shared.with_epochs(Clone::clone);
         if !change(&mut changed) {
@@ -431,11 +434,11 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Ends the log in good order: everything written and synced, indexes complete, producers in a snapshot. The next
-    /// open may be told that it was clean. Readers stay of use.
+    /// Closes the log cleanly: completes the indexes, writes a producer snapshot and syncs everything. The log can then
+    /// be opened as clean. Readers stay valid.
     ///
     /// # Errors
-    /// If anything could not be made durable: then it was not clean.
+    /// Fails if anything could not be made durable. The shutdown is then unclean.
     pub fn close(&mut self) -> io::Result<Offset> {
         if self.is_offline() {
             return Err(io::Error::other("the log is offline"));
@@ -446,10 +449,10 @@ impl<D: Disk> PartitionLog<D> {
         }
         let index_files = self.active.finish_indexes(&self.disk, &self.directory)?;
         let snapshot = self.write_snapshot(log_end)?;
-        self.active.give_back_room()?;
+        self.active.release_preallocation()?;
         self.sync.note_files([&index_files[..], &[snapshot]].concat());
         self.sync_now()?;
-        // Of many logs that are closed one after the other all files would be open in the end.
+        // Otherwise closing many logs in a row would leave all their index files open.
         self.active.release_index_files();
         self.closed_at = Some(log_end);
         Ok(log_end)
@@ -458,7 +461,7 @@ impl<D: Disk> PartitionLog<D> {
 
 type Note = (BatchHeader, Option<(ControlType, i32)>);
 
-/// What a control batch of a transaction says: the decision and the coordinator's epoch.
+/// Parses a transaction marker into its type (commit or abort) and coordinator epoch.
 pub(crate) fn marker(header: &BatchHeader, payload: &[u8]) -> Option<(ControlType, i32)> {
     if !header.attributes.is_control() || header.producer_id().is_none() {
         return None;

@@ -1,8 +1,8 @@
-//! What a partition remembers of its idempotent producers, to answer a repeated batch with its first offset and to refuse
-//! one out of order (KIP-98, KIP-360), and its form on disk: Kafka's `.snapshot` files.
+//! The state of a partition's idempotent producers (KIP-98, KIP-360), stored in Kafka's `.snapshot` files. It is used
+//! to return the original offset for a duplicate batch and to reject out-of-order batches.
 //!
-//! A producer id is known while its last batch is younger than `producer.id.expiration.ms` or a transaction of its is
-//! open. The first batch of an unknown producer may begin with any sequence: what came before may have been deleted.
+//! A producer is tracked while its last batch is newer than `producer.id.expiration.ms` or it has an open transaction.
+//! An unknown producer may start at any sequence number, because its earlier batches may have been deleted.
 
 mod snapshot;
 
@@ -16,16 +16,16 @@ pub(crate) use snapshot::SNAPSHOT_BYTES_MAX;
 /// How many batches of each producer are remembered; the protocol's clients keep at most five in flight.
 const BATCHES_REMEMBERED: usize = 5;
 
-/// Why a producer's batch is refused.
+/// The reason that a producer's batch is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
-    #[error("producer {id} has begun epoch {current}, a batch of epoch {epoch} comes too late")]
+    #[error("producer {id} is fenced: epoch {epoch} is older than its current epoch {current}")]
     Fenced {
         id: ProducerId,
         epoch: ProducerEpoch,
         current: ProducerEpoch,
     },
-    #[error("producer {id} sent sequence {first} where {expected} was to follow")]
+    #[error("producer {id} sent sequence {first}, expected {expected}")]
     OutOfOrder {
         id: ProducerId,
         first: Sequence,
@@ -33,7 +33,7 @@ pub enum ProducerError {
     },
 }
 
-/// A batch that is in the log already: what its first append answered.
+/// The original append result of a batch that is already in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DuplicateBatch {
     pub first_offset: Offset,
@@ -77,7 +77,7 @@ pub struct ActiveProducer {
     pub transaction_start_offset: Option<Offset>,
 }
 
-/// The last that a producer wrote.
+/// A producer's last write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LastOfProducer {
     pub(crate) epoch: ProducerEpoch,
@@ -86,10 +86,10 @@ pub(crate) struct LastOfProducer {
 }
 
 impl ProducerStates {
-    /// Whether the batch may be appended: `Ok(None)`; or has been: its offsets then.
+    /// Returns `Ok(None)` if the batch may be appended, or the original offsets if it is a duplicate.
     ///
     /// # Errors
-    /// If the producer is fenced or a batch is missing before this one.
+    /// Fails if the producer is fenced or the sequence is out of order.
     pub fn check(&self, header: &BatchHeader) -> Result<Option<DuplicateBatch>, ProducerError> {
         let (Some(id), Some(epoch)) = (header.producer_id(), header.producer_epoch()) else {
             return Ok(None);
@@ -101,7 +101,7 @@ impl ProducerStates {
         if epoch < current {
             return Err(ProducerError::Fenced { id, epoch, current });
         }
-        // Markers stand outside of the sequence.
+        // Markers have no sequence numbers.
         let Some(first) = header.base_sequence().filter(|_| !header.attributes.is_control()) else {
             return Ok(None);
         };
@@ -139,8 +139,8 @@ impl ProducerStates {
         }
     }
 
-    /// Notes a batch that is in the log now. `marker`: what a control batch says about the producer's transaction, and the
-    /// coordinator's epoch. Nothing is checked: a log that is read again is as it is.
+    /// Records a batch that is in the log. `marker` is the type and coordinator epoch of a control batch. Nothing is
+    /// validated, because a replay must accept the log as it is.
     #[inline]
     pub fn note(&mut self, header: &BatchHeader, marker: Option<(ControlType, i32)>) {
         if let (Some(id), Some(epoch)) = (header.producer_id(), header.producer_epoch()) {
@@ -218,7 +218,7 @@ impl ProducerStates {
         })
     }
 
-    /// What the cleaner must leave of each producer.
+    /// The last write of each producer, which the cleaner must keep.
     pub(crate) fn last_of_each(&self) -> impl Iterator<Item = (i64, LastOfProducer)> + '_ {
         self.producers.iter().map(|(id, producer)| {
             let last = producer.batches.back();
@@ -240,7 +240,7 @@ impl ProducerStates {
         self.producers.is_empty()
     }
 
-    /// Forgets producers that were silent for `expiration_ms` and have no open transaction.
+    /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
     pub fn remove_expired(&mut self, now: Timestamp, expiration_ms: i64) {
         self.producers.retain(|_, producer| {
             producer.transaction_first_offset.is_some()

@@ -1,15 +1,15 @@
-//! The damage of a log: found when it is opened, when it is read, or by the scrubber, and never forgotten by itself.
+//! Tracks the corrupt ranges of a log across restarts. Recovery, reads and the scrubber find them.
 //!
 //! ```text
-//! 0                      version                                        the file `quarantine` of the partition's folder
+//! 0                      version                                        the partition's `quarantine` file
 //! 2                      number of lines
-//! 0 4096 4200 100 120    segment, first byte, byte behind, first offset, offset behind
-//! 0 8000 8000 180 190    no bytes: the records are not there at all
+//! 0 4096 4200 100 120    segment, start byte, end byte, start offset, end offset (ends are exclusive)
+//! 0 8000 8000 180 190    empty byte range: the records are missing
 //! ```
-//! - Readers pass over what is quarantined, and its offsets answer with an error. Nothing of it is cut.
-//! - The file is what a start knows of segments that it does not read again: it looks at those that are named. What has
-//!   gone with its segment, or is found sound, leaves the file, and the log says so.
-//! - It is written as a whole and says nothing that the log does not bear out, so damage to it costs one reading of the log.
+//! - Readers skip quarantined bytes, and reads of their offsets fail. Quarantined data is never truncated.
+//! - At startup, the segments listed in the file are checked even if they need no recovery. An entry is removed, with a
+//!   log message, when its segment is deleted or found to be valid.
+//! - The file is replaced atomically and can be derived from the log, so a corrupt file only costs one full scan.
 
 use std::io;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ pub(crate) const QUARANTINE_FILE: &str = "quarantine";
 pub(crate) const FILE_BYTES_MAX: usize = 64 << 20;
 const VERSION: &str = "0";
 
-/// Where a log keeps what it knows of its damage.
+/// The persistent list of a log's corrupt ranges.
 pub(crate) struct Quarantine<D: Disk> {
     disk: D,
     directory: PathBuf,
@@ -43,9 +43,9 @@ pub(crate) struct Quarantine<D: Disk> {
 
 #[derive(Default)]
 struct State {
-    /// Offsets of which not even damaged bytes are there.
+    /// The offset ranges whose data is missing entirely.
     lost: Vec<DamagedRange>,
-    /// What the file says; empty if there is none.
+    /// The contents of the file, or empty if there is no file.
     text: String,
 }
 
@@ -57,12 +57,12 @@ pub(crate) struct Line {
     pub(crate) range: DamagedRange,
 }
 
-/// What the file said at the start.
+/// The contents of the file at startup.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Recorded {
     Lines(Vec<Line>),
-    /// It cannot be read: any segment may be damaged.
-    Useless,
+    /// The file is malformed, so any segment may be corrupt.
+    Malformed,
 }
 
 impl Default for Recorded {
@@ -76,7 +76,7 @@ impl<D: Disk> Quarantine<D> {
     pub(crate) fn new(disk: D, directory: PathBuf, lost: Vec<DamagedRange>, recorded: &Recorded) -> Self {
         let text = match recorded {
             Recorded::Lines(lines) => to_text(lines),
-            Recorded::Useless => "useless".to_owned(),
+            Recorded::Malformed => "useless".to_owned(),
         };
         Quarantine {
             disk,
@@ -92,19 +92,19 @@ impl<D: Disk> Quarantine<D> {
 }
 
 /// # Errors
-/// As the disk says, but for a file that is not there.
+/// Returns any I/O error except a missing file.
 pub(crate) fn read_recorded<D: Disk>(disk: &D, directory: &std::path::Path) -> io::Result<Recorded> {
     let bytes = read_file_if_there(disk, &directory.join(QUARANTINE_FILE), FILE_BYTES_MAX)?;
     Ok(bytes.map_or_else(Recorded::default, |bytes| {
-        parse(&bytes).map_or(Recorded::Useless, Recorded::Lines)
+        parse(&bytes).map_or(Recorded::Malformed, Recorded::Lines)
     }))
 }
 
 impl<D: Disk> Shared<D> {
-    /// Reads all of a segment and quarantines what is not sound in it. Blocks for as long as that takes.
+    /// Reads a whole segment and quarantines its corrupt ranges. Blocks until done.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub(crate) fn examine(&self, segment: &Arc<Segment<D::File>>) -> io::Result<()> {
         let quarantine = &self.quarantine;
         let _one = quarantine.examining.lock().unwrap_or_else(PoisonError::into_inner);
@@ -125,48 +125,48 @@ impl<D: Disk> Shared<D> {
         Ok(())
     }
 
-    /// Takes in offsets of which nothing is left.
+    /// Records a range of missing offsets.
     fn note_lost(&self, from: Offset, to: Offset) {
         let mut state = self.quarantine.lock();
         if state.lost.iter().any(|range| range.from <= from && to <= range.to) {
             return;
         }
-        tell_lost(&self.quarantine.directory, from, to);
+        report_lost(&self.quarantine.directory, from, to);
         state.lost.push(DamagedRange { from, to });
         drop(state);
         self.refresh_damage();
     }
 
-    /// Lets go of a list that is damaged or not of this segment, as one is that Kafka has cleaned again. Beside a damaged
-    /// segment the file stays: it may be the segment that does not fit.
+    /// Discards a `.bases` file that is corrupt or does not match the segment, for example after Kafka cleaned it
+    /// again. The file stays on disk if the segment is corrupt, because the segment may be the cause of the mismatch.
     fn drop_bases(&self, segment: &Segment<D::File>, is_whole: bool) {
         let path = Kind::Bases.path(&self.quarantine.directory, segment.base_offset);
-        warn!(path = %path.display(), "the list of where batches begin is of no use");
+        warn!(path = %path.display(), "ignoring an invalid list of batch base offsets");
         segment.set_bases(None);
         if is_whole && let Err(error) = remove_file_if_there(&self.quarantine.disk, &path) {
-            warn!(path = %path.display(), %error, "it cannot be removed");
+            warn!(path = %path.display(), %error, "cannot remove the invalid list of batch base offsets");
         }
     }
 
-    /// Takes in what a segment's damage is.
+    /// Records the corrupt ranges of a segment.
     pub(crate) fn note_holes(&self, segment: &Segment<D::File>, holes: Vec<Hole>) {
         let known = segment.holes();
         if *known == holes {
             return;
         }
         for hole in holes.iter().filter(|hole| !known.contains(hole)) {
-            tell(&self.quarantine.directory, segment.base_offset, hole);
+            report_corruption(&self.quarantine.directory, segment.base_offset, hole);
         }
         for hole in known.iter().filter(|hole| !holes.contains(hole)) {
             let directory = self.quarantine.directory.display();
             let (from, to) = (hole.from, hole.to);
-            info!(%directory, %from, %to, "what was quarantined here is now known better");
+            info!(%directory, %from, %to, "a new check has superseded this quarantined range");
         }
         segment.set_holes(holes);
         self.refresh_damage();
     }
 
-    /// Brings what is known of the damage up to date: after it was found, or went with its segment.
+    /// Updates the list of corrupt ranges and its file, after corruption is found or a segment is removed.
     pub(crate) fn refresh_damage(&self) {
         let mut state = self.quarantine.lock();
         let log_start = self.log_start_offset();
@@ -204,31 +204,31 @@ impl<D: Disk> Shared<D> {
         let directory = &self.quarantine.directory;
         let path = directory.join(QUARANTINE_FILE);
         let written = if text.is_empty() {
-            info!(directory = %directory.display(), "nothing of the log is damaged any more");
+            info!(directory = %directory.display(), "the log no longer has corrupt records");
             remove_file_if_there(&self.quarantine.disk, &path)
         } else {
             replace_file(&self.quarantine.disk, &path, text.as_bytes())
         };
         match written {
             Ok(()) => state.text = text,
-            Err(error) => warn!(path = %path.display(), %error, "damage is not recorded"),
+            Err(error) => warn!(path = %path.display(), %error, "cannot update the quarantine file"),
         }
     }
 }
 
-/// What a look at all of a segment shows.
+/// The result of checking a whole segment.
 pub(crate) struct Examined {
     pub(crate) holes: Vec<Hole>,
-    /// Behind the last record, damaged or not.
+    /// The offset after the last record, corrupt or not.
     pub(crate) next_offset: Offset,
-    /// There is a list of where batches begin, and it is damaged or not of this segment.
+    /// The `.bases` file exists but is corrupt or belongs to another segment.
     pub(crate) is_list_useless: bool,
 }
 
-/// Reads all of a segment whose records end at `limit` and whose epochs are all known; `visit` is shown its sound batches.
+/// Checks a whole segment that ends at `limit` and whose epochs are all known. Calls `visit` for each valid batch.
 ///
 /// # Errors
-/// As the disk and `visit` say.
+/// Returns any I/O error or error from `visit`.
 pub(crate) fn examine<F: File>(
     segment: &Segment<F>,
     limit: Offset,
@@ -246,7 +246,7 @@ pub(crate) fn examine<F: File>(
     })
 }
 
-/// The holes of a segment whose records end at `limit`, that at its end included.
+/// Returns the corrupt ranges of a segment that ends at `limit`, including its tail.
 pub(crate) fn holes_of(found: &Survey, size: u64, limit: Option<Offset>) -> Vec<Hole> {
     let mut holes = found.holes.clone();
     if let Some(tail) = found.tail {
@@ -261,15 +261,16 @@ pub(crate) fn holes_of(found: &Survey, size: u64, limit: Option<Offset>) -> Vec<
     holes
 }
 
-/// The line for the operator: what, where, and what is missing for it.
-pub(crate) fn tell(directory: &std::path::Path, segment: Offset, hole: &Hole) {
+/// Logs the cause, location and offsets of a corrupt range.
+pub(crate) fn report_corruption(directory: &std::path::Path, segment: Offset, hole: &Hole) {
     let what = match hole.fault {
-        Fault::NoBatch => "there is no batch",
+        Fault::NoBatch => "the batch header is invalid",
         Fault::Checksum => "the checksum is wrong",
-        Fault::Order => "the offsets do not fit those before and behind",
+        Fault::Order => "the offsets do not match the adjacent batches",
         Fault::Epoch => {
-            "the leader epoch is not that of these offsets. If leader-epoch-checkpoint beside the file was brought from elsewhere, \
-             remove it while the node is stopped: it is made anew, and the records are served again"
+            "the leader epoch does not match the epoch listed for these offsets. If this partition's \
+             leader-epoch-checkpoint was copied from elsewhere, stop the node and remove it. It is then rebuilt, and \
+             the records are served again"
         }
     };
     error!(
@@ -279,12 +280,12 @@ pub(crate) fn tell(directory: &std::path::Path, segment: Offset, hole: &Hole) {
         from = %hole.from,
         to = %hole.to,
         what,
-        "records are damaged on the disk: quarantined, not served, not cut"
+        "records are corrupt on disk: they are quarantined and kept, but not served"
     );
 }
 
-/// The line for the operator where not even damaged bytes are left.
-pub(crate) fn tell_lost(directory: &std::path::Path, from: Offset, to: Offset) {
+/// Logs a range of records that is missing entirely.
+pub(crate) fn report_lost(directory: &std::path::Path, from: Offset, to: Offset) {
     error!(directory = %directory.display(), %from, %to, "records are missing on the disk");
 }
 

@@ -1,11 +1,12 @@
-//! Opens a log, and finds out what a crash left of it.
+//! Opens a log and recovers it after a crash.
 //!
-//! After a clean end the segment list, the last segment's indexes and the producer snapshot are believed. Otherwise
-//! every batch from the segment that holds the recovery point on is read again:
-//! - bytes behind the recovery point that are no batch are a torn tail and cut, if no sound batch follows them;
-//! - anything else that is missing or wrong is damage: kept, quarantined, and never served. Appends go on in a new segment.
+//! After a clean shutdown, the segment list, the last segment's indexes and the producer snapshot are trusted.
+//! Otherwise recovery reads every batch, starting with the segment that contains the recovery point:
+//! - Invalid bytes after the recovery point are truncated as a torn tail if no valid batch follows them.
+//! - Any other missing or invalid data is corruption. It is kept, quarantined and never served. Appends continue in a
+//!   new segment.
 //!
-//! Indexes, epochs and producers are made again from what was read. Opening twice does the same as opening once.
+//! Indexes, leader epochs and producer state are rebuilt from the batches read. Recovery is idempotent.
 
 mod epochs;
 mod replay;
@@ -27,7 +28,9 @@ use crate::file_names::{CLEANED_SUFFIX, DELETED_SUFFIX, Kind, TEMPORARY_SUFFIX};
 use crate::log_reader::{DamagedRange, Shared};
 use crate::options::{Durability, LogOptions};
 use crate::partition_log::{Active, PartitionLog, Parts, rewrite_index_files};
-use crate::quarantine::{QUARANTINE_FILE, Quarantine, Recorded, examine, holes_of, read_recorded, tell, tell_lost};
+use crate::quarantine::{
+    QUARANTINE_FILE, Quarantine, Recorded, examine, holes_of, read_recorded, report_corruption, report_lost,
+};
 use crate::scan::{self, Check};
 use crate::segment::{Indexes, Segment, Wait, set_limits};
 use crate::survey::{Gaps, Rules, survey};
@@ -39,13 +42,13 @@ pub(crate) use replay::{load_snapshot, read_marker, replay_producers, visit_head
 pub(crate) use resume::reopen_segment;
 use resume::{read_index_files, resume};
 
-/// No partition has more.
+/// The maximum number of segments in a partition.
 const SEGMENTS_MAX: usize = 1_000_000;
 
-/// What is known of the log before it is opened.
+/// The checkpointed state of a log before it is opened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Start {
-    /// Whether the whole directory was closed in good order.
+    /// Whether the last shutdown was clean.
     pub clean: bool,
     /// As recorded in the directory's checkpoint; all below was durable.
     pub recovery_point: Offset,
@@ -53,32 +56,32 @@ pub struct Start {
     pub log_start_offset: Offset,
 }
 
-/// What opening the log found.
+/// The result of recovering a log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovery {
-    /// How many bytes were read again.
+    /// The number of bytes scanned.
     pub bytes_read: u64,
-    /// How many bytes of a torn tail were cut.
+    /// The number of bytes truncated from a torn tail.
     pub bytes_cut: u64,
-    /// How many segments had their indexes made again.
+    /// The number of segments whose indexes were rebuilt.
     pub indexes_rebuilt: usize,
     pub damage: Vec<DamagedRange>,
 }
 
-/// Why a log cannot be opened.
+/// An error opening a log.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error("the directory holds more than {SEGMENTS_MAX} segments")]
     TooManySegments,
-    #[error("opening the log")]
+    #[error("cannot open the log")]
     Io(#[from] io::Error),
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Opens the log in `directory`, making it if it is not there.
+    /// Opens the log in `directory`, creating it if needed.
     ///
     /// # Errors
-    /// As the disk says. Damaged records are no error but part of the [`Recovery`].
+    /// Returns any I/O error. Corrupt records are not an error and are reported in [`Recovery`].
     pub fn open(
         disk: D,
         directory: &Path,
@@ -129,7 +132,7 @@ impl<D: Disk> PartitionLog<D> {
             last.publish(last.size(), opened.end);
         }
         opening.find_lost(&opened.segments)?;
-        opening.look_again(&recorded, &opened)?;
+        opening.recheck_quarantined(&recorded, &opened)?;
         let log_start = opening.log_start(&opened)?;
         opening.write_epochs(log_start, &opened.segments)?;
         let Opening {
@@ -143,7 +146,7 @@ impl<D: Disk> PartitionLog<D> {
         let segments = opened.segments;
         for segment in &segments {
             for hole in segment.holes().iter() {
-                tell(directory, segment.base_offset, hole);
+                report_corruption(directory, segment.base_offset, hole);
             }
         }
         let is_whole = segments.last().is_none_or(|last| last.holes().is_empty());
@@ -176,9 +179,11 @@ impl<D: Disk> PartitionLog<D> {
             are_epochs_written: epochs.are_of_this_boot,
         });
         if !appends_here {
-            // What is damaged is not written to any more. Where there is no room for another segment it has to be.
+            // Do not append to a corrupt segment, unless there is no space for a new one.
             match log.roll(now) {
-                Err(error) if is_full(&error) => warn!(directory = %directory.display(), %error, "no new segment"),
+                Err(error) if is_full(&error) => {
+                    warn!(directory = %directory.display(), %error, "cannot roll a new segment")
+                }
                 rolled => rolled?,
             }
         }
@@ -193,20 +198,20 @@ struct Opening<'a, D: Disk> {
     start: Start,
     recovery: Recovery,
     epochs: Epochs,
-    /// Segments with a list of where their batches begin, ascending.
+    /// The segments that have a `.bases` file, ascending.
     listed: Vec<Offset>,
-    /// Segments with an index file, ascending; twice where both are there.
+    /// The segments that have an index file, ascending. A segment with both indexes appears twice.
     indexed: Vec<Offset>,
-    /// Offsets of which nothing is left.
+    /// The offset ranges whose data is missing entirely.
     lost: Vec<DamagedRange>,
-    /// Where segments began of which only the indexes are there.
+    /// The base offsets of segments that have indexes but no log file.
     without_log: Vec<Offset>,
     replay: Replay,
-    /// The snapshots of the producers that were there, ascending.
+    /// The offsets of the producer snapshots found, ascending.
     snapshots: Vec<Offset>,
-    /// Where the snapshot of the producers was taken that was loaded; 0 if there was none.
+    /// The offset of the loaded producer snapshot, or 0 if there was none.
     snapshot_at: Offset,
-    /// Files were made, removed or renamed.
+    /// Files were created, removed or renamed.
     names_changed: bool,
 }
 
@@ -214,11 +219,11 @@ struct Opened<F> {
     segments: Vec<Arc<Segment<F>>>,
     active: Active<F>,
     end: Offset,
-    /// Where the last segment's records end; below `end` where some are missing.
+    /// The end of the last segment's records. Less than `end` if records are missing.
     reached: Offset,
     /// Files that may hold bytes that are not on the disk yet.
     unsynced: Vec<F>,
-    /// All is as [`PartitionLog::close`] leaves it.
+    /// The log is in the state that [`PartitionLog::close`] leaves.
     is_closed: bool,
 }
 
@@ -230,7 +235,7 @@ struct Loaded<F> {
 }
 
 impl<D: Disk> Opening<'_, D> {
-    /// Removes what was never finished of the files in the folder; returns the base offsets of the segments, ascending.
+    /// Removes leftover files from the directory. Returns the base offsets of the segments, ascending.
     fn tidy(&mut self, mut entries: Vec<DirectoryEntry>) -> Result<Vec<Offset>, OpenError> {
         if complete_swaps(self.disk, self.directory, &entries)? {
             self.names_changed = true;
@@ -299,13 +304,13 @@ impl<D: Disk> Opening<'_, D> {
             if let Some(opened) = self.load_clean(bases, now)? {
                 return Ok(opened);
             }
-            warn!(directory = %self.directory.display(), "the log is not as a stop in good order has recorded it: it is read again");
+            warn!(directory = %self.directory.display(), "the log does not match the state recorded at clean shutdown: recovering it");
             self.start.clean = false;
         }
         self.load_unclean(bases, now)
     }
 
-    /// Believes the files; `None` if they turn out not to deserve it.
+    /// Loads the log without recovery. Returns `None` if the files are inconsistent.
     fn load_clean(&mut self, bases: &[Offset], now: Timestamp) -> io::Result<Option<Opened<D::File>>> {
         let Some((last, sealed)) = bases.split_last() else {
             return Ok(None);
@@ -317,7 +322,8 @@ impl<D: Disk> Opening<'_, D> {
         let Some(loaded) = self.resume_last(*last, now)? else {
             return Ok(None);
         };
-        // A clean end records just where the log ends: anything else is damage, of the log or of what was recorded.
+        // A clean shutdown records the exact log end offset. A mismatch means that the log or the checkpoint is
+        // corrupt.
         if loaded.end != self.start.recovery_point {
             return Ok(None);
         }
@@ -342,7 +348,7 @@ impl<D: Disk> Opening<'_, D> {
         }))
     }
 
-    /// Reads again what may have suffered.
+    /// Loads the log, scanning the segments that a crash may have affected.
     fn load_unclean(&mut self, bases: &[Offset], now: Timestamp) -> io::Result<Opened<D::File>> {
         let bases = self.drop_empty_tail(bases)?;
         let first = bases
@@ -352,7 +358,7 @@ impl<D: Disk> Opening<'_, D> {
             .iter()
             .map(|base| self.open_sealed(*base))
             .collect::<io::Result<Vec<_>>>()?;
-        // Snapshots of what is read again may be from a tail that is gone.
+        // Snapshots within the recovered range may describe a lost tail.
         let trusted = bases[first];
         set_limits(&segments);
         if let Some(last) = segments.last() {
@@ -363,7 +369,8 @@ impl<D: Disk> Opening<'_, D> {
         let epochs = self.read_epochs(&bases)?;
         let epochs = match self.epochs.are_trusted || epochs.is_none() {
             true => self.fitting(epochs, &segments, trusted)?,
-            // Nothing vouches for it, so what is to be read again is looked at, too, before it is held against that.
+            // No checksum confirms the epochs, so check them against the unrecovered segments too before using them for
+            // validation.
             false => {
                 let unread = bases[first..].iter().map(|base| self.open_unread(*base));
                 let unread = unread.collect::<io::Result<Vec<_>>>()?;
@@ -414,7 +421,7 @@ impl<D: Disk> Opening<'_, D> {
         };
         self.finish_epochs(epochs, self.start.recovery_point, end);
         if self.names_changed {
-            // What was removed must not come back behind what is appended next.
+            // Removed files must not reappear after new records are appended.
             self.disk.sync_directory(self.directory)?;
         }
         self.names_changed = true;
@@ -428,18 +435,18 @@ impl<D: Disk> Opening<'_, D> {
         })
     }
 
-    /// Removes segments at the end that hold no sound batch and none that was synced: what a roll just before a crash
-    /// leaves. The first segment always stays.
+    /// Removes trailing segments that have no valid or synced batch, as left by a roll just before a crash. Always
+    /// keeps the first segment.
     fn drop_empty_tail(&mut self, bases: &[Offset]) -> io::Result<Vec<Offset>> {
         let mut bases = bases.to_vec();
         while let [_, .., last] = bases[..] {
             let path = Kind::Log.path(self.directory, last);
             let file = self.disk.open(&path, OpenMode::Read)?;
             let size = file.size_bytes()?;
-            if last < self.start.recovery_point || scan::first_sound(&file, size, last)?.is_some() {
+            if last < self.start.recovery_point || scan::first_valid_batch(&file, size, last)?.is_some() {
                 break;
             }
-            if size > 0 && self.holds_sound(&file, size, last)? {
+            if size > 0 && self.has_valid_batch(&file, size, last)? {
                 break;
             }
             self.remove_segments(&[last])?;
@@ -448,8 +455,8 @@ impl<D: Disk> Opening<'_, D> {
         Ok(bases)
     }
 
-    /// Whether the segments from `next` on go although they hold records: in a log that was not synced at each roll, a
-    /// crash may take the end of a segment and leave some of the next.
+    /// Whether to delete the segments from `next` on although they contain records. If the log is not synced at each
+    /// roll, a crash can lose the end of one segment and keep part of the next.
     fn drops_what_follows(&self, end: Offset, next: Offset) -> bool {
         self.options.durability == Durability::Replicated
             && !self.options.compact
@@ -469,7 +476,7 @@ impl<D: Disk> Opening<'_, D> {
         Ok(())
     }
 
-    /// Reads all of a segment, cuts or reports what is wrong with it.
+    /// Scans a whole segment, and truncates or reports invalid data.
     fn reread(&mut self, base: Offset, next_base: Option<Offset>, now: Timestamp) -> io::Result<Loaded<D::File>> {
         let log = self
             .disk
@@ -495,14 +502,14 @@ impl<D: Disk> Opening<'_, D> {
             limit: next_base,
             recorded: self.start.recovery_point,
             gaps: if options.compact {
-                Gaps::BehindOthers
+                Gaps::AfterOtherGaps
             } else {
                 Gaps::Nowhere
             },
             epochs: Some(&known_epochs),
             newer_from: match (self.epochs.are_trusted, self.epochs.are_of_this_boot) {
                 (true, true) => Offset::MAX,
-                // What was not synced when the machine stopped may be of an epoch that did not come to the disk.
+                // Records that were unsynced when the machine stopped may have an epoch that never reached the disk.
                 (true, false) => self.start.recovery_point,
                 (false, _) => Offset::ZERO,
             },
@@ -518,10 +525,10 @@ impl<D: Disk> Opening<'_, D> {
         let mut holes = found.holes.clone();
         let lost_to = match next_base {
             Some(next) if self.drops_what_follows(reached, next) => reached,
-            // The cleaner and gaps in what a leader sent leave holes between segments that are no loss.
+            // Gaps between segments are not data loss if they come from the cleaner or from the leader's log.
             Some(next) if found.tail.is_some() || !self.options.compact => next,
             Some(_) => reached,
-            // Its checksum is right: it is not torn, whatever its place is.
+            // A batch with a valid checksum is not torn, even if its offset is wrong.
             None => match found.tail {
                 Some(tail) if tail.offsets > 0 => self.start.recovery_point.max(reached.plus(tail.offsets)),
                 _ => self.start.recovery_point,
@@ -550,32 +557,32 @@ impl<D: Disk> Opening<'_, D> {
         Ok(Loaded { active, end, reached })
     }
 
-    /// The leader epoch of the segment's first batch, if that is sound.
+    /// Returns the leader epoch of the segment's first batch, if that batch is valid.
     fn first_epoch(&self, base: Offset) -> io::Result<Option<LeaderEpoch>> {
         let log = self.disk.open(&Kind::Log.path(self.directory, base), OpenMode::Read)?;
-        let first = scan::first_sound(&log, log.size_bytes()?, base)?;
+        let first = scan::first_valid_batch(&log, log.size_bytes()?, base)?;
         Ok(first.and_then(|first| first.leader_epoch()))
     }
 
     fn lose(&mut self, from: Offset, to: Offset) {
         let to = to.max(from.plus(1));
-        tell_lost(self.directory, from, to);
+        report_lost(self.directory, from, to);
         self.lost.push(DamagedRange { from, to });
     }
 
-    /// Whether any batch in there is sound.
-    fn holds_sound(&self, file: &D::File, size: u64, base: Offset) -> io::Result<bool> {
+    /// Whether the file contains any valid batch.
+    fn has_valid_batch(&self, file: &D::File, size: u64, base: Offset) -> io::Result<bool> {
         let rules = Rules {
             epochs: Some(&self.epochs.known),
             ..Rules::bare(base)
         };
         let found = survey(file, size, rules, Check::Checksums, |_, _| Ok(()))?;
-        // One that is out of its place is one, too.
+        // A batch with a wrong offset counts too.
         Ok(found.next_offset > base || found.tail.is_some_and(|tail| tail.offsets > 0))
     }
 
-    /// Finds segments that are not there any more, or empty, by their indexes. Retention and truncation leave such only before
-    /// the first and behind the last segment, the cleaner anywhere.
+    /// Uses index files to detect missing or emptied segments. Retention and truncation leave orphaned indexes only
+    /// before the first or after the last segment. The cleaner can leave them anywhere.
     fn find_lost(&mut self, segments: &[Arc<Segment<D::File>>]) -> io::Result<()> {
         for segment in segments.iter().filter(|segment| segment.size() == 0) {
             if let Some(limit) = segment.limit()
@@ -598,19 +605,19 @@ impl<D: Disk> Opening<'_, D> {
         Ok(())
     }
 
-    /// Reads the segments again that are known to be damaged, and remembers what is missing altogether.
-    fn look_again(&mut self, recorded: &Recorded, opened: &Opened<D::File>) -> io::Result<()> {
-        if *recorded == Recorded::Useless {
-            warn!(directory = %self.directory.display(), "the list of what is damaged is of no use: all is read again");
+    /// Rechecks the quarantined segments and restores the list of missing ranges.
+    fn recheck_quarantined(&mut self, recorded: &Recorded, opened: &Opened<D::File>) -> io::Result<()> {
+        if *recorded == Recorded::Malformed {
+            warn!(directory = %self.directory.display(), "the quarantine file is malformed: checking all segments");
         }
         for segment in &opened.segments {
             let is_named = match recorded {
                 Recorded::Lines(lines) => lines
                     .iter()
                     .any(|line| line.segment == segment.base_offset && !line.bytes.is_empty()),
-                Recorded::Useless => true,
+                Recorded::Malformed => true,
             };
-            // Those that were just read have their holes.
+            // The corrupt ranges of segments that were just recovered are already known.
             if !is_named || !segment.holes().is_empty() {
                 continue;
             }
@@ -618,7 +625,7 @@ impl<D: Disk> Opening<'_, D> {
             let holes = examine(segment, limit, &self.epochs.all, |_| Ok(()))?.holes;
             self.recovery.bytes_read += segment.size();
             if holes.is_empty() {
-                warn!(file = %Kind::Log.path(self.directory, segment.base_offset).display(), "found sound again");
+                warn!(file = %Kind::Log.path(self.directory, segment.base_offset).display(), "rechecked the segment and found no corruption");
             } else {
                 segment.set_holes(holes);
             }
@@ -643,14 +650,14 @@ impl<D: Disk> Opening<'_, D> {
         Ok(())
     }
 
-    /// Opens a segment that is not written to any more.
+    /// Opens a sealed segment.
     fn open_sealed(&mut self, base: Offset) -> io::Result<Arc<Segment<D::File>>> {
         let segment = self.open_indexed(base)?;
         segment.set_bases(self.open_bases(base, segment.size())?);
         Ok(segment)
     }
 
-    /// A segment that is to be read again, for a look at it before that.
+    /// Opens a segment for inspection before it is recovered.
     fn open_unread(&self, base: Offset) -> io::Result<Arc<Segment<D::File>>> {
         let log = self.disk.open(&Kind::Log.path(self.directory, base), OpenMode::Read)?;
         let size = log.size_bytes()?;
@@ -661,7 +668,7 @@ impl<D: Disk> Opening<'_, D> {
         Ok(Arc::new(Segment::new(base, log, size, indexes)))
     }
 
-    /// The list of where the batches of a cleaned segment begin. One of another size is thrown away.
+    /// Opens the `.bases` file of a cleaned segment. Removes it if it records a different segment size.
     fn open_bases(&self, base: Offset, size: u64) -> io::Result<Option<BatchBases<D::File>>> {
         if self.listed.binary_search(&base).is_err() {
             return Ok(None);
@@ -669,14 +676,14 @@ impl<D: Disk> Opening<'_, D> {
         let path = Kind::Bases.path(self.directory, base);
         let bases = BatchBases::open(self.disk.open(&path, OpenMode::Read)?, size)?;
         if bases.is_none() {
-            warn!(path = %path.display(), "the list of where batches begin is not of this segment");
-            // If it comes back it is removed again.
+            warn!(path = %path.display(), "removing a list of batch base offsets that does not match its segment");
+            // If the file reappears after a crash, it is removed again.
             self.disk.remove_file(&path)?;
         }
         Ok(bases)
     }
 
-    /// Opens a segment with its indexes. Those that cannot be right are made again.
+    /// Opens a segment and its indexes. Rebuilds indexes that are invalid.
     fn open_indexed(&mut self, base: Offset) -> io::Result<Arc<Segment<D::File>>> {
         let log = self
             .disk
@@ -727,7 +734,7 @@ impl<D: Disk> Opening<'_, D> {
         }
     }
 
-    /// Takes the last segment over after a clean end; `None` if it does not end with a whole batch.
+    /// Reopens the last segment after a clean shutdown. Returns `None` if it does not end with a complete batch.
     fn resume_last(&mut self, base: Offset, now: Timestamp) -> io::Result<Option<Loaded<D::File>>> {
         let log = self
             .disk
@@ -758,7 +765,7 @@ impl<D: Disk> Opening<'_, D> {
         }))
     }
 
-    /// The producers of the batches below `end`: from the latest snapshot, and what `segments` hold behind it.
+    /// Loads the producer state up to `end` from the latest snapshot and the batches after it.
     fn load_producers(&mut self, segments: &[Arc<Segment<D::File>>], end: Offset) -> io::Result<()> {
         // Those above `end` may have been removed since.
         let snapshots = self.snapshots.iter().copied().filter(|at| *at <= end);

@@ -24,18 +24,18 @@ use crate::file_names::{DELETED_SUFFIX, Kind, suffixed};
 use crate::partition_log::PartitionLog;
 use crate::segment::{Segment, Wait};
 
-/// What retention took out of the log.
+/// The segments that retention removed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Removed {
     /// Renamed files, to be unlinked after `file.delete.delay.ms`.
     pub files: Vec<PathBuf>,
     pub segments: usize,
     pub size_bytes: u64,
-    /// Segments that stay although they would be next, because their records' times lie in the future.
+    /// The number of segments next in line that are kept because their timestamps are in the future.
     pub future_segments: usize,
 }
 
-/// Times further ahead than this are told of, wherever they are allowed: no two clocks differ by so much.
+/// Timestamps further ahead than this are reported even if allowed, because clock skew cannot explain them.
 const FUTURE_MS: i64 = 3_600_000;
 
 /// The oldest segments that have expired.
@@ -45,21 +45,21 @@ struct Expired {
     future_segments: usize,
 }
 
-/// Why records cannot be deleted from the front.
+/// An error deleting records from the start of a log.
 #[derive(Debug, thiserror::Error)]
 pub enum DeleteRecordsError {
     #[error("offset {offset} is above the high watermark {high_watermark}")]
     AboveHighWatermark { offset: Offset, high_watermark: Offset },
-    #[error("deleting records")]
+    #[error("cannot delete records")]
     Io(#[from] io::Error),
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Removes segments by `retention.ms`, by `retention.bytes` and below the log's start. `now` is the wall clock; the
-    /// active segment is left for a new one if all of it has expired.
+    /// Removes segments by `retention.ms`, by `retention.bytes` and below the log start offset. Rolls the active
+    /// segment if it has fully expired. `now` is the wall-clock time.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn enforce_retention(&mut self, now: Timestamp, high_watermark: Offset) -> io::Result<Removed> {
         if self.is_offline() {
             return Ok(Removed::default());
@@ -77,11 +77,11 @@ impl<D: Disk> PartitionLog<D> {
         })
     }
 
-    /// Moves the log's start up to `offset` (DeleteRecords); segments wholly below go with the next retention. The start is
-    /// to be recorded in the directory's checkpoint. Returns the log's start.
+    /// Advances the log start offset to `offset` (DeleteRecords) and returns the result, which the caller must
+    /// checkpoint. The next retention run removes the segments entirely below it.
     ///
     /// # Errors
-    /// If `offset` is above the high watermark.
+    /// Fails if `offset` is above the high watermark.
     pub fn delete_records_before(
         &mut self,
         offset: Offset,
@@ -142,7 +142,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(expired)
     }
 
-    /// Damage that is come upon is quarantined.
+    /// Returns the largest timestamp of a segment, quarantining any corruption found.
     fn largest_timestamp(&self, segment: &Arc<Segment<D::File>>) -> io::Result<Option<Timestamp>> {
         match segment.largest_timestamp(Wait::Allowed) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -193,7 +193,7 @@ impl<D: Disk> PartitionLog<D> {
             removed.size_bytes += segment.size();
             if !segment.holes().is_empty() {
                 let (directory, offset) = (self.directory().display(), segment.base_offset);
-                info!(%directory, %offset, "a quarantined segment goes with retention");
+                info!(%directory, %offset, "retention is deleting a quarantined segment");
             }
             self.rename_deleted(segment.base_offset, &mut removed.files)?;
         }
@@ -225,7 +225,7 @@ fn damaged_bytes<F: File>(segment: &Segment<F>) -> u64 {
         .sum()
 }
 
-/// Takes files of a segment out of the log by their names; those that are there, to be removed later, go into `files`.
+/// Renames a segment's existing files to `.deleted`, and adds them to `files` for later removal.
 pub(crate) fn rename_deleted<D: Disk>(
     disk: &D,
     directory: &Path,

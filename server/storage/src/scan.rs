@@ -1,7 +1,7 @@
-//! Walks the batches of a log file from front to back, in large sequential reads.
+//! Scans the batches of a log file with large sequential reads.
 //!
-//! The walk ends at the first bytes that are no batch in order. What a crash or a worn disk left there, and whether anything
-//! sound comes behind, is [`crate::survey`]'s to tell.
+//! The scan stops at the first invalid or out-of-order batch. [`crate::survey`] classifies such data and finds valid
+//! batches after it.
 
 use std::io;
 
@@ -12,35 +12,35 @@ use crate::disk::{File, read_exact_at};
 
 /// Transaction markers are a few bytes.
 pub(crate) const MARKER_LIMIT: DecompressionLimit = DecompressionLimit::bytes(4096);
-/// What is read at a time: it is still in the processor's cache when the checksums are taken.
+/// The read size, small enough that the data is still in the CPU cache when checksums are computed.
 const CHUNK_BYTES: usize = 256 << 10;
-/// How much is read where only headers are wanted and batches may be far apart: as much as lies between two index entries.
-/// Where what is wanted next follows what was read, twice as much each time.
+/// The initial read size for header scans, where batches may be far apart. It equals one index interval and doubles
+/// with each sequential read.
 pub(crate) const HEADER_CHUNK_BYTES_MIN: usize = 4 << 10;
-/// Up to this.
+/// The maximum read size for header scans.
 const HEADER_CHUNK_BYTES_MAX: usize = 64 << 10;
 
-/// How many candidates a search for a sound batch takes the checksum of before it gives up.
+/// The maximum number of candidates to checksum when searching for a valid batch.
 pub(crate) const CANDIDATES_MAX: u32 = 10_000;
-/// Where the format's version stands in a header, and the only one there is.
+/// The position of the magic byte in a header, and its only supported value.
 const MAGIC_AT: usize = 16;
 const MAGIC: u8 = 2;
 
-/// How thoroughly a walk looks.
+/// The level of validation in a scan.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Check {
     Headers,
     Checksums,
 }
 
-/// Where a walk ended.
+/// The point at which a scan stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct End {
-    /// Behind the last sound batch.
+    /// The position after the last valid batch.
     pub(crate) position: u64,
-    /// The offset after its last record, or where the walk began.
+    /// The offset after that batch, or the offset at which the scan started.
     pub(crate) next_offset: Offset,
-    /// Whether bytes follow that are no batch in order.
+    /// Whether invalid or out-of-order data follows.
     pub(crate) faulty: bool,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Window<'f, F> {
     buffer: Vec<u8>,
     start: u64,
     chunk: usize,
-    /// Where batches are small, what is read at a time grows.
+    /// Whether the read size grows when batches are small.
     grows: bool,
     nowait: bool,
 }
@@ -73,7 +73,7 @@ impl<'f, F: File> Window<'f, F> {
         }
     }
 
-    /// A window that reads so much at a time.
+    /// Sets a fixed read size.
     pub(crate) fn chunk(mut self, bytes: usize) -> Self {
         self.chunk = bytes;
         self.grows = false;
@@ -86,7 +86,7 @@ impl<'f, F: File> Window<'f, F> {
         self
     }
 
-    /// At least `wanted` bytes from `position` on if the file has them, else what it has.
+    /// Returns at least `wanted` bytes from `position`, or the rest of the file if it is shorter.
     #[inline]
     pub(crate) fn at(&mut self, position: u64, wanted: usize) -> io::Result<&[u8]> {
         let available = usize::try_from(self.size.saturating_sub(position)).unwrap_or(usize::MAX);
@@ -121,7 +121,7 @@ impl<'f, F: File> Window<'f, F> {
         Ok(&self.buffer[from..])
     }
 
-    /// The header at `position`; `None` if the bytes there are none, or the batch is longer than the file.
+    /// Returns the header at `position`, or `None` if it is invalid or the batch extends past the end of the file.
     #[inline]
     pub(crate) fn header(&mut self, position: u64) -> io::Result<Option<BatchHeader>> {
         let size = self.size;
@@ -132,8 +132,8 @@ impl<'f, F: File> Window<'f, F> {
         }
     }
 
-    /// The first header from `from` on, byte by byte, whose batch ends within the file and for which `fits` holds; and where
-    /// it is. Its checksum is not taken.
+    /// Searches byte by byte from `from` for a header that satisfies `fits` and whose batch ends within the file.
+    /// Returns it with its position. Does not verify the checksum.
     pub(crate) fn find_header(
         &mut self,
         from: u64,
@@ -215,8 +215,8 @@ pub(crate) fn scan<F: File>(
     Ok(end)
 }
 
-/// The header of the batch that `file` begins with, if it is sound and of an offset from `expected` on.
-pub(crate) fn first_sound<F: File>(file: &F, size: u64, expected: Offset) -> io::Result<Option<BatchHeader>> {
+/// Returns the first header of `file`, if the batch is valid and starts at or above `expected`.
+pub(crate) fn first_valid_batch<F: File>(file: &F, size: u64, expected: Offset) -> io::Result<Option<BatchHeader>> {
     let mut window = Window::new(file, size, Check::Checksums);
     match window.header(0)? {
         Some(header) if header.first_offset() >= expected && window.is_sound(&header, 0)? => Ok(Some(header)),

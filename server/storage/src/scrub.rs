@@ -1,6 +1,6 @@
-//! Looks for damage where nobody reads: segment by segment, as fast as the caller lets it.
+//! Checks segments for corruption without waiting for a read, at a rate that the caller controls.
 //!
-//! What is found is quarantined as if a reader had come upon it. No lock is held while a segment is read.
+//! Corrupt ranges are quarantined as if a reader had found them. No lock is held while a segment is read.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -11,22 +11,22 @@ use crate::disk::Disk;
 use crate::log_reader::{LogReader, ReadError};
 use crate::quarantine::examine;
 
-/// What one step of the scrubber did.
+/// The result of one scrubber step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Scrubbed {
-    /// Where the next step begins; the log's end if there is no more.
+    /// The start offset of the next step, or the log end offset if nothing remains.
     pub next: Offset,
     pub bytes: u64,
-    /// Whether anything was found that was not known.
+    /// Whether new corruption was found.
     pub found: bool,
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Checks the segment that holds `from`, or the first behind it; `None` if there is no more to check. `pace` is told of
-    /// the bytes that were read since it was called last; it may wait, and may say that it is enough.
+    /// Checks the segment that contains `from`, or the next one. Returns `None` if nothing remains. `pace` receives the
+    /// bytes read since its last call, and may block or stop the check.
     ///
     /// # Errors
-    /// As the disk says. Damage is none.
+    /// Returns any I/O error. Corruption is not an error.
     pub fn scrub(
         &self,
         from: Offset,
@@ -55,7 +55,7 @@ impl<D: Disk> LogReader<D> {
         let known = segment.holes();
         let found = *known != examined.holes || examined.is_list_useless;
         if found {
-            // Once more and at once: the log may have been truncated meanwhile.
+            // Check again without throttling, because the log may have been truncated meanwhile.
             shared.examine(segment)?;
         }
         Ok(Some(Scrubbed {

@@ -1,12 +1,13 @@
-//! One segment of a log: a file of batches and its two sparse indexes, as readers see them.
+//! The read side of a log segment: a file of batches and its two sparse indexes.
 //!
 //! ```text
 //! base offset                                   end
 //! |batch|batch|batch|  …  |batch|batch|          log file; readers see its first `size` bytes
 //!       ^ index entry           ^ index entry    every `index.interval.bytes`
 //! ```
-//! The one writer appends behind `size` and then moves `size`; readers never look beyond. The segment that is written to
-//! has its indexes in memory (and in the files, for tools and the next start); the others are looked up in their files.
+//! The single writer appends past `size` and then advances it. Readers never read beyond `size`. The active segment
+//! keeps its indexes in memory, and also writes them to files for tools and the next start. Other segments use their
+//! index files directly.
 
 use std::io;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -22,7 +23,7 @@ use crate::scan::{Check, Window};
 use crate::survey::Hole;
 use crate::{offset_index, time_index};
 
-/// Stands for "not looked up yet" in [`Segment::largest_timestamp`]: no producer can send it.
+/// Marks [`Segment::largest_timestamp`] as not yet computed. No producer can send this value.
 const TIMESTAMP_UNKNOWN: i64 = i64::MIN;
 
 /// Whether a read may wait for the device.
@@ -41,17 +42,17 @@ pub(crate) struct Segment<F> {
     size: AtomicU64,
     indexes: RwLock<Indexes<F>>,
     largest_timestamp: AtomicI64,
-    /// Where the next segment begins; the greatest offset for the last one.
+    /// The base offset of the next segment, or the maximum offset for the last segment.
     limit: AtomicI64,
-    /// Behind the last record that was written; the greatest offset where that is not known.
+    /// The offset after the last record written, or the maximum offset if unknown.
     end: AtomicI64,
-    /// Stretches of bytes that are never served, ascending.
+    /// The corrupt byte ranges, ascending. They are never served.
     holes: ArcSwap<Vec<Hole>>,
-    /// Where the batches begin, if that was written down.
+    /// The batch base offsets from the `.bases` file, if there is one.
     bases: ArcSwapOption<BatchBases<F>>,
 }
 
-/// Where the indexes of a segment are.
+/// The indexes of a segment, in memory or in files.
 #[derive(Debug)]
 pub(crate) enum Indexes<F> {
     Memory {
@@ -86,7 +87,7 @@ impl<F: File> Segment<F> {
         }
     }
 
-    /// Lets readers hold the batches against a list of where they begin.
+    /// Sets the list of base offsets that readers check batches against.
     pub(crate) fn set_bases(&self, bases: Option<BatchBases<F>>) {
         self.bases.store(bases.map(Arc::new));
     }
@@ -95,7 +96,7 @@ impl<F: File> Segment<F> {
         self.bases.load_full()
     }
 
-    /// The list in memory; `None` if there is none, or it is of no use.
+    /// Loads the `.bases` file. Returns `None` if it is missing or invalid.
     pub(crate) fn load_bases(&self) -> io::Result<Option<Bases>> {
         match self.bases() {
             Some(bases) => bases.load(&self.log, self.size(), self.base_offset),
@@ -103,7 +104,7 @@ impl<F: File> Segment<F> {
         }
     }
 
-    /// Whether the batch of `header` begins where the one does that `cursor` is at. Moves it on.
+    /// Returns whether the batch's base offset matches the entry at `cursor`, and advances the cursor.
     pub(crate) fn is_placed(&self, cursor: &mut Cursor<'_, F>, header: &BatchHeader) -> io::Result<bool> {
         match self.relative(header.first_offset()) {
             Some(relative) => cursor.next_is(relative),
@@ -127,7 +128,7 @@ impl<F: File> Segment<F> {
 
     /// Lets readers see the first `size` bytes, whose records end at `end`.
     pub(crate) fn publish(&self, size: u64, end: Offset) {
-        // In this order: whoever sees the bytes knows their end.
+        // Store the end offset first, so a reader that sees the new size also sees it.
         self.end.store(end.get(), Ordering::Release);
         self.publish_size(size);
     }
@@ -145,13 +146,13 @@ impl<F: File> Segment<F> {
         u32::try_from(offset.since(self.base_offset)).ok()
     }
 
-    /// Where the next segment begins; `None` if this is the last.
+    /// The base offset of the next segment, or `None` if this is the last.
     pub(crate) fn limit(&self) -> Option<Offset> {
         let limit = self.limit.load(Ordering::Acquire);
         (limit < i64::MAX).then(|| Offset::new(limit))
     }
 
-    /// No record of the segment lies at or above it.
+    /// An exclusive upper bound for the segment's offsets.
     pub(crate) fn end_max(&self) -> Offset {
         let limit = self.limit.load(Ordering::Acquire);
         Offset::new(limit.min(self.end.load(Ordering::Acquire)))
@@ -161,10 +162,10 @@ impl<F: File> Segment<F> {
         self.limit.store(limit.get(), Ordering::Release);
     }
 
-    /// Lets readers pass over damaged stretches.
+    /// Sets the corrupt ranges that readers skip.
     pub(crate) fn set_holes(&self, holes: Vec<Hole>) {
         self.holes.store(Arc::new(holes));
-        // It may have been that of a damaged batch.
+        // The cached timestamp may have come from a corrupt batch.
         self.set_largest_timestamp(TIMESTAMP_UNKNOWN);
     }
 
@@ -184,7 +185,7 @@ impl<F: File> Segment<F> {
         }
         let last = self.verified_time_floor(i64::MAX, wait)?;
         let mut largest = last.map_or(-1, |entry| entry.timestamp);
-        // The last entry is written when the segment is left; without it the rest has to be looked at.
+        // The final entry is written when the segment rolls. It may be missing, so scan the remaining batches.
         let from = last.map_or(self.base_offset, |entry| {
             self.base_offset.plus(i64::from(entry.relative_offset))
         });
@@ -206,10 +207,10 @@ impl<F: File> Segment<F> {
         Ok(hit)
     }
 
-    /// Visits the batches from the one that holds `offset` on until `stop` says so.
+    /// Visits batches, starting with the one that contains `offset`, until `stop` returns true.
     ///
     /// # Errors
-    /// `InvalidData` where the bytes are no batch in order.
+    /// Returns `InvalidData` for an invalid or out-of-order batch.
     pub(crate) fn visit_from(
         &self,
         offset: Offset,
@@ -221,7 +222,7 @@ impl<F: File> Segment<F> {
         let holes = self.holes.load();
         let mut window = Window::new(&self.log, size, Check::Headers).nowait(wait == Wait::Refused);
         let mut position = self.position_hint(offset, &mut window, wait)?;
-        // What an index entry bears out is in its place.
+        // A batch that matches an index entry has the correct offset.
         let mut expected = (position == 0).then_some(self.base_offset);
         let bases = self.bases();
         let mut cursor = match &bases {
@@ -271,8 +272,8 @@ impl<F: File> Segment<F> {
         Ok(())
     }
 
-    /// Where to start scanning for `offset`. An index that points to no batch, or behind the one that is sought, is of no
-    /// use: then it is the segment's start.
+    /// Returns the position from which to scan for `offset`. Falls back to the start of the segment if the index entry
+    /// does not point to a batch or points too far.
     fn position_hint(&self, offset: Offset, window: &mut Window<'_, F>, wait: Wait) -> io::Result<u64> {
         let Some(relative) = self.relative(offset) else {
             return Ok(0);
@@ -298,8 +299,9 @@ impl<F: File> Segment<F> {
         Ok(if sound { position } else { 0 })
     }
 
-    /// Whether the offset index knows of batches from `end` on that the log does not hold: its end was lost. An entry of which
-    /// only the offset or only the position lies there is damaged itself, and so is an index of which nothing is borne out.
+    /// Whether the offset index lists batches from `end` on that the segment has lost. If only the offset or only the
+    /// position of an entry is past the end, the entry itself is corrupt. So is an index that does not match the log at
+    /// all.
     pub(crate) fn lacks(&self, end: Offset, wait: Wait) -> io::Result<bool> {
         let size = self.size();
         let last = match &*self.indexes.read().unwrap_or_else(PoisonError::into_inner) {
@@ -347,8 +349,11 @@ impl<F: File> Segment<F> {
         }
     }
 
-    /// The last time index entry at or below `timestamp`, if the log bears it out, for its time; and where to look from for
-    /// greater ones: from the entry before it, for one that points too far would hide them, and only one is damaged.
+    /// Returns the timestamp of the last time index entry at or below `timestamp`, if the log confirms it, with the
+    /// offset to scan from.
+    ///
+    /// The offset comes from the previous entry, because a corrupt entry that points too far would hide larger
+    /// timestamps. At most one entry is assumed to be corrupt.
     fn verified_time_floor(&self, timestamp: i64, wait: Wait) -> io::Result<Option<time_index::Entry>> {
         let Some((entry, before)) = self.time_floor(timestamp, wait)? else {
             return Ok(None);
@@ -384,14 +389,14 @@ impl<F: File> Segment<F> {
 }
 
 fn no_batch() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "no batch where one should begin")
+    io::Error::new(io::ErrorKind::InvalidData, "no valid batch at the expected position")
 }
 
 fn hole_at(holes: &[Hole], position: u64) -> Option<&Hole> {
     holes.iter().find(|hole| hole.bytes.contains(&position))
 }
 
-/// Tells each segment where the next begins.
+/// Sets the limit of each segment to the base offset of the next.
 pub(crate) fn set_limits<F: File>(segments: &[Arc<Segment<F>>]) {
     for pair in segments.windows(2) {
         pair[0].set_limit(pair[1].base_offset);
@@ -409,8 +414,7 @@ fn time_entry(bytes: &[u8; time_index::ENTRY_BYTES]) -> time_index::Entry {
     time_index::Entry::from_bytes(*bytes)
 }
 
-/// The last entry of an index file for which `is_below` holds, and its slot. Slots of zeroes behind the first are no
-/// entries.
+/// Finds the last index entry that satisfies `is_below`, and its slot. All-zero slots after the first are not entries.
 fn floor_in_file<F: File, E, const N: usize>(
     file: &F,
     wait: Wait,
@@ -441,10 +445,10 @@ fn read_slot<F: File, const N: usize>(file: &F, wait: Wait, slot: u64) -> io::Re
     Ok(bytes)
 }
 
-/// Fills `buffer` from `position` on.
+/// Fills `buffer` from `position`.
 ///
 /// # Errors
-/// As the disk says; [`io::ErrorKind::WouldBlock`] where waiting is refused and there is no other way.
+/// Returns any I/O error, or [`io::ErrorKind::WouldBlock`] if a non-blocking read would block.
 pub(crate) fn fill<F: File>(file: &F, buffer: &mut [u8], position: u64, wait: Wait) -> io::Result<()> {
     match wait {
         Wait::Allowed => read_exact_at(file, buffer, position),

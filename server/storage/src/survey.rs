@@ -27,22 +27,22 @@ use corrupt_batch::CorruptBatch;
 
 /// How far past its stated end the real end of a corrupt batch is searched.
 const END_SEARCH_BYTES_MAX: u64 = 64 << 10;
-/// What stands in the epoch's place where no leader has stamped the batch.
+/// The leader epoch of a batch for which no leader has set one.
 const UNSTAMPED: i32 = -1;
 
-/// What is wrong with a stretch of bytes.
+/// The kind of corruption in a byte range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
-    /// No header, or one that reaches beyond the segment.
+    /// The header is invalid, or the batch extends past the end of the segment.
     NoBatch,
     Checksum,
-    /// A sound checksum under offsets that do not fit between the neighbours.
+    /// The checksum is valid, but the offsets do not fit between the adjacent batches.
     Order,
-    /// A sound checksum under a leader epoch that was not its own.
+    /// The checksum is valid, but the leader epoch is wrong.
     Epoch,
 }
 
-/// A stretch of bytes that is never served, and the offsets that are missing for it.
+/// A corrupt byte range that is never served, and the offsets lost with it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Hole {
     pub(crate) bytes: Range<u64>,
@@ -51,38 +51,38 @@ pub(crate) struct Hole {
     pub(crate) fault: Fault,
 }
 
-/// Where a gap before the very last batch of a log may be one that compaction left: nothing behind it bears it out.
+/// The rule for accepting a gap before the last batch of a log as a compaction gap. No later batch can confirm it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Gaps {
     Nowhere,
-    /// What a leader writes has none; what a follower gets of a compacted log has many.
-    BehindOthers,
+    /// Only after other gaps. A leader writes none, but a follower of a compacted log receives many.
+    AfterOtherGaps,
     Anywhere,
 }
 
-/// What is known of a segment beside its bytes.
+/// The known facts that a segment is checked against.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules<'a> {
     pub(crate) base: Offset,
-    /// Where the walk begins: a position, and the offset that is expected there.
+    /// The position at which the scan starts, and the offset expected there.
     pub(crate) start: (u64, Offset),
-    /// Where the next segment begins, or the log's known end.
+    /// The base offset of the next segment, or the known log end offset.
     pub(crate) limit: Option<Offset>,
-    /// A log's end that was recorded once: the end of a batch. 0 for none.
+    /// A previously checkpointed log end offset, which must be a batch boundary. 0 if there is none.
     pub(crate) recorded: Offset,
     pub(crate) gaps: Gaps,
-    /// None where nothing is known of the epochs.
+    /// `None` if the epochs are unknown.
     pub(crate) epochs: Option<&'a LeaderEpochs>,
     /// Batches that end from here on may have a later epoch than any that is known.
     pub(crate) newer_from: Offset,
-    /// That of the first batch behind the segment.
+    /// The leader epoch of the first batch after the segment.
     pub(crate) next_epoch: Option<LeaderEpoch>,
-    /// Where the batches begin, if that was written down.
+    /// The batch base offsets from the `.bases` file, if there is one.
     pub(crate) bases: Option<&'a Bases>,
 }
 
 impl<'a> Rules<'a> {
-    /// For a segment of which no more is known than its name.
+    /// Creates rules for a segment when only its base offset is known.
     pub(crate) fn bare(base: Offset) -> Self {
         Rules {
             base,
@@ -97,7 +97,7 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// For a segment that ends at `limit` and of which all epochs are known.
+    /// Creates rules for a segment that ends at `limit` and whose epochs are all known.
     pub(crate) fn sealed(base: Offset, limit: Offset, epochs: &'a LeaderEpochs, bases: Option<&'a Bases>) -> Self {
         Rules {
             limit: Some(limit),
@@ -108,7 +108,7 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// Whether a batch of these offsets may stand where `expected` is next.
+    /// Whether the batch's offsets are allowed when `expected` is the next offset.
     #[inline]
     fn admit(&self, header: &BatchHeader, expected: Offset) -> bool {
         header.first_offset() >= expected
@@ -117,27 +117,28 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// What a segment holds.
+/// The result of scanning a segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Survey {
     pub(crate) holes: Vec<Hole>,
-    /// Behind the last sound batch.
+    /// The position after the last valid batch.
     pub(crate) position: u64,
     /// The offset after its last record, or the segment's base.
     pub(crate) next_offset: Offset,
-    /// What is wrong from there on, if anything is.
+    /// The invalid data after that position, if any.
     pub(crate) tail: Option<Tail>,
 }
 
-/// The end of a segment behind its last sound batch.
+/// The part of a segment after its last valid batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Tail {
     pub(crate) fault: Fault,
-    /// How many offsets the batches there have of which only the place or the epoch is wrong: none of them is given away again.
+    /// The number of offsets in batches that have only a wrong base offset or epoch. These offsets are never
+    /// reassigned.
     pub(crate) offsets: i64,
 }
 
-enum Judgement {
+enum BatchStatus {
     Sound(BatchHeader),
     Bad(Tail),
 }
@@ -148,21 +149,21 @@ struct Walk<'a, F> {
     size: u64,
     rules: Rules<'a>,
     check: Check,
-    /// The batch here shares the blame with the one before it.
+    /// The position of a batch that conflicts with its predecessor, so both count as corrupt.
     suspect_at: Option<u64>,
-    /// What seems to be a batch here was found byte by byte, maybe within the damaged one.
+    /// The position of a candidate found by byte search. It may be inside the corrupt batch.
     guessed_at: Option<u64>,
     has_gap: bool,
-    /// The epoch of the last batch that was looked up, and from where on it holds: most of a log is of one.
+    /// The last epoch lookup and the offset from which it applies. It is cached because most batches share an epoch.
     span: (Offset, EpochSpan),
     /// An epoch later than any that is known, which two batches in a row have.
     later_epoch: Option<i32>,
 }
 
-/// Walks over the first `size` bytes of `file`; `visit` is shown the sound batches.
+/// Scans the first `size` bytes of `file` and calls `visit` for each valid batch.
 ///
 /// # Errors
-/// As the disk and `visit` say.
+/// Returns any I/O error or error from `visit`.
 pub(crate) fn survey<F: File>(
     file: &F,
     size: u64,
@@ -190,12 +191,12 @@ pub(crate) fn survey<F: File>(
     };
     let mut holes: Vec<Hole> = Vec::new();
     let (mut position, mut expected) = rules.start;
-    // Where the damage begins that the walk is behind of, and its first fault.
+    // The start and first fault of the current corrupt range.
     let mut open: Option<(u64, Tail)> = None;
     let mut at = position;
     while at < size {
         match walk.judge(at, expected, open.is_some())? {
-            Judgement::Sound(header) => {
+            BatchStatus::Sound(header) => {
                 if let Some((from, tail)) = open.take() {
                     holes.push(Hole {
                         bytes: from..at,
@@ -208,7 +209,7 @@ pub(crate) fn survey<F: File>(
                 at += header.size_bytes() as u64;
                 (position, expected) = (at, header.next_offset());
             }
-            Judgement::Bad(tail) => {
+            BatchStatus::Bad(tail) => {
                 match &mut open {
                     Some((_, first)) if walk.guessed_at != Some(at) => first.offsets += tail.offsets,
                     Some(_) => {}
@@ -229,10 +230,11 @@ pub(crate) fn survey<F: File>(
     })
 }
 
-/// The offset from which on the headers of a segment are not in order, from `start` on; `None` if all are.
+/// Returns the first offset from `start` on at which a segment's headers are out of order, or `None` if all are in
+/// order.
 ///
 /// # Errors
-/// As the disk says.
+/// Returns any I/O error.
 pub(crate) fn first_disorder<F: File>(
     segment: &Segment<F>,
     start: (u64, Offset),
@@ -255,36 +257,33 @@ pub(crate) fn first_disorder<F: File>(
 }
 
 impl<F: File> Walk<'_, F> {
-    // Once for each batch of a log: to hand its result over in memory costs as much as all the rest.
+    // This runs for every batch, and returning its result through memory costs as much as the rest of the work.
     #[inline(always)]
-    #[expect(
-        clippy::inline_always,
-        reason = "a quarter of the time that recovery takes, measured"
-    )]
-    fn judge(&mut self, at: u64, expected: Offset, after_hole: bool) -> io::Result<Judgement> {
-        let bad = |fault| Ok(Judgement::Bad(Tail { fault, offsets: 0 }));
+    #[expect(clippy::inline_always, reason = "saves a measured quarter of the recovery time")]
+    fn judge(&mut self, at: u64, expected: Offset, after_hole: bool) -> io::Result<BatchStatus> {
+        let bad = |fault| Ok(BatchStatus::Bad(Tail { fault, offsets: 0 }));
         let Some(header) = self.window.header(at)? else {
-            return self.judge_negative(at).map(Judgement::Bad);
+            return self.judge_negative(at).map(BatchStatus::Bad);
         };
         if self.check == Check::Checksums && !self.window.is_sound(&header, at)? {
             return bad(Fault::Checksum);
         }
         let misplaced = |fault| {
             let offsets = i64::from(header.last_offset_delta) + 1;
-            Ok(Judgement::Bad(Tail { fault, offsets }))
+            Ok(BatchStatus::Bad(Tail { fault, offsets }))
         };
         let behind = at + header.size_bytes() as u64;
-        // Nothing but the damage before it can tell where the last batch belongs.
+        // Only preceding corruption can explain the offset of the last batch.
         if self.suspect_at == Some(at) || !self.rules.admit(&header, expected) {
             return misplaced(Fault::Order);
         }
         let is_placed = match self.rules.bases {
-            // Those of the damaged ones are passed over.
+            // Skip the entries of the corrupt batches.
             Some(bases) if after_hole => bases.next_from(header.first_offset()) == Some(header.first_offset()),
             Some(bases) => bases.next_from(expected) == Some(header.first_offset()),
             None => {
                 let explained = behind >= self.size && after_hole;
-                header.first_offset() <= expected || explained || self.bears_gap(&header, behind, expected)?
+                header.first_offset() <= expected || explained || self.is_gap_confirmed(&header, behind, expected)?
             }
         };
         if !is_placed {
@@ -293,10 +292,10 @@ impl<F: File> Walk<'_, F> {
         if !self.is_of_its_epoch(&header) && !self.is_of_later_epoch(&header, behind)? {
             return misplaced(Fault::Epoch);
         }
-        Ok(Judgement::Sound(header))
+        Ok(BatchStatus::Sound(header))
     }
 
-    /// What is wrong where there is no header. A batch with a right checksum and a negative base offset keeps its offsets.
+    /// Classifies an invalid header. A batch with a valid checksum and a negative base offset keeps its offsets.
     #[cold]
     fn judge_negative(&mut self, at: u64) -> io::Result<Tail> {
         let (fault, offsets) = (Fault::NoBatch, 0);
@@ -315,13 +314,13 @@ impl<F: File> Walk<'_, F> {
         }
     }
 
-    /// Whether a batch that begins above `expected` may: its successor tells.
-    fn bears_gap(&mut self, header: &BatchHeader, behind: u64, expected: Offset) -> io::Result<bool> {
+    /// Uses the next batch to decide whether a batch may start above `expected`.
+    fn is_gap_confirmed(&mut self, header: &BatchHeader, behind: u64, expected: Offset) -> io::Result<bool> {
         if behind >= self.size {
             let crosses = expected < self.rules.recorded && self.rules.recorded < header.next_offset();
             let may_be = match self.rules.gaps {
                 Gaps::Nowhere => false,
-                Gaps::BehindOthers => self.has_gap,
+                Gaps::AfterOtherGaps => self.has_gap,
                 Gaps::Anywhere => true,
             };
             return Ok(self.rules.limit.is_some() || may_be && !crosses);
@@ -335,7 +334,7 @@ impl<F: File> Walk<'_, F> {
             return Ok(true);
         }
         if next.first_offset() > expected.plus(offsets) {
-            // Either of the two is out of place, and nothing tells which.
+            // One of the two batches has a wrong offset, but it is not known which.
             self.suspect_at = Some(behind);
         }
         Ok(false)
@@ -357,8 +356,8 @@ impl<F: File> Walk<'_, F> {
         epoch == UNSTAMPED || known.is_none_or(|known| known.get() == epoch) || is_newer()
     }
 
-    /// Whether the known epochs are those of an earlier time, when that of the batch had not begun. Two in a row bear each
-    /// other out.
+    /// Whether the batch's epoch began after the known epochs were recorded. Two consecutive batches with that epoch
+    /// confirm it.
     #[cold]
     fn is_of_later_epoch(&mut self, header: &BatchHeader, behind: u64) -> io::Result<bool> {
         let epoch = header.partition_leader_epoch;
@@ -379,11 +378,11 @@ impl<F: File> Walk<'_, F> {
         Ok(true)
     }
 
-    /// Where the next batch may stand behind the damaged one at `at`.
+    /// Finds the position of the next possible batch after the corrupt one at `at`.
     fn next_candidate(&mut self, at: u64, expected: Offset) -> io::Result<Option<u64>> {
         let corrupt = CorruptBatch::new(at, self.window.at(at, HEADER_BYTES)?);
         if let Some(behind) = corrupt.end.filter(|behind| *behind <= self.size)
-            && (self.is_batch(behind, expected)?.is_some() || behind == self.size && self.is_length_borne_out(at)?)
+            && (self.is_batch(behind, expected)?.is_some() || behind == self.size && self.is_length_confirmed(at)?)
         {
             // A corrupt length can point at a later batch, or at one inside a record value.
             let end = self
@@ -421,15 +420,15 @@ impl<F: File> Walk<'_, F> {
         Ok(None)
     }
 
-    /// Whether the batch at `at`, which ends with the segment, has its length right: by its checksum.
-    fn is_length_borne_out(&mut self, at: u64) -> io::Result<bool> {
+    /// Whether the checksum confirms the length of the batch at `at`, the last in the segment.
+    fn is_length_confirmed(&mut self, at: u64) -> io::Result<bool> {
         match self.window.header(at)? {
             Some(header) => self.window.is_sound(&header, at),
             None => Ok(false),
         }
     }
 
-    /// The header of the sound batch at `at` of an offset that could follow `expected`.
+    /// Returns the header at `at`, if the batch is valid and could follow `expected`.
     fn is_batch(&mut self, at: u64, expected: Offset) -> io::Result<Option<BatchHeader>> {
         match self.window.header(at)? {
             Some(header) if self.rules.admit(&header, expected) && self.window.is_sound(&header, at)? => {
@@ -469,7 +468,7 @@ impl<F: File> Walk<'_, F> {
         Ok(second_best)
     }
 
-    /// Where the headers that follow one another from `at` on end.
+    /// Returns the end of the chain of consecutive headers that starts at `at`.
     fn end_of_row(&self, at: u64, expected: Offset) -> io::Result<u64> {
         let mut window = Window::new(self.file, self.size, Check::Headers);
         let (mut at, mut expected) = (at, expected);

@@ -3,8 +3,8 @@
 //! ```text
 //! entry = timestamp i64 | relative offset u32      (big-endian, 12 bytes, both ascending)
 //! ```
-//! An entry says: up to here the greatest timestamp is this one, and the batch that has it ends at this offset. So every
-//! record with a greater timestamp comes later. Rebuilt from the segment when lost.
+//! An entry holds the largest timestamp so far and the last offset of its batch. Every record with a larger timestamp
+//! therefore comes later. A lost file is rebuilt from the segment.
 
 use std::io;
 
@@ -36,10 +36,11 @@ impl Entry {
     }
 }
 
-/// The entries of the file; slots of zeroes at its end are left out.
+/// Reads all entries, ignoring trailing all-zero slots. Returns `None` if the file size is invalid or the entries are
+/// out of order.
 ///
 /// # Errors
-/// As the disk says. `None` if the entries do not ascend.
+/// Returns any I/O error.
 pub(crate) fn read_all(file: &impl File, entries_max: usize) -> io::Result<Option<Vec<Entry>>> {
     let size = usize::try_from(file.size_bytes()?).unwrap_or(usize::MAX);
     if !size.is_multiple_of(ENTRY_BYTES) || size / ENTRY_BYTES > entries_max {

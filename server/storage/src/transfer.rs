@@ -1,13 +1,12 @@
-//! A log directory that was left in good order as a whole: what is in it, and a copy of it elsewhere.
+//! Lists and copies a whole log directory that was shut down cleanly.
 //!
 //! ```text
 //!  stock ──▶ Inventory ──(the caller decides)──▶ Staging: TARGET/log.unfinished ──rename──▶ TARGET/log
 //! ```
-//!
-//! - The source is only read, under the lock that a node would take there.
-//! - The target gets its name when all in it is on the disk: there is a whole directory or none. What a crash leaves is
-//!   known by its name, and the next attempt begins anew.
-//! - A log that may still be written to is copied; a segment that is complete may be shared, since nobody writes into one.
+//! - The source is only read, under the same lock that a node takes.
+//! - The target gets its final name only when all of it is durable, so it is either complete or absent. Leftovers from
+//!   a crash are recognized by name, and the next attempt starts over.
+//! - Active segments are copied. Sealed segments may be hard-linked, because they are never written to.
 
 mod inventory;
 mod staging;
@@ -22,13 +21,13 @@ use crate::log_directory::LOCK_FILE;
 pub use inventory::{FileToCopy, Inventory, LeftOut, OpenTransaction, PartitionFolder, stock};
 pub use staging::{CopyOptions, Staging, Tally, unfinished_directory};
 
-/// An empty folder of root's that belongs to the file system.
+/// An empty directory that the file system creates, owned by root.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// Why a directory cannot be looked at or copied.
+/// An error listing or copying a log directory.
 #[derive(Debug, thiserror::Error)]
 pub enum TransferError {
-    #[error("{} is in use by a running node or another command: end that first", .0.display())]
+    #[error("{} is in use by a running node or another command: stop it first", .0.display())]
     InUse(PathBuf),
     #[error("{} is not empty: it holds {found}", .path.display())]
     NotEmpty { path: PathBuf, found: String },
@@ -38,7 +37,7 @@ pub enum TransferError {
     Checkpoint(#[from] CheckpointError),
     #[error("partition.metadata of {0} is malformed")]
     PartitionMetadata(String),
-    #[error("using {}", .path.display())]
+    #[error("cannot access {}", .path.display())]
     Io {
         path: PathBuf,
         #[source]
@@ -55,16 +54,17 @@ impl TransferError {
     }
 }
 
-/// Keeps nodes out of a log directory without leaving a trace in it.
+/// Locks a log directory without modifying it.
 #[derive(Debug)]
 pub struct SourceLock<F> {
     _lock: Option<F>,
 }
 
-/// Locks a directory that must not be changed. Where no node has ever run, or none can, there is no lock, and none is made.
+/// Locks a directory that must not be modified. Takes no lock if the lock file is missing or the file system is
+/// read-only.
 ///
 /// # Errors
-/// [`TransferError::InUse`] if a node of ours or of Apache Kafka's runs there.
+/// Returns [`TransferError::InUse`] if a Millstream or Apache Kafka node is using the directory.
 pub fn lock_source<D: Disk>(disk: &D, directory: &Path) -> Result<SourceLock<D::File>, TransferError> {
     let path = directory.join(LOCK_FILE);
     let file = match disk.open(&path, OpenMode::ReadWrite) {

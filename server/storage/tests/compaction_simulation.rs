@@ -1,9 +1,10 @@
-//! Random work on a compacted log whose machine loses power at a random disk call, most of them while it is cleaned.
+//! Simulates random operations on a compacted log with power losses at random disk calls, mostly during cleaning.
 //!
-//! After each crash the log is opened twice and compared with what was appended: what is found stands at its offset as it
-//! was written; of each key the last record is there; where that is a tombstone that has gone, nothing of the key has come
-//! back, and its time was over. A failure names its seed; `STORAGE_SEED=n cargo test -p storage --test
-//! compaction_simulation` runs that seed alone.
+//! After each crash the log is opened twice and compared with a model. Every record must be unchanged and at its
+//! offset, and the last record of each key must exist. A tombstone may be gone only if it has expired and no older
+//! value has reappeared.
+//!
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test compaction_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ struct Row {
     time: i64,
 }
 
-/// What was appended: one row an offset, also for what may be lost.
+/// The appended records, one row per offset, including those that may be lost.
 #[derive(Default)]
 struct Model {
     rows: Vec<Row>,
@@ -45,7 +46,7 @@ struct Model {
     batches: Vec<(usize, usize, i32)>,
     synced: usize,
     recorded: Offset,
-    /// What the cleaner's checkpoint says.
+    /// The offset in the cleaner checkpoint.
     cleaned_to: Option<Offset>,
     /// When a round first covered an offset, for tombstones.
     covered: BTreeMap<usize, i64>,
@@ -116,7 +117,7 @@ impl World {
                 }
                 21 => self.now += 30,
                 _ => {
-                    // Now and then too little for all keys of the dirty part.
+                    // Sometimes too small for all keys of the dirty part.
                     let map_keys = 2 + self.random.below(12) as usize;
                     self.clean(log, map_keys);
                 }
@@ -228,7 +229,7 @@ impl World {
         }
     }
 
-    /// Compares the log with the model and takes over what became of the unsynced.
+    /// Compares the log with the model, and updates the model to the unsynced records that survived.
     fn check(&mut self, log: &PartitionLog<SimDisk>, recovery: &Recovery) {
         assert_eq!(recovery.damage, [], "nothing is taken for damage");
         let end = log.log_end_offset().get() as usize;
@@ -340,7 +341,7 @@ fn reopen_and_check(world: &mut World) -> PartitionLog<SimDisk> {
     again
 }
 
-/// How many rounds came to their end.
+/// Returns the number of completed rounds.
 fn run(seed: u64) -> usize {
     let mut world = World::new(seed);
     let (mut log, _) = world.open().unwrap();
@@ -350,7 +351,7 @@ fn run(seed: u64) -> usize {
         world.work(&mut log);
         drop(log);
         world.disk.restart();
-        // The power may go again while the log is opened.
+        // Power may fail again during recovery.
         if world.random.below(2) == 0 {
             world
                 .disk
@@ -403,7 +404,7 @@ fn a_crash_at_any_call_of_a_round_leaves_the_old_or_the_new() {
             drop(log);
             world.disk.restart();
             let mut log = reopen_and_check(&mut world);
-            // And it is cleaned as if nothing had been.
+            // Cleaning then works as if there had been no crash.
             world.model.cleaned_to = None;
             world.resynchronize_producers();
             world.clean(&mut log, 4 * KEYS as usize);

@@ -1,8 +1,9 @@
-//! Random work on a log whose machine loses power at a random disk call, again and again.
+//! Simulates random operations on a log with repeated power losses at random disk calls.
 //!
-//! After each crash the log is opened and compared with what was done: everything synced is there at its offset, nothing
-//! is there that was not written there, no batch twice, and opening twice finds the same as opening once. A failure names
-//! its seed; `STORAGE_SEED=n cargo test -p storage --test crash_simulation` runs that seed alone.
+//! After each crash the log is opened and compared with a model. Every synced record must be at its offset, with no
+//! unexpected records or duplicate batches. Opening the log again must give the same result.
+//!
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test crash_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::path::Path;
@@ -27,13 +28,13 @@ const CALLS_BETWEEN_CRASHES_MAX: u64 = 250;
 const DIRECTORY: &str = "/t-0";
 const PRODUCERS: i64 = 2;
 
-/// What was done: one row an offset, also for what may be lost.
+/// The appended records, one row per offset, including those that may be lost.
 #[derive(Default)]
 struct Model {
     values: Vec<String>,
     /// How many of them were reported as synced and not truncated since.
     synced: usize,
-    /// What the recovery point checkpoint says.
+    /// The checkpointed recovery point.
     recorded: Offset,
     next_value: u64,
     /// The batch that each producer sent last and which was appended: its bytes and first offset.
@@ -118,7 +119,7 @@ impl World {
         (producer, builder.build().unwrap(), values)
     }
 
-    /// Works until the power goes; a sync may be running all the while.
+    /// Runs operations until power fails. A sync may be running throughout.
     fn work(&mut self, log: &mut PartitionLog<SimDisk>) {
         let mut running: Option<SyncHandle<SimDisk>> = None;
         for _ in 0..STEPS_MAX {
@@ -151,7 +152,7 @@ impl World {
         }
     }
 
-    /// Up to three batches that came together.
+    /// Appends up to three batches together.
     fn append(&mut self, log: &mut PartitionLog<SimDisk>) {
         let mut end = log.log_end_offset();
         self.model.values.truncate(end.get() as usize);
@@ -168,7 +169,7 @@ impl World {
         let outcomes = log.append_all(batches, epoch, Origin::Client, now);
         for ((producer, bytes, values), outcome) in sent.into_iter().zip(outcomes) {
             let count = values.len() as i32;
-            // After another failure it may be there after a crash.
+            // After any other error, the batch may still be in the log after a crash.
             if !matches!(outcome, Err(storage::AppendError::Producer(_))) {
                 self.model.values.extend(values);
             }
@@ -190,7 +191,7 @@ impl World {
         log.append(bytes, role, Timestamp::from_millis(self.now))
     }
 
-    /// A retry of a batch whose answer was lost.
+    /// Retries a batch whose response was lost.
     fn repeat(&mut self, log: &mut PartitionLog<SimDisk>) {
         let producer = self.random.below(PRODUCERS as u64) as usize;
         let Some((bytes, offset)) = self.model.last[producer].clone() else {
@@ -221,13 +222,13 @@ impl World {
             self.model.values.truncate(end.get() as usize);
             self.forget_producers(end);
         } else if recorded <= target {
-            // What was to be cut is not promised any more, whether the cut came to its end or not.
+            // The truncated range is no longer guaranteed, whether or not the truncation finished.
             self.model.synced = self.model.synced.min(recorded.get() as usize);
         }
         self.model.epoch += 1;
     }
 
-    /// Lets the producers whose last batch is not in the log begin anew under other sequences.
+    /// Restarts producers whose last batch is not in the log, with new sequence numbers.
     fn forget_producers(&mut self, end: Offset) {
         for producer in 0..PRODUCERS as usize {
             if self.model.last[producer]
@@ -239,7 +240,7 @@ impl World {
         }
     }
 
-    /// Compares the log with the model and takes over what became of the unsynced.
+    /// Compares the log with the model, and updates the model to the unsynced records that survived.
     fn check(&mut self, log: &PartitionLog<SimDisk>, recovery: &Recovery) {
         let found = read_all(log, recovery);
         for (offset, value) in &found {
@@ -263,7 +264,7 @@ impl World {
         self.model.values.truncate(end);
     }
 
-    /// After a restart the producers are what the log says.
+    /// Resets the producers to the log's state after a restart.
     fn resynchronize_producers(&mut self, log: &PartitionLog<SimDisk>) {
         self.forget_producers(log.log_end_offset());
         for producer in log.producers().active() {
@@ -320,7 +321,7 @@ fn read_all(log: &PartitionLog<SimDisk>, recovery: &Recovery) -> Vec<(usize, Str
     found
 }
 
-/// True if the log ended with damage that could not be told from rot.
+/// Returns true if the run ended with crash damage that is indistinguishable from bit rot.
 fn run(seed: u64, durability: Durability, reorder: bool) -> bool {
     let mut world = World::new(seed, durability, reorder);
     let Ok((mut log, _)) = world.open() else {
@@ -332,7 +333,7 @@ fn run(seed: u64, durability: Durability, reorder: bool) -> bool {
         world.work(&mut log);
         drop(log);
         world.disk.restart();
-        // The power may go again while the log is opened.
+        // Power may fail again during recovery.
         if world.random.below(3) == 0 {
             world
                 .disk

@@ -1,4 +1,4 @@
-//! What becomes of damage once it is known, and how it gets known where nobody reads.
+//! Tests for handling known corruption, and for detecting it in data that is not being read.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::io::IoSlice;
@@ -31,7 +31,7 @@ fn at(day: i64) -> Timestamp {
     Timestamp::from_millis(1_700_000_000_000 + day * DAY_MS)
 }
 
-/// One record of a size that makes four to a segment.
+/// Builds a one-record batch, sized so that four fill a segment.
 fn batch(number: i64) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     let key = [number.to_be_bytes()[7]];
@@ -129,7 +129,8 @@ fn a_start_that_reads_nothing_again_knows_of_the_damage() {
 
 #[test]
 fn records_that_are_not_there_any_more_are_missed_by_what_the_indexes_know() {
-    // Of four records in the second segment: the file gone, with its indexes and without, emptied, or cut at the end of a batch.
+    // The second segment has four records. Its file is removed (with or without its indexes), emptied, or truncated at
+    // a batch boundary.
     for (left, has_indexes, lost) in [
         (None, true, 4),
         (None, false, 4),
@@ -151,7 +152,7 @@ fn records_that_are_not_there_any_more_are_missed_by_what_the_indexes_know() {
                     disk.remove_file(&log_file(4).with_extension(ending)).unwrap();
                 }
             }
-            // The second start has no more than the first has written down.
+            // The second start can rely only on what the first one recorded.
             for start in ["first", "second"] {
                 let what = format!("{left:?} {has_indexes} {clean} {start}");
                 let mut log = open(&disk, options(), clean, 12);
@@ -223,7 +224,7 @@ fn a_moved_batch_is_not_compacted() {
         ..options()
     };
     let (disk, log) = filled(compacted);
-    // The base offset lies outside of the checksum.
+    // The checksum does not cover the base offset.
     assert!(disk.flip_bit(&log_file(4), BATCH_BYTES + 7, 5));
     let backlog = |log: &PartitionLog<SimDisk>| {
         let view = log.compaction_view(log.synced_offset())?;

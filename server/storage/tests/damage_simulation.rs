@@ -1,10 +1,11 @@
-//! One flipped bit in any file of a log: every record outside the batch that it hit is served as it was written, nothing
-//! else is, nothing is cut that was committed, and the log goes on.
+//! Simulates one flipped bit in any file of a log. Exactly the records outside the affected batch must be served
+//! unchanged, no committed data may be truncated, and appends must continue.
 //!
-//! A log is written, plain or compacted, under several leader epochs, in several segments; then a bit is flipped while it
-//! is open, after a clean end, or after its node was killed; and all is read from each offset, looked up by each time, and
-//! compared with what was there. A failure names its seed; `STORAGE_SEED=n cargo test -p storage --test damage_simulation`
-//! runs that seed alone.
+//! Each run writes a plain or compacted log with several leader epochs and segments. It flips a bit while the log is
+//! open, after a clean shutdown, or after a kill. It then reads from every offset, looks up every timestamp, and
+//! compares the results with the originals.
+//!
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test damage_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::collections::BTreeMap;
@@ -39,7 +40,7 @@ const CHECKPOINTS: [&str; 4] = [
     "cleaner-offset-checkpoint",
 ];
 
-/// How the log was left when the bit flips.
+/// The state of the log when the bit flips.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Left {
     Open,
@@ -47,7 +48,7 @@ enum Left {
     Killed,
 }
 
-/// All that can be asked of a log.
+/// The results of all queries on a log.
 #[derive(Clone, PartialEq, Debug)]
 struct Answers {
     start: Offset,
@@ -55,7 +56,7 @@ struct Answers {
     /// By first offset.
     batches: BTreeMap<i64, Bytes>,
     times: Vec<(i64, Option<(i64, i64)>)>,
-    /// Offset and time of the record with the greatest.
+    /// The offset and timestamp of the record with the largest timestamp.
     greatest: Option<(i64, i64)>,
     epochs: Vec<Option<(i32, i64)>>,
 }
@@ -151,7 +152,7 @@ impl World {
             let mut value = format!("{}-{padding}", self.next_value).into_bytes();
             self.next_value += 1;
             if self.random.below(8) == 0 {
-                // Records may hold what looks like a batch of this very log.
+                // Records may contain bytes that look like a batch of this log.
                 value.extend(lookalike(log.log_end_offset().plus(1 + self.random.below(5) as i64)));
             }
             builder
@@ -167,7 +168,7 @@ impl World {
             .unwrap();
     }
 
-    /// Writes a log, with all that a node does to it meanwhile.
+    /// Writes a log, interleaved with a node's other operations.
     fn fill(&mut self, directory: &mut LogDirectory<SimDisk>, log: &mut PartitionLog<SimDisk>) {
         for _ in 0..1 + self.random.below(BATCHES_MAX) {
             match self.random.below(20) {
@@ -226,7 +227,7 @@ impl World {
         }
     }
 
-    /// Whether a flip there moves a batch that has a gap beside it, which compaction has left: nothing tells that yet.
+    /// Whether the flip moves a batch within a compaction gap, which is not detected yet.
     fn moves_within_gap(&self, path: &Path, byte: usize) -> bool {
         const BASE_OFFSET_BYTES: usize = 8;
         let mut bytes = vec![0; self.size(path)];
@@ -247,7 +248,7 @@ impl World {
         false
     }
 
-    /// A file of the log that has bytes, and one of its bits.
+    /// Picks a non-empty file of the log and one of its bits.
     fn target(&mut self) -> (PathBuf, usize, u8) {
         let mut files: Vec<PathBuf> = self
             .disk
@@ -278,7 +279,7 @@ impl World {
         }
     }
 
-    /// The offsets of the batch at `byte` of a log file that is whole.
+    /// Returns the offsets of the batch at `byte` in an intact log file.
     fn batch_at(&self, path: &Path, byte: usize) -> Range<i64> {
         let mut bytes = vec![0; self.size(path)];
         let file = self.disk.open(path, OpenMode::Read).unwrap();
@@ -310,7 +311,7 @@ fn lookalike(offset: Offset) -> Bytes {
     bytes.into()
 }
 
-/// Reads on from `from`, over what is damaged.
+/// Reads from `from`, skipping corrupt ranges.
 fn read_from(log: &PartitionLog<SimDisk>, from: Offset, max_bytes: usize) -> BTreeMap<i64, Bytes> {
     let mut found = BTreeMap::new();
     let mut from = from;
@@ -390,7 +391,7 @@ fn answers(log: &PartitionLog<SimDisk>, now: i64) -> Answers {
     }
 }
 
-/// What look-ups by time have to find among these batches: the first batch with such a record counts.
+/// Returns the expected results of timestamp lookups. The first batch with a matching record wins.
 fn times_in(
     batches: &BTreeMap<i64, Bytes>,
     start: Offset,
@@ -415,7 +416,7 @@ fn times_in(
         .collect()
 }
 
-/// The expected answers where the batch of `hit` is not served any more.
+/// Returns the expected results once the batch at `hit` is no longer served.
 fn without(before: &Answers, hit: &Range<i64>, cut: bool) -> Answers {
     let mut expected = before.clone();
     let was_read = expected.batches.remove(&hit.start).is_some();
@@ -525,14 +526,14 @@ fn compare(after: &Answers, expected: &Answers, what: &str) {
         .filter(|(one, other)| one != other)
         .collect();
     assert_eq!(differing, [], "{what}: look-ups by time");
-    // One below the log's start counts as long as its segment is there, as at Kafka.
+    // As in Kafka, a record below the log start offset counts while its segment exists.
     if after.greatest.is_none_or(|(offset, _)| offset >= after.start.get()) {
         let time = |answers: &Answers| answers.greatest.map(|(_, time)| time);
         assert_eq!(time(after), time(expected), "{what}: greatest time");
     }
 }
 
-/// Appends follow the end, and all of it is there after the next start, the damage as well.
+/// Checks that appends continue at the log end, and that records and corrupt ranges survive a restart.
 fn goes_on(world: &mut World, directory: LogDirectory<SimDisk>, mut log: PartitionLog<SimDisk>, after: &Answers) {
     let damage = log.damage();
     world.epoch += 1;

@@ -1,7 +1,8 @@
-//! The folder of a partition that Apache Kafka 4.4.0 wrote: 120 records by idempotent producers in two segments, the
-//! second compressed with zstd (`index.interval.bytes=500`, `segment.ms=3000`), closed in good order.
+//! Tests against a partition directory written and cleanly closed by Apache Kafka 4.4.0. It has 120 records from
+//! idempotent producers in two segments, the second compressed with zstd (`index.interval.bytes=500`,
+//! `segment.ms=3000`).
 //!
-//! We open it as our own, and what we write of the same batches is the same, byte for byte.
+//! Millstream must open it, and must write identical bytes for the same batches.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::io::IoSlice;
@@ -10,7 +11,7 @@ use std::path::Path;
 use model::record_batch::{BatchHeader, Batches, DecompressionLimit};
 use model::{LeaderEpoch, Offset, Timestamp};
 use storage::disk::{OpenMode, read_small_file};
-use storage::inspect::rebuild::{Audience, RebuildOptions, Rebuilt, rebuild};
+use storage::inspect::rebuild::{RebuildObserver, RebuildOptions, Rebuilt, rebuild};
 use storage::inspect::verify::{VerifyOptions, verify};
 use storage::inspect::{Finding, Target, Watcher};
 use storage::{AppendAs, Disk, File, LogOptions, PartitionLog, ReadRequest, SimDisk, Start, Wait};
@@ -132,7 +133,7 @@ fn the_same_batches_make_the_same_files() {
 
 #[test]
 fn an_index_that_kafka_preallocated_is_read() {
-    // What a Kafka that was killed leaves: index files of their greatest size, the rest of them zero.
+    // A killed Kafka broker leaves its index files at their maximum size, padded with zeroes.
     let disk = disk_with_kafkas_files();
     for name in ["00000000000000000060.index", "00000000000000000060.timeindex"] {
         let file = disk
@@ -169,7 +170,7 @@ impl Watcher for Notes {
     fn read(&mut self, _bytes: u64) {}
 }
 
-impl Audience for Notes {
+impl RebuildObserver for Notes {
     fn rebuilt(&mut self, file: Rebuilt) {
         self.changed += usize::from(file.changed);
     }

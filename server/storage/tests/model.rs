@@ -1,4 +1,4 @@
-//! A log beside a plain list: whatever is done to both, both say the same.
+//! Applies the same operations to a log and to a plain list, and checks that they agree.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::path::Path;

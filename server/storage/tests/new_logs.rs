@@ -1,4 +1,4 @@
-//! Logs that begin: what is on the disk of them and when, with the power lost at any call.
+//! Tests the durability of newly created logs, with a power loss at each disk call.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::path::Path;
@@ -15,7 +15,7 @@ const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 const ID: Uuid = Uuid::from_bytes([7; 16]);
 const OTHER: Uuid = Uuid::from_bytes([9; 16]);
 const SEEDS: u64 = 4;
-/// No life makes more calls.
+/// The maximum number of disk calls in one run of a node.
 const CALLS_MAX: u64 = 10_000;
 
 fn place() -> TopicPartition {
@@ -47,7 +47,8 @@ fn open(disk: &SimDisk, path: &Path, start: Start) -> Option<(PartitionLog<SimDi
     PartitionLog::open(disk.clone(), path, LogOptions::default(), start, NOW).ok()
 }
 
-/// A node that leads the partition with this epoch and appends a record; whether it could acknowledge that.
+/// Runs a node that leads the partition in this epoch and appends a record. Returns whether the record was
+/// acknowledged.
 fn live(disk: &SimDisk, epoch: i32, found: &mut Vec<String>) -> bool {
     let Ok(directory) = LogDirectory::open(disk.clone(), Path::new("/d"), OTHER) else {
         return false;
@@ -82,7 +83,8 @@ fn topic_id(disk: &SimDisk) -> Result<Option<Uuid>, DirectoryError> {
     LogDirectory::open(disk.clone(), Path::new("/d"), OTHER)?.topic_id_near(&place(), ID)
 }
 
-/// Three lives, each ended by a loss of power; the one of number `shorter` at its `call`-th call. Whether it came to that.
+/// Runs a node three times, each ending in a power loss. Run number `shorter` loses power at call number `call`.
+/// Returns whether that call was reached.
 fn try_crash(seed: u64, reorder: bool, shorter: i32, call: u64) -> bool {
     let disk = formatted(seed);
     disk.reorder_on_crash(reorder);

@@ -1,4 +1,4 @@
-//! What comes along when a log moves to another directory; what crashes do to it is in `relocation_simulation.rs`.
+//! Tests that moving a log to another directory preserves its state. Crash tests are in `relocation_simulation.rs`.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use model::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
 use storage::compaction::{CleaningLimits, CompactionOptions};
 use storage::disk::{File, OpenMode};
 use storage::log_directory::{MetaProperties, format};
-use storage::relocation::{CopyError, Copying, ExchangeError, Exchanged, MOVE_FILE, Sides, exchange};
+use storage::relocation::{CopyError, Copying, ExchangeError, Exchanged, MOVE_FILE, MoveEndpoints, exchange};
 use storage::{AppendAs, Disk, LogDirectory, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Wait};
 
 const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
@@ -82,7 +82,7 @@ impl Bench {
     }
 
     fn exchange(&mut self, copying: &mut Copying<SimDisk>, held: u64) -> Result<Exchanged<SimDisk>, ExchangeError> {
-        let sides = Sides {
+        let sides = MoveEndpoints {
             from: &mut self.from,
             to: &mut self.to,
             place: &place(),
@@ -115,7 +115,7 @@ fn options() -> LogOptions {
     }
 }
 
-/// Name → content, of what lies in a folder of a partition and says something of its log.
+/// Returns the contents of the log's files in a partition directory, by name.
 fn files(disk: &SimDisk, folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = disk.list(folder).unwrap().into_iter();
     let told = entries.filter(|entry| entry.name != MOVE_FILE && !entry.name.ends_with(".deleted"));
@@ -140,7 +140,7 @@ fn read(log: &PartitionLog<SimDisk>, from: i64) -> Result<Bytes, ReadError> {
     log.reader().read(request).map(|read| read.bytes)
 }
 
-/// The folder that was left and the new one hold the same; the indexes of the last segment are written when they are due.
+/// Asserts that the old and new directories match. The last segment's indexes are written only when due.
 fn assert_same(bench: &Bench, exchanged: &Exchanged<SimDisk>) {
     let left = exchanged.set_aside.clone().unwrap();
     let (old, new) = (
@@ -296,7 +296,7 @@ fn a_disk_that_fails_in_the_exchange_leaves_the_log_where_it_was() {
         let disk = bench.to.disk().clone();
         disk.crash_at_call(disk.calls() + call);
         match bench.exchange(&mut copying, HELD_BYTES_MAX) {
-            // All that is left to do is to take a note away.
+            // Only the marker remains to be removed.
             Ok(exchanged) => assert!(exchanged.set_aside.is_some() && call > 20, "call {call}"),
             Err(_) => {
                 assert!(!bench.log.is_offline());

@@ -1,10 +1,11 @@
-//! Random work on a log that moves to and fro between two directories, whose machine loses power, or one of whose disks
-//! fails, at a random disk call.
+//! Simulates random operations on a log that moves between two directories, with a power loss or disk failure at a
+//! random disk call.
 //!
-//! After each crash at most one of the folders is the log, all that was synced and not deleted is in it, nothing is in it
-//! that was not written there, and looking twice finds the same as looking once. Where one of the disks is not there, the
-//! log is found whole or not at all, and nobody would make a new one. A failure names its seed; `STORAGE_SEED=n cargo test
-//! -p storage --test relocation_simulation` runs that seed alone.
+//! After each crash, at most one directory may hold the current log. It must contain every synced, undeleted record and
+//! no unexpected ones, and a second recovery must give the same result. If a disk is missing, the log is found complete
+//! or not at all, and is never recreated.
+//!
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test relocation_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::path::{Path, PathBuf};
@@ -16,7 +17,9 @@ use model::{
     TopicPartition, Uuid,
 };
 use storage::log_directory::{FolderKind, MetaProperties, format};
-use storage::relocation::{CopyError, Copying, ExchangeError, Noted, SettleError, Sides, exchange, read_note, settle};
+use storage::relocation::{
+    CopyError, Copying, ExchangeError, MoveEndpoints, MoveMarkerState, SettleError, exchange, read_note, settle,
+};
 use storage::{AppendAs, Disk, LogDirectory, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Wait};
 
 #[path = "support/seeds.rs"]
@@ -40,7 +43,7 @@ struct World {
     synced: usize,
     /// Everything below may be gone.
     deleted: usize,
-    /// Where the controller believes the log to be.
+    /// The controller's directory assignment.
     assigned: usize,
     sequence: i32,
     last: Option<(Bytes, Offset)>,
@@ -50,7 +53,7 @@ struct World {
     moves: usize,
 }
 
-/// A node that runs.
+/// A running node.
 struct Node {
     directories: Vec<Option<LogDirectory<SimDisk>>>,
     at: usize,
@@ -125,7 +128,7 @@ impl World {
         (0..2).map(|at| (missing != Some(at)).then(|| open(at))).collect()
     }
 
-    /// A start of the node; `None` where the partition waits for a directory that is not there.
+    /// Starts the node. Returns `None` if the partition is waiting for a missing directory.
     fn start(&mut self, missing: Option<usize>) -> Option<Node> {
         let mut directories = self.open_directories(missing);
         for directory in directories.iter_mut().flatten() {
@@ -156,7 +159,7 @@ impl World {
         })
     }
 
-    /// A start that comes to nothing.
+    /// Simulates a failed start.
     fn stumble(&mut self) {
         let mut opened = Vec::new();
         for (disk, path) in self.disks.iter().zip(PATHS) {
@@ -193,7 +196,7 @@ impl World {
             Err(SettleError::WaitsFor(_)) => None,
             Err(error) => panic!("{error}"),
             Ok(None) => {
-                // Nobody may make it anew: the directory is missing, or remembers that the log has left it.
+                // The log must not be recreated: its directory is missing, or records that the log has moved.
                 let is_elsewhere = directories[assigned]
                     .as_ref()
                     .is_none_or(|directory| !moved_away(directory).is_empty());
@@ -260,7 +263,7 @@ impl World {
         Ok(appended.is_duplicate)
     }
 
-    /// A retry of a batch is known, in whichever directory the log is by now.
+    /// Checks that a retried batch is recognized, whichever directory now has the log.
     fn repeat(&mut self, log: &mut PartitionLog<SimDisk>) {
         if let Some((bytes, _)) = self.last.clone() {
             assert!(self.send(log, &bytes).unwrap(), "the producer's last batch is known");
@@ -307,7 +310,7 @@ impl World {
         Self::record(node);
     }
 
-    /// The controller hears where the log is; what was left behind goes.
+    /// Reports the log's location to the controller and removes the old directory.
     fn tell(&mut self, node: &mut Node) {
         self.assigned = node.at;
         for directory in node.directories.iter().flatten() {
@@ -365,7 +368,7 @@ impl World {
             return;
         };
         let (from, target) = if node.at == 0 { (first, second) } else { (second, first) };
-        let sides = Sides {
+        let sides = MoveEndpoints {
             from,
             to: target,
             place: &place(),
@@ -374,7 +377,7 @@ impl World {
         match exchange(sides, copying, &node.log, high_watermark, (unique, bytes_max), now) {
             Ok(exchanged) => {
                 let (old, new) = (&node.log, &exchanged.log);
-                // The power may go while they are read.
+                // Power may fail during these reads.
                 if let (Ok(old), Ok(new)) = (read_all(old), read_all(new)) {
                     assert_eq!(old, new);
                 }
@@ -420,19 +423,19 @@ impl World {
         assert!(offsets.eq(start..end), "without gaps");
         self.values.truncate(end);
         self.synced = end;
-        // What has become of the last batch is not known: a new epoch of the producer begins.
+        // The outcome of the last batch is unknown, so the producer starts a new epoch.
         (self.last, self.sequence) = (None, 0);
         self.epoch += 1;
     }
 }
 
-/// Folders of which a note says that the log has left them.
+/// Returns the directories whose marker shows that the log has moved away.
 fn moved_away(directory: &LogDirectory<SimDisk>) -> Vec<PathBuf> {
     let folders = directory.folders().unwrap_or_default().into_iter();
     let deleted = folders.filter(|folder| folder.kind == FolderKind::Deleted);
     let paths = deleted.map(|folder| directory.path().join(folder.name));
     paths
-        .filter(|path| matches!(read_note(directory.disk(), path), Ok(Noted::Move(_))))
+        .filter(|path| matches!(read_note(directory.disk(), path), Ok(MoveMarkerState::Move(_))))
         .collect()
 }
 
@@ -472,7 +475,7 @@ fn power_off(disks: &[SimDisk; 2]) {
     }
 }
 
-/// How often the log has moved.
+/// Returns the number of moves.
 fn run(seed: u64, two_disks: bool) -> usize {
     let mut world = World::new(seed, two_disks);
     let mut node = world.start(None).unwrap();
@@ -483,13 +486,13 @@ fn run(seed: u64, two_disks: bool) -> usize {
         world.work(&mut node);
         drop(node);
         power_off(&world.disks);
-        // One of the disks may not be there the next time.
+        // One disk may be missing at the next start.
         let missing = (world.random.below(3) == 0).then(|| world.random.below(2) as usize);
         node = match world.start(missing) {
             Some(node) => node,
             None => world.start(None).expect("with both disks the log is found"),
         };
-        // The power may go while the node starts, too.
+        // Power may also fail during startup.
         if world.random.below(3) == 0 {
             drop(node);
             let disk = &world.disks[failing];

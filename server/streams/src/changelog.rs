@@ -1,8 +1,8 @@
-//! The bytes of a task's changelog: what a commit appends and a restore reads.
+//! The record format of a task's changelog.
 //!
-//! A commit is one batch: the progress record first, then the changed panes. Keys sort as bytes in the order in which
-//! windows start, so a local store can keep the records as they are and find what is due by a scan from the left. A pane
-//! that is done is a tombstone; so the topic can be compacted. Numbers are big-endian.
+//! A commit is one batch: the progress record, then the changed panes. Keys sort bytewise by window start, so a local
+//! store can hold records unchanged and find closed panes with a range scan. A finished pane is a tombstone, so the
+//! topic can be compacted. Numbers are big-endian.
 //!
 //! ```text
 //! progress  key   | 0x00 |
@@ -32,7 +32,7 @@ const HOPPING: u8 = 2;
 const UPDATE: u8 = 1;
 const FINAL: u8 = 2;
 
-/// How often the task has moved: who writes with a lower epoch than another before has lost the task.
+/// Increases when the task moves. A write with a lower epoch than an earlier write comes from a fenced owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct TaskEpoch(u32);
 
@@ -56,7 +56,7 @@ pub struct ChangelogRecord {
 }
 
 impl ChangelogRecord {
-    /// Bytes of key and value, and what a record's frame takes at most.
+    /// The size of key and value plus the maximum record overhead.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         const FRAME_BYTES: usize = 32;
@@ -64,24 +64,24 @@ impl ChangelogRecord {
     }
 }
 
-/// What of a changelog cannot be read.
+/// An error decoding a changelog record.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangelogError {
-    #[error("a changelog key of kind {0} is not known to this version")]
+    #[error("unsupported changelog key kind {0}")]
     Kind(u8),
-    #[error("a changelog value of version {0} is not known to this version")]
+    #[error("unsupported changelog value version {0}")]
     Version(u8),
-    #[error("a changelog record of {0} bytes is cut short or too long")]
+    #[error("a changelog record of {0} bytes is truncated or too long")]
     Length(usize),
     #[error("a changelog record has no key")]
     NoKey,
     #[error("the progress record is deleted")]
     NoProgress,
-    #[error("{field} is {value} in the changelog, which cannot be")]
+    #[error("invalid {field} in the changelog: {value}")]
     Field { field: &'static str, value: i64 },
 }
 
-/// What a key stands for.
+/// A decoded changelog key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangelogKey {
     Progress,
@@ -98,7 +98,7 @@ impl ChangelogKey {
     }
 
     /// # Errors
-    /// If the bytes are no key of this version's.
+    /// If the bytes are malformed or use an unsupported format.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
         match bytes.try_get_u8().map_err(|_| ChangelogError::NoKey)? {
@@ -125,7 +125,7 @@ pub(crate) fn pane_key(start: Timestamp, key: &[u8]) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// The least key of the panes that start at `start` or later.
+/// The lowest key of the panes that start at or after `start`.
 pub(crate) fn pane_bound(start: Timestamp) -> Bytes {
     pane_key(start, &[])
 }
@@ -149,7 +149,7 @@ impl PaneState {
     }
 
     /// # Errors
-    /// If the bytes are no value of this version's.
+    /// If the bytes are malformed or use an unsupported format.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
         version(&mut bytes, VERSION)?;
@@ -221,7 +221,7 @@ impl Progress {
     }
 
     /// # Errors
-    /// If the bytes are no value of this version's.
+    /// If the bytes are malformed or use an unsupported format.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
         let version = version(&mut bytes, VERSION_WITH_REJECTIONS)?;
@@ -408,7 +408,7 @@ mod tests {
         }
     }
 
-    /// These bytes are on disks: they change with a new version only.
+    /// This format is persisted. Changing it requires a new version.
     #[test]
     fn the_bytes_of_versions_1_and_2_stay() {
         let key = pane_key(Timestamp::from_millis(0x0102), b"k");

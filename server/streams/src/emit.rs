@@ -1,7 +1,7 @@
-//! When a window gives results, and what a result says of its window.
+//! Emit modes and the window headers of results.
 //!
-//! A result carries the headers `window.start` and `window.end` (milliseconds since 1970, in decimal) and `window.kind`
-//! (`update` or `final`).
+//! A result has the headers `window.start` and `window.end` (decimal milliseconds since the Unix epoch) and
+//! `window.kind` (`update` or `final`).
 
 use bytes::Bytes;
 use model::Timestamp;
@@ -14,10 +14,10 @@ pub const WINDOW_END: &str = "window.end";
 /// Header of a result: whether the window may still change.
 pub const WINDOW_KIND: &str = "window.kind";
 
-/// When windows give results.
+/// Controls when windows emit results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Emit {
-    /// After every row that a window takes, with the window as it stands after that row.
+    /// After every row that is added to a window.
     Update,
     /// Once, when the window closes.
     Final,
@@ -34,7 +34,7 @@ impl Emit {
     }
 }
 
-/// Why an open window gives a result: stream time may or may not have passed its end.
+/// The firing reason of an open window, which depends on whether stream time has reached its end.
 pub(crate) fn update_reason(window: Window, stream_time: Timestamp) -> FiringReason {
     if stream_time < window.end {
         FiringReason::Early

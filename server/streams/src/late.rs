@@ -1,4 +1,4 @@
-//! Lateness is a matter between a row and a window: a row can be late for its older windows and in time for the newer.
+//! Determines lateness per window. A row can be late for older windows and on time for newer ones.
 
 use model::Timestamp;
 use plugin::Window;
@@ -6,15 +6,15 @@ use plugin::Window;
 use crate::watermark::Watermark;
 use crate::window::Windows;
 
-/// The windows of one row, told apart.
+/// A row's windows, split into open and closed.
 pub(crate) struct Admission {
     /// Earliest first.
     pub open: Vec<Window>,
-    /// How many have closed before this row came.
+    /// The number of windows that closed before the row arrived.
     pub late: u32,
 }
 
-/// `watermark` has already taken the row's time.
+/// `watermark` must already include the row's event time.
 pub(crate) fn admit(event_time: Timestamp, windows: &Windows, watermark: &Watermark) -> Admission {
     let mut admission = Admission {
         open: Vec::new(),

@@ -1,8 +1,8 @@
-//! Time, windows, lateness and emission over records: what a windowed processor does, without Wasm and without Kafka.
+//! Windowed processing: event time, windows, lateness and emission. It depends on neither WebAssembly nor Kafka.
 //!
-//! One [`Task`] serves one partition: rows go in, [`Effect`]s come out. The crate is deterministic: time is what records
-//! say, the disk is a [`Store`], the plugin a [`plugin::WindowAggregator`]. So the same code runs in the broker, in the
-//! simulator and beside a foreign cluster.
+//! A [`Task`] turns the rows of one partition into [`Effect`]s. The crate is deterministic: time comes from records,
+//! storage is a [`Store`] and the plugin is a [`plugin::WindowAggregator`]. The same code can run in the broker, in the
+//! simulator and against an external cluster.
 
 pub mod changelog;
 pub mod emit;

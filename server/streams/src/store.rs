@@ -1,8 +1,8 @@
-//! Where a task keeps its state between calls: the changelog's last word for each key, in the order of the keys' bytes.
+//! A task's local state: the latest changelog value for each key, sorted bytewise.
 //!
-//! The changelog is the truth and a store a cache of it. A store on disk therefore writes only what the changelog holds:
-//! it keeps what [`Store::apply`] gives it in memory until [`Store::committed`], and then writes it together with the
-//! changelog's end. A store that is ahead of the changelog is wiped and restored.
+//! The changelog is the source of truth and the store is a cache. A persistent store buffers changes from
+//! [`Store::apply`] until [`Store::committed`], then writes them with the changelog's end offset. A store that is ahead
+//! of the changelog is wiped and restored.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -17,8 +17,7 @@ use crate::changelog::ChangelogRecord;
 #[error("the task's local store failed")]
 pub struct StoreError(#[source] pub Box<dyn std::error::Error + Send + Sync>);
 
-/// How much one scan may bring: so many entries, and no more bytes of keys and values than this. The first entry always
-/// comes.
+/// Maximum entries and bytes per scan. The first entry is always returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanLimit {
     pub entries: usize,
@@ -37,16 +36,16 @@ pub trait Store: Send {
     /// If the store cannot be read.
     fn scan(&self, from: &[u8], to: &[u8], limit: ScanLimit) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
 
-    /// Takes changes, all or none; reads see them at once.
+    /// Applies changes atomically. Reads see them immediately.
     ///
     /// # Errors
-    /// If the store cannot take them.
+    /// If the changes cannot be applied.
     fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError>;
 
-    /// All that was applied so far is in the changelog, which ends at `changelog_end`.
+    /// Reports that all applied changes are in the changelog, which ends at `changelog_end`.
     ///
     /// # Errors
-    /// If the store cannot write what it held back.
+    /// If the buffered changes cannot be written.
     fn committed(&mut self, changelog_end: Offset) -> Result<(), StoreError>;
 }
 

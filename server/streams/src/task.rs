@@ -1,15 +1,14 @@
-//! One task: the rows of one partition in, effects out.
+//! A task turns the rows of one partition into effects.
 //!
-//! The caller executes the effects of a call in order. Each [`Commit`] is all or nothing: its results and dead letters
-//! are produced first and acknowledged, then its changelog records are appended as one batch, which is the commit point:
-//! from then on the rows below its position are never read again. If any of that cannot be done, the task is thrown
-//! away and restored from the changelog; rows whose results left but whose commit did not are then seen again
-//! (at least once).
+//! The caller executes effects in order. For each [`Commit`] it produces the results and dead letters, waits for
+//! acknowledgement, then appends the changelog records as one batch. That append is the commit point: rows below its
+//! position are never read again. On failure the task is discarded and restored from the changelog, so uncommitted rows
+//! are reprocessed (at least once).
 //!
-//! How the rows were cut into calls does not show in the results. Invariants:
-//! - stream time and position only grow, and stand in every commit;
-//! - a pane that has closed is a tombstone in the commit that holds its final result, and never comes back;
-//! - a call into the plugin that failed leaves nothing behind.
+//! Results do not depend on how rows are batched. Invariants:
+//! - Stream time and position never decrease, and every commit includes them.
+//! - A closed pane is deleted in the commit that holds its final result and never reopens.
+//! - A failed plugin call has no effect.
 
 mod close;
 mod commit;
@@ -35,13 +34,12 @@ use crate::watermark::Watermark;
 use crate::window::TIME_MS_MAX;
 use commit::OpenCommit;
 
-/// What became of the rows so far. These counts are part of each commit, so a row is counted once however often it is
-/// read.
+/// Row counters. They are part of each commit, so a reprocessed row is counted once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Counters {
-    /// Rows that are behind the position, whatever became of them.
+    /// All rows below the position, regardless of outcome.
     pub processed: u64,
-    /// How often a window refused a row because it had closed: a row may be late for several.
+    /// Late rows, counted once for each closed window that a row missed.
     pub late: u64,
     /// Rows that were late for all of their windows.
     pub late_rows: u64,
@@ -64,22 +62,22 @@ impl Counters {
     }
 }
 
-/// What the plugin has cost since the task started.
+/// Plugin call counts since the task started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Calls {
     pub guest_calls: u64,
     pub traps: u64,
 }
 
-/// Whether rows may be given to the task.
+/// Whether the task accepts rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TaskState {
     Running,
-    /// Until [`Task::resume`] is called, or rows come.
+    /// Lasts until [`Task::resume`] is called or rows arrive.
     BackingOff {
         reason: String,
     },
-    /// For good: a task that is to go on is restored anew.
+    /// Permanent. To continue, restore a new task.
     Stopped {
         reason: String,
     },
@@ -106,7 +104,7 @@ pub struct Task {
     rejections: Rejections,
     wall_clock: Option<Timestamp>,
     calls: Calls,
-    /// How often in a row the task has backed off.
+    /// The number of consecutive back-offs.
     attempt: u32,
     state: TaskState,
     /// All panes that start below this have been fired or dropped.
@@ -114,11 +112,11 @@ pub struct Task {
 }
 
 impl Task {
-    /// A task as the changelog left it; a new one if the changelog is empty. `store` is empty, or holds what an earlier
-    /// part of the same changelog says.
+    /// Restores a task from its changelog, or creates one if that is empty. `store` must be empty or hold a prefix of
+    /// the same changelog.
     ///
     /// # Errors
-    /// If a record cannot be read, or belongs to other windows or to a later owner.
+    /// If a record is invalid, or has different window settings or a later epoch.
     pub fn restore(
         options: TaskOptions,
         aggregator: Box<dyn WindowAggregator>,
@@ -137,8 +135,8 @@ impl Task {
         self.wall_clock = Some(now);
     }
 
-    /// Takes the rows that were read; `next` is the position after them, which may lie beyond the last row. Rows below
-    /// the task's position are passed over.
+    /// Processes rows, skipping those below the task's position. `next` is the position after the batch and may skip
+    /// offsets.
     ///
     /// # Panics
     /// If `next` is not greater than the last row's offset.
@@ -146,23 +144,23 @@ impl Task {
         let last = batch.len().checked_sub(1).map(|last| batch.row(last).offset());
         assert!(
             last.is_none_or(|last| last < next),
-            "the next position lies behind every row"
+            "the next position must be greater than every row's offset"
         );
         self.advance(effects, |task, open, effects| task.work(batch, next, open, effects));
     }
 
-    /// Gives the results that are due without new rows: to be called once after a restore, and after a back-off.
+    /// Emits pending results. Call it once after a restore and after each back-off.
     pub fn resume(&mut self, effects: &mut Vec<Effect>) {
         self.advance(effects, |task, open, effects| {
             task.close_due(&[], &mut work::TrapBudget::new(&task.options.limits), open, effects)
         });
     }
 
-    /// All commits so far are in the changelog, which ends at `changelog_end`. The store is told of the last one's progress,
-    /// so that it is a whole beginning of the changelog.
+    /// Reports that all commits are in the changelog, which ends at `changelog_end`. Also stores the latest progress,
+    /// so that the store holds a complete prefix of the changelog.
     ///
     /// # Errors
-    /// If the local store cannot write; the task is then to be restored.
+    /// If the local store cannot be written. The task must then be restored.
     pub fn on_committed(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
         self.store.apply(&[self.progress_record()])?;
         self.store.committed(changelog_end)
@@ -210,15 +208,15 @@ impl Task {
         &self.options
     }
 
-    /// Up to `limit` panes that are still in the store, by window start, then key; from `after` (exclusive) on. There may
-    /// be fewer though more follow, if they are large: the end is where none comes.
+    /// Returns up to `limit` stored panes after `after`, sorted by window start and key. Large panes can shorten a
+    /// page, so only an empty page marks the end.
     ///
     /// # Errors
     /// If the store cannot be read.
     pub fn panes(&self, after: Option<(Timestamp, &[u8])>, limit: usize) -> Result<Vec<StoredPane>, StoreError> {
         let from = match after {
             None => pane_bound(Timestamp::from_millis(0)),
-            // The least key above another is that one and a zero byte.
+            // Appending a zero byte gives the next possible key.
             Some((start, key)) => pane_key(start, &[key, &[0]].concat()),
         };
         let to = pane_bound(Timestamp::from_millis(TIME_MS_MAX + 1));
@@ -245,13 +243,13 @@ impl Task {
                         accumulator: state.accumulator,
                         timestamp: state.timestamp,
                     }),
-                    ChangelogKey::Progress => Err(StoreError("a scan of panes met the progress record".into())),
+                    ChangelogKey::Progress => Err(StoreError("unexpected progress record in a pane scan".into())),
                 }
             })
             .collect()
     }
 
-    /// Runs one step, ends its last commit, and says how it ended.
+    /// Runs one step, flushes its last commit and reports the outcome.
     fn advance(
         &mut self,
         effects: &mut Vec<Effect>,
@@ -282,7 +280,7 @@ impl Task {
         self.attempt = if progressed { 1 } else { self.attempt + 1 };
         let limits = &self.options.limits;
         if self.attempt > limits.retries {
-            let reason = format!("given up after {} retries: {reason}", limits.retries);
+            let reason = format!("failed after {} retries: {reason}", limits.retries);
             return self.stop(reason, effects);
         }
         let wait = limits.back_off(self.attempt);

@@ -1,4 +1,4 @@
-//! Stream time: the greatest event time seen so far. It closes windows, and never goes back.
+//! Stream time is the highest event time seen so far. It closes windows and never decreases.
 
 use model::Timestamp;
 use plugin::Window;
@@ -21,7 +21,7 @@ impl Watermark {
         self.stream_time
     }
 
-    /// Takes a row's event time; says whether stream time moved.
+    /// Records an event time. Returns whether stream time advanced.
     pub(crate) fn observe(&mut self, event_time: Timestamp) -> bool {
         let moves = self.stream_time.is_none_or(|stream_time| stream_time < event_time);
         if moves {
@@ -30,14 +30,14 @@ impl Watermark {
         moves
     }
 
-    /// A window is closed from stream time = end + grace on. It takes no row then, and its result is final.
+    /// A window closes when stream time reaches end + grace. It then accepts no rows and its result is final.
     #[must_use]
     pub fn has_closed(&self, window: Window) -> bool {
         self.stream_time
             .is_some_and(|stream_time| stream_time.millis() >= window.end.millis() + self.grace_ms)
     }
 
-    /// Windows of this size are closed iff they start below this; `None` if there cannot be one.
+    /// The start time below which windows of this size are closed, or `None` if none are.
     pub(crate) fn closed_below(&self, size_ms: i64) -> Option<Timestamp> {
         let bound = self.stream_time?.millis() - self.grace_ms - size_ms + 1;
         (bound > 0).then(|| Timestamp::from_millis(bound))

@@ -1,7 +1,7 @@
-//! Which windows an event time falls into.
+//! Assigns event times to windows.
 //!
-//! Windows are aligned to the epoch: each starts at a multiple of the advance, none below zero. The windows of one
-//! processor are all equally long, so they end, and close, in the order in which they start.
+//! Windows are aligned to the Unix epoch: each starts at a non-negative multiple of the advance. All windows of a
+//! processor have the same size, so they close in start order.
 //!
 //! ```text
 //! tumbling, size 5      |0 ───── 5|5 ──── 10|10 ─── 15|
@@ -22,25 +22,26 @@ use plugin::Window;
 /// Greatest size, grace and event time, in milliseconds: the sum of any three is a valid time.
 pub const TIME_MS_MAX: i64 = i64::MAX / 4;
 
-/// Most windows that one row may fall into.
+/// Maximum windows per row.
 pub const WINDOWS_PER_ROW_MAX: i64 = 1000;
 
-/// Why there can be no such windows.
+/// An invalid window definition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WindowError {
-    #[error("a window of {0} ms: the size must be from 1 to {TIME_MS_MAX} ms")]
+    #[error("invalid window size of {0} ms: must be between 1 and {TIME_MS_MAX} ms")]
     Size(i64),
-    #[error("an advance of {advance_ms} ms: it must be from 1 ms to the window's size, {size_ms} ms")]
+    #[error("invalid advance of {advance_ms} ms: must be between 1 ms and the window size of {size_ms} ms")]
     Advance { advance_ms: i64, size_ms: i64 },
     #[error(
-        "windows of {size_ms} ms advancing by {advance_ms} ms put each row into more than {WINDOWS_PER_ROW_MAX} of them"
+        "a size of {size_ms} ms with an advance of {advance_ms} ms puts each row in more than {WINDOWS_PER_ROW_MAX} \
+         windows"
     )]
     Overlap { advance_ms: i64, size_ms: i64 },
-    #[error("a grace of {0} ms: it must be from 0 to {TIME_MS_MAX} ms")]
+    #[error("invalid grace period of {0} ms: must be between 0 and {TIME_MS_MAX} ms")]
     Grace(i64),
 }
 
-/// How event time is cut into windows.
+/// The definition of event-time windows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Windows {
     Tumbling(Tumbling),
@@ -65,7 +66,7 @@ impl Windows {
         }
     }
 
-    /// Most windows that one row falls into.
+    /// Maximum windows per row.
     #[must_use]
     pub fn per_row_max(&self) -> usize {
         match self {

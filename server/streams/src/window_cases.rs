@@ -1,7 +1,7 @@
-//! Runs the recorded window cases (`tests/cases/windows`) against a plugin: one suite for native and foreign ones.
+//! Runs the recorded window cases (`tests/cases/windows`) against a native or WebAssembly plugin.
 //!
-//! A case says what goes in and what must come out; its README says what may differ. Of each `must` case the outcome is
-//! `expected`, of each `quirk` case `clean`.
+//! A case defines input and expected output, and the README there lists allowed differences. A `must` case is compared
+//! with `expected` and a `quirk` case with `clean`.
 
 mod case;
 mod compare;
@@ -26,13 +26,13 @@ use crate::window::{Hopping, Tumbling, Windows};
 /// Most panes of a case that are compared with its `store`.
 const PANES_MAX: usize = 100_000;
 
-/// What became of a case.
+/// The result of a case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Passed,
     /// A line for each difference.
     Failed(Vec<String>),
-    /// Its operator is not built.
+    /// The case's operator is not implemented.
     Skipped(String),
 }
 
@@ -46,10 +46,10 @@ pub struct Run {
 /// Makes the plugin that a case's parameters ask for.
 pub type Plugins<'a> = &'a mut dyn FnMut(&Params) -> Result<Box<dyn WindowAggregator>, CaseError>;
 
-/// The native double for a case.
+/// The native plugin for a case.
 ///
 /// # Errors
-/// If the case asks for an aggregate that there is not.
+/// If the aggregate is unknown.
 pub fn native(params: &Params) -> Result<Box<dyn WindowAggregator>, CaseError> {
     let aggregate = match params.aggregate.as_deref() {
         Some("count") => Aggregate::Count,
@@ -71,10 +71,10 @@ pub fn native(params: &Params) -> Result<Box<dyn WindowAggregator>, CaseError> {
     }))
 }
 
-/// Feeds a case to a task in calls of as many rows as `cut` says (at least one), and compares.
+/// Runs a case and compares the outcome. `cut` returns the number of rows for each call (at least one).
 ///
 /// # Errors
-/// If the case itself is unsound.
+/// If the case is invalid.
 pub fn run(case: &Case, plugins: Plugins<'_>, cut: &mut dyn FnMut() -> usize) -> Result<Run, CaseError> {
     let Some(windows) = windows(case)? else {
         let skipped = format!("operator {} not built", case.operator);
@@ -138,7 +138,7 @@ fn windows(case: &Case) -> Result<Option<Windows>, CaseError> {
     })
 }
 
-/// The offset of a row is its place in the input.
+/// A row's offset is its index in the input.
 fn feed(task: &mut Task, input: &[Input], cut: &mut dyn FnMut() -> usize) -> Vec<Commit> {
     let mut commits = Vec::new();
     let mut at = 0;
@@ -202,7 +202,7 @@ fn entry(result: &ResultRow) -> Result<OutputEntry, CaseError> {
             .and_then(|header| header.value.as_deref())
             .map(String::from_utf8_lossy);
         text.and_then(|text| text.parse().ok())
-            .ok_or(CaseError::Param("header", format!("{name} is no number")))
+            .ok_or(CaseError::Param("header", format!("{name} is not a number")))
     };
     Ok(OutputEntry {
         input: result.cause.and_then(|cause| usize::try_from(cause.get()).ok()),
@@ -214,7 +214,7 @@ fn entry(result: &ResultRow) -> Result<OutputEntry, CaseError> {
     })
 }
 
-/// What the panes in the store would give as results.
+/// The results that the stored panes would emit.
 fn stored(task: &Task, mut plugin: Box<dyn WindowAggregator>) -> Result<Vec<StoreEntry>, CaseError> {
     let unreadable = |error: &dyn std::fmt::Display| CaseError::Param("store", error.to_string());
     let panes = task.panes(None, PANES_MAX).map_err(|error| unreadable(&error))?;

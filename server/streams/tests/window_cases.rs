@@ -1,4 +1,4 @@
-//! The recorded cases, one row a call and in batches cut anyhow.
+//! Runs the recorded cases row by row and in arbitrary batches.
 
 use proptest::prelude::*;
 use streams::window_cases::{Case, Run, Verdict, native, run};

@@ -1,4 +1,4 @@
-//! The interface of `wit/`, as Rust: every import and every export in one world, of which each kind of plugin uses its own.
+//! Generated bindings for `wit/`. One world contains all imports and exports, and each plugin kind uses a subset.
 
 #![allow(
     dead_code,
@@ -6,7 +6,7 @@
     non_camel_case_types,
     unreachable_pub,
     unused_lifetimes,
-    reason = "generated, and of the whole interface"
+    reason = "generated code covers the whole interface"
 )]
 
 wasmtime::component::bindgen!({

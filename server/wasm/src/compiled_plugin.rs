@@ -1,7 +1,7 @@
-//! A module, looked at and compiled: what [`plugin::Host::load`] gives.
+//! A validated and compiled module, as returned by [`plugin::Host::load`].
 //!
-//! Everything that can be known of a component without its owner's settings is checked here, so that a wrong one is
-//! refused at upload with the import or export named, and not at its first row.
+//! All checks that need no configuration run here. An invalid component therefore fails at upload, with an error that
+//! names the import or export.
 
 pub(crate) mod cache;
 mod describe;
@@ -23,7 +23,7 @@ use crate::serde::GuestSerde;
 use crate::validator::GuestValidator;
 use crate::window_aggregator::GuestAggregator;
 
-/// How a WebAssembly file begins; then comes the version and what the file holds.
+/// The WebAssembly magic number. The version and file kind follow it.
 const MAGIC: &[u8] = b"\0asm";
 const CORE_VERSION: &[u8] = &[1, 0, 0, 0];
 
@@ -36,7 +36,7 @@ pub(crate) struct CompiledPlugin {
     pub(crate) indices: Indices,
 }
 
-/// Where a component's exports are.
+/// The indexes of a component's exports.
 #[derive(Clone)]
 pub(crate) enum Indices {
     Partitioner(exports::partitioning::GuestIndices),
@@ -124,7 +124,7 @@ impl Indices {
         })
     }
 
-    /// The exports' types are looked at when they are loaded.
+    /// Loads the exports, which checks their types.
     fn check(&self, store: &mut Store<HostState>, instance: &Instance) -> wasmtime::Result<()> {
         match self {
             Indices::Partitioner(indices) => indices.load(store, instance).map(drop),

@@ -1,17 +1,16 @@
-//! How long a call may take: processor time of the calling thread, so a busy machine kills no innocent plugin.
+//! Call deadlines, measured in thread CPU time so that machine load does not time out a plugin.
 //!
-//! The engine's ticker raises the epoch about every millisecond while calls are in flight. A tick takes at least a
-//! millisecond of wall time, and a thread uses no more processor time than that: a call of `n` milliseconds need not look
-//! at its clock before tick `n`, and then only as often as it could be over.
+//! The ticker increments the epoch about every millisecond while calls run. A call with a limit of `n` milliseconds
+//! first reads its clock at tick `n`, and after that only when the remaining time could have elapsed.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// The least time between two ticks.
+/// The minimum interval between ticks.
 pub(crate) const TICK: Duration = Duration::from_millis(1);
 
-/// The deadline of the call that is running, in processor time of its thread.
+/// The deadline of the current call, in thread CPU time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
     limit: Duration,
@@ -20,7 +19,7 @@ pub(crate) struct Deadline {
 
 /// A call used up its time.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the call took more than {} ms of processor time", .limit.as_millis())]
+#[error("the call took more than {} ms of CPU time", .limit.as_millis())]
 pub(crate) struct Exceeded {
     limit: Duration,
 }
@@ -34,10 +33,10 @@ impl Deadline {
         }
     }
 
-    /// Ticks until the next look at the clock.
+    /// The number of ticks until the next clock check.
     ///
     /// # Errors
-    /// If the time is over.
+    /// If the deadline has expired.
     pub(crate) fn ticks_left(&self) -> Result<u64, Exceeded> {
         let left = self.ends_at.saturating_sub(thread_time());
         if left.is_zero() {
@@ -47,7 +46,7 @@ impl Deadline {
     }
 }
 
-/// Processor time that this thread has used.
+/// CPU time used by this thread.
 fn thread_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
@@ -70,6 +69,6 @@ mod tests {
             assert!((1..=20).contains(&ticks), "{ticks}");
         }
         let error = deadline.ticks_left().unwrap_err().to_string();
-        assert_eq!(error, "the call took more than 20 ms of processor time");
+        assert_eq!(error, "the call took more than 20 ms of CPU time");
     }
 }

@@ -1,4 +1,4 @@
-//! The process's one engine: compiles modules, knows those that are loaded, and ticks while guests run.
+//! The process-wide engine. It compiles modules, tracks loaded ones and runs the epoch ticker.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -18,17 +18,17 @@ use crate::limits::STACK_BYTES_MAX;
 
 /// Ticks without a call in flight after which the ticker sleeps until there is one.
 const IDLE_TICKS_MAX: u32 = 100;
-/// Most frames of a guest's stack that a trap's reason shows.
+/// Maximum guest stack frames in a trap message.
 const BACKTRACE_FRAMES_MAX: usize = 12;
 
-/// Why there is no engine.
+/// An error creating the engine.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     #[error("this machine cannot run WebAssembly")]
     Machine(#[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("prepare the folder for compiled modules")]
+    #[error("cannot prepare the cache directory for compiled modules")]
     Cache(#[source] std::io::Error),
-    #[error("start the ticker")]
+    #[error("cannot start the WebAssembly ticker thread")]
     Ticker(#[source] std::io::Error),
 }
 
@@ -43,17 +43,17 @@ pub(crate) struct Shared {
     pub(crate) linker: Linker<HostState>,
     pub(crate) cache: Option<Cache>,
     ticker: Ticker,
-    /// Modules that somebody still holds.
+    /// Modules that are still referenced.
     loaded: Mutex<BTreeMap<Digest, Weak<CompiledPlugin>>>,
     /// One module is compiled at a time, and none twice.
     compiling: Mutex<()>,
 }
 
 impl Engine {
-    /// `cache` is a folder for native code, made if it is not there; without one, modules are compiled at each start.
+    /// `cache` is a directory for native code, created if missing. Without it, modules are compiled at every start.
     ///
     /// # Errors
-    /// If the machine cannot run WebAssembly, or the folder cannot be used.
+    /// If the machine cannot run WebAssembly or the directory is unusable.
     pub fn new(cache: Option<PathBuf>) -> Result<Self, EngineError> {
         let machine = |error: wasmtime::Error| EngineError::Machine(error.into());
         let wasmtime = wasmtime::Engine::new(&config()).map_err(machine)?;
@@ -104,7 +104,7 @@ impl Shared {
         self.lock_loaded().get(&digest).and_then(Weak::upgrade)
     }
 
-    /// Each change of the map is one step, so a thread that panicked left it sound.
+    /// Ignores lock poisoning, because a panic cannot leave a partial update.
     fn lock_loaded(&self) -> MutexGuard<'_, BTreeMap<Digest, Weak<CompiledPlugin>>> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }

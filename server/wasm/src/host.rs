@@ -1,4 +1,4 @@
-//! What an instance may ask of the process, a file an interface.
+//! Host functions for guests, with one file per interface.
 
 mod context;
 mod log;
@@ -21,19 +21,19 @@ use crate::bindings::millstream::plugin as imports;
 use crate::deadline::Deadline;
 use crate::limits::Limiter;
 
-/// What belongs to one instance.
+/// The host state of one instance.
 pub(crate) struct HostState {
     pub(crate) settings: InstanceSettings,
     pub(crate) limiter: Limiter,
     pub(crate) call: Call,
 }
 
-/// What belongs to the call that is running.
+/// The state of the current call.
 pub(crate) struct Call {
     pub(crate) deadline: Deadline,
-    /// Where rows go; only while the plugin is asked for results.
+    /// Collects emitted rows. Set only during `fire`.
     pub(crate) output: Option<Output>,
-    /// The offset of the call's first row, or what stands for it; the seed is made from it.
+    /// The offset of the call's first row, or a substitute. The seed is derived from it.
     pub(crate) first_offset: i64,
     /// The latest message of level error.
     pub(crate) last_error: Option<String>,
@@ -59,7 +59,7 @@ impl HostState {
         }
     }
 
-    /// For a look at a module that nobody has deployed.
+    /// State for inspecting a module before deployment.
     pub(crate) fn undeployed(memory_bytes: usize, start_time: Duration) -> Self {
         let task = Task {
             application: String::new(),
@@ -85,7 +85,7 @@ impl HostState {
         HostState::new(settings, start_time)
     }
 
-    /// The same for the same rows of the same task, and below 2^53 for the sake of JavaScript.
+    /// Stable for the same task and rows. It is below 2^53 so that JavaScript can represent it.
     fn seed(&self) -> u64 {
         let task = &self.settings.task;
         let mut hasher = DefaultHasher::new();
@@ -100,7 +100,7 @@ impl HostState {
     }
 }
 
-/// Everything that is offered; which kinds of plugins may import what is checked when a module is loaded.
+/// Links all host interfaces. The imports allowed for each plugin kind are checked at load time.
 pub(crate) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostState>> {
     let mut linker = Linker::new(engine);
     imports::context::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
@@ -111,12 +111,12 @@ pub(crate) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostS
     Ok(linker)
 }
 
-/// An instance's state answers all of its imports.
+/// The instance state implements all imports.
 fn itself(state: &mut HostState) -> &mut HostState {
     state
 }
 
-/// The wall clock; before 1970 it is 1970.
+/// Wall-clock time, clamped to the Unix epoch.
 fn now() -> Timestamp {
     let since = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)

@@ -1,7 +1,7 @@
-//! One running instance, and its replacement after a trap.
+//! A running instance that is replaced after a trap.
 //!
-//! After any trap the instance is dead, whatever the trap was: its memory may be half changed. It is dropped at once and
-//! made anew at the next call; what must outlive it is kept by the caller.
+//! Any trap can leave guest memory inconsistent. The instance is dropped immediately and recreated on the next call.
+//! The caller keeps all durable state.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::host::{Call, HostState};
 use crate::limits::{HANDLES_MAX, HOST_CALL_BYTES_MAX};
 use crate::trap;
 
-/// Processor time that an instance may take to start: runtimes of some languages initialise much.
+/// CPU time allowed for startup. Some language runtimes initialize slowly.
 pub(crate) const START_TIME: Duration = Duration::from_secs(1);
 
 /// `G` is the instance's exports that calls need.
@@ -36,9 +36,9 @@ struct Running<G> {
     guest: G,
 }
 
-/// What a call is made for.
+/// Per-call settings.
 #[derive(Default)]
-pub(crate) struct Purpose {
+pub(crate) struct CallSettings {
     pub(crate) first_offset: i64,
     pub(crate) output: Option<Output>,
 }
@@ -62,13 +62,13 @@ impl<G> Instance<G> {
         Ok(instance)
     }
 
-    /// Makes one call; gives what it returned, and the output with the rows that it gave out.
+    /// Makes one call and returns its result and emitted rows.
     ///
     /// # Errors
-    /// If the call traps, or the instance had to be made anew and did not start.
+    /// If the call traps or a replacement instance fails to start.
     pub(crate) fn call<R>(
         &mut self,
-        purpose: Purpose,
+        purpose: CallSettings,
         call: impl FnOnce(&mut Store<HostState>, &G) -> wasmtime::Result<R>,
     ) -> Result<(R, Option<Output>), Trap> {
         let mut running = match self.running.take() {
@@ -140,7 +140,7 @@ pub(crate) fn store(shared: &Shared, state: HostState) -> Store<HostState> {
     store
 }
 
-/// Gives the call that is about to begin its time and its bytes.
+/// Sets the time and byte limits for the next call.
 pub(crate) fn begin_call(store: &mut Store<HostState>) -> wasmtime::Result<()> {
     let ticks = store.data().call.deadline.ticks_left()?;
     store.set_epoch_deadline(ticks);
@@ -148,7 +148,7 @@ pub(crate) fn begin_call(store: &mut Store<HostState>) -> wasmtime::Result<()> {
     Ok(())
 }
 
-/// A batch as the guest gets it: nothing is copied before it is copied into the guest's memory.
+/// Borrows a batch for the guest. The only copy is into guest memory.
 pub(crate) fn batch(rows: &Batch) -> types::Batch<'_> {
     let columns = rows.columns();
     types::Batch {
@@ -164,7 +164,7 @@ pub(crate) fn batch(rows: &Batch) -> types::Batch<'_> {
     }
 }
 
-/// Reasons are cut to what a record's header may hold.
+/// Truncates reasons to fit in a record header.
 pub(crate) fn rejections(guests: Vec<types::Rejection>) -> Vec<Rejection> {
     let rejection = |guest: types::Rejection| {
         let mut reason = guest.reason;

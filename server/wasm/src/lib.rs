@@ -1,8 +1,8 @@
-//! Runs users' WebAssembly components behind the traits of `plugin`, and lets none of them hurt the process.
+//! Runs sandboxed WebAssembly components behind the traits of `plugin`.
 //!
-//! An [`Engine`] is the [`plugin::Host`] of a process. It compiles a module once, keeps the native code in a folder, and
-//! makes instances. An instance has its own memory, sees only what `host/` gives it, and is replaced after a trap. The
-//! thread that calls it does the work: there are no threads here but the ticker that makes deadlines noticed.
+//! An [`Engine`] is the process's [`plugin::Host`]. It compiles each module once, caches the native code and creates
+//! instances. An instance has its own memory, can use only the imports in `host/`, and is replaced after a trap. Guests
+//! run on the calling thread. The only background thread is the ticker for deadlines.
 
 mod bindings;
 mod compiled_plugin;

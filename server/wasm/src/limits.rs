@@ -1,4 +1,4 @@
-//! What one instance may hold, whatever it asks for.
+//! Resource limits per instance.
 
 use wasmtime::ResourceLimiter;
 
@@ -7,7 +7,7 @@ pub(crate) const CORE_INSTANCES_MAX: usize = 64;
 pub(crate) const TABLES_MAX: usize = 64;
 pub(crate) const TABLE_ELEMENTS_MAX: usize = 100_000;
 pub(crate) const MEMORIES_MAX: usize = 4;
-/// Handles of resources; nothing that is offered today makes any.
+/// Maximum resource handles. No current import creates any.
 pub(crate) const HANDLES_MAX: usize = 1_000;
 /// Bytes of lists and texts that one call may move between host and guest, as the host counts them.
 pub(crate) const HOST_CALL_BYTES_MAX: usize = 128 << 20;
@@ -24,7 +24,7 @@ pub(crate) struct MemoryExceeded {
     limit: usize,
 }
 
-/// Keeps count for one instance.
+/// Tracks the memory of one instance.
 #[derive(Debug)]
 pub(crate) struct Limiter {
     memory_limit: usize,
@@ -45,7 +45,7 @@ impl Limiter {
 }
 
 impl ResourceLimiter for Limiter {
-    /// Refusing by a trap keeps the reason; told "no", most guests would only abort.
+    /// Traps at the limit to preserve the reason. Most guests would simply abort if growth failed.
     fn memory_growing(&mut self, current: usize, desired: usize, _maximum: Option<usize>) -> wasmtime::Result<bool> {
         let wanted = self.memory_bytes.saturating_add(desired.saturating_sub(current));
         if wanted > self.memory_limit {

@@ -7,7 +7,7 @@ use plugin::{Batch, Partitioner, Trap};
 
 use crate::bindings::exports::millstream::plugin::partitioning;
 use crate::compiled_plugin::CompiledPlugin;
-use crate::instance::{self, Instance, Purpose};
+use crate::instance::{self, CallSettings, Instance};
 
 pub(crate) struct GuestPartitioner {
     instance: Instance<partitioning::Guest>,
@@ -29,7 +29,7 @@ impl GuestPartitioner {
 
 impl Partitioner for GuestPartitioner {
     fn partition(&mut self, topic: &Topic, rows: &Batch) -> Result<Vec<Option<PartitionIndex>>, Trap> {
-        let purpose = Purpose {
+        let purpose = CallSettings {
             first_offset: rows.columns().base_offset,
             output: None,
         };

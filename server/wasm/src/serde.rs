@@ -7,7 +7,7 @@ use plugin::{Serde, Trap};
 
 use crate::bindings::exports::millstream::plugin::coding;
 use crate::compiled_plugin::CompiledPlugin;
-use crate::instance::{Instance, Purpose};
+use crate::instance::{CallSettings, Instance};
 
 pub(crate) struct GuestSerde {
     instance: Instance<coding::Guest>,
@@ -30,7 +30,7 @@ impl GuestSerde {
 impl Serde for GuestSerde {
     fn encode(&mut self, topic: &str, part: Part, items: &[Datum]) -> Result<Vec<Result<Bytes, String>>, Trap> {
         let guest_items: Vec<_> = items.iter().map(datum).collect();
-        let (answer, _) = self.instance.call(Purpose::default(), |store, guest| {
+        let (answer, _) = self.instance.call(CallSettings::default(), |store, guest| {
             guest.call_encode(store, topic, guest_part(part), &guest_items)
         })?;
         check_items(answer.len(), items.len())?;
@@ -42,7 +42,7 @@ impl Serde for GuestSerde {
 
     fn decode(&mut self, topic: &str, part: Part, items: &[Bytes]) -> Result<Vec<Result<Datum, String>>, Trap> {
         let guest_items: Vec<&[u8]> = items.iter().map(|item| &item[..]).collect();
-        let (answer, _) = self.instance.call(Purpose::default(), |store, guest| {
+        let (answer, _) = self.instance.call(CallSettings::default(), |store, guest| {
             guest.call_decode(store, topic, guest_part(part), &guest_items)
         })?;
         check_items(answer.len(), items.len())?;
@@ -53,7 +53,7 @@ impl Serde for GuestSerde {
     }
 
     fn json_schema(&mut self, topic: &str, part: Part) -> Result<Option<String>, Trap> {
-        let (answer, _) = self.instance.call(Purpose::default(), |store, guest| {
+        let (answer, _) = self.instance.call(CallSettings::default(), |store, guest| {
             guest.call_json_schema(store, topic, guest_part(part))
         })?;
         Ok(answer)

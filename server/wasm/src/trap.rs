@@ -1,4 +1,4 @@
-//! From the ways in which a call into a guest ends to the traps of `plugin`.
+//! Converts wasmtime errors to the traps of `plugin`.
 
 use plugin::{ColumnsError, Trap, TrapKind};
 use wasmtime::WasmBacktrace;
@@ -6,7 +6,7 @@ use wasmtime::WasmBacktrace;
 use crate::deadline::Exceeded;
 use crate::limits::MemoryExceeded;
 
-/// `last_error` is what the guest logged last as an error during the call: where languages put the text of a panic.
+/// `last_error` is the last error the guest logged during the call, usually its panic message.
 pub(crate) fn from_error(error: &wasmtime::Error, last_error: Option<&str>) -> Trap {
     let mut reason = error.root_cause().to_string();
     if let Some(last_error) = last_error {
@@ -31,7 +31,7 @@ fn kind(error: &wasmtime::Error) -> TrapKind {
     match error.downcast_ref::<wasmtime::Trap>() {
         Some(wasmtime::Trap::Interrupt) => TrapKind::Interrupted,
         Some(_) => TrapKind::Fault,
-        // The guest ran well, but what it handed over could not be read, or it asked for what it may not have.
+        // The guest returned invalid data or made a host call that is not allowed.
         None => TrapKind::BadReply,
     }
 }

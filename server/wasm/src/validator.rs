@@ -6,7 +6,7 @@ use plugin::{Batch, Rejection, Trap, Validator};
 
 use crate::bindings::exports::millstream::plugin::validation;
 use crate::compiled_plugin::CompiledPlugin;
-use crate::instance::{self, Instance, Purpose};
+use crate::instance::{self, CallSettings, Instance};
 
 pub(crate) struct GuestValidator {
     instance: Instance<validation::Guest>,
@@ -28,7 +28,7 @@ impl GuestValidator {
 
 impl Validator for GuestValidator {
     fn validate(&mut self, topic: &str, rows: &Batch) -> Result<Vec<Rejection>, Trap> {
-        let purpose = Purpose {
+        let purpose = CallSettings {
             first_offset: rows.columns().base_offset,
             output: None,
         };

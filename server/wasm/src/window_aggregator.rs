@@ -10,7 +10,7 @@ use plugin::{
 use crate::bindings::exports::millstream::plugin::{aggregation, keying};
 use crate::bindings::millstream::plugin::types;
 use crate::compiled_plugin::CompiledPlugin;
-use crate::instance::{self, Instance, Purpose};
+use crate::instance::{self, CallSettings, Instance};
 
 pub(crate) struct GuestAggregator {
     instance: Instance<Guest>,
@@ -46,7 +46,7 @@ impl GuestAggregator {
 
 impl Keying for GuestAggregator {
     fn assign(&mut self, rows: &Batch) -> Result<Keys, Trap> {
-        let purpose = Purpose {
+        let purpose = CallSettings {
             first_offset: rows.columns().base_offset,
             output: None,
         };
@@ -54,7 +54,7 @@ impl Keying for GuestAggregator {
             Some(keying) => keying.call_assign(store, instance::batch(rows)).map(Some),
             None => Ok(None),
         })?;
-        let keys = keys.ok_or_else(|| Trap::new(TrapKind::Fault, "the component exports no keying"))?;
+        let keys = keys.ok_or_else(|| Trap::new(TrapKind::Fault, "the component does not export keying"))?;
         let columns = KeysColumns {
             spans: keys.spans,
             timestamps: keys.timestamps,
@@ -71,7 +71,7 @@ impl WindowAggregator for GuestAggregator {
     }
 
     fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError> {
-        let purpose = Purpose {
+        let purpose = CallSettings {
             first_offset: rows.columns().base_offset,
             output: None,
         };
@@ -92,7 +92,7 @@ impl WindowAggregator for GuestAggregator {
 
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap> {
         let guest_pairs: Vec<(&[u8], &[u8])> = pairs.iter().map(|(left, right)| (&left[..], &right[..])).collect();
-        let (merged, _) = self.instance.call(Purpose::default(), |store, guest| {
+        let (merged, _) = self.instance.call(CallSettings::default(), |store, guest| {
             guest.aggregation.call_merge(store, &guest_pairs)
         })?;
         plugin::serde::check_items(merged.len(), pairs.len())?;
@@ -100,7 +100,7 @@ impl WindowAggregator for GuestAggregator {
     }
 
     fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError> {
-        let purpose = Purpose {
+        let purpose = CallSettings {
             first_offset: firings.first().map_or(0, |firing| firing.window.start.millis()),
             output: Some(output.take()),
         };

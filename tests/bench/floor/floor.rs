@@ -1,14 +1,14 @@
-//! What a broker costs at the least: this one receives and writes, reads and sends, and does nothing else.
+//! A minimal broker that measures the lower bound on CPU cost. It only receives, writes, reads and sends.
 //!
-//! `floor PORT DIRECTORY none|fsync` speaks as much of the Kafka protocol as the benchmark's producers and librdkafka's
-//! simple consumer ask for. It looks at no record: no checksum, no validation, no index, no group, no second partition.
-//! The base offset is stamped into each batch, because clients read it; a table in memory says where a batch begins.
+//! `floor PORT DIRECTORY none|fsync` implements the part of the Kafka protocol that the benchmark's producers and
+//! librdkafka's simple consumer need. It has no checksums, validation, indexes or groups, and one partition per topic.
+//! It sets each batch's base offset, because clients read it, and keeps batch positions in memory.
 //!
-//! - One thread a connection, which blocks. Requests that came together are written by one call and answered by one. Where
-//!   `fsync` was asked for and the producer waits for all, that is after one sync for all that has come.
-//! - Batches are written from where they were received, in a buffer small enough to stay in a core's cache. Records are
-//!   read and sent, as sendfile costs more on a loopback socket: half as much again for 100 B, more for larger ones.
-//! - It trusts its clients and ends on anything unexpected: it is a measure, not a server.
+//! - Each connection has one blocking thread. Requests that arrive together share one write and one send. With `fsync`
+//!   and acks=all, they also share one sync before the responses.
+//! - Batches are written directly from the receive buffer, which fits in a core's cache. Fetches use read and send,
+//!   because sendfile costs more on loopback: 50% more for 100 B records, and more for larger ones.
+//! - It trusts its clients and exits on unexpected input. Use it only for measurement.
 
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
@@ -27,7 +27,7 @@ const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
 const API_VERSIONS: i16 = 18;
 const INIT_PRODUCER_ID: i16 = 22;
-/// Each api with the greatest version that is spoken here: none of them is flexible.
+/// The highest supported version of each API. None is flexible.
 const VERSIONS: [(i16, i16); 6] = [
     (PRODUCE, 3),
     (FETCH, 4),
@@ -38,14 +38,14 @@ const VERSIONS: [(i16, i16); 6] = [
 ];
 const UNSUPPORTED_VERSION: i16 = 35;
 const BUFFER_BYTES: usize = 256 << 10;
-/// With less room than this, what has come of the next request is moved to the buffer's beginning.
+/// With less free space than this, a partial request is moved to the start of the buffer.
 const READ_BYTES_MIN: usize = 32 << 10;
-/// So much is written at most before it is synced, however much more has come.
+/// The maximum number of bytes written between syncs.
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 const ACKS_ALL: i16 = -1;
 const EARLIEST: i64 = -2;
 
-/// Where batches begin: offset, position.
+/// A log with the offset and position of each batch.
 struct Log {
     file: Arc<File>,
     batches: Vec<(i64, u64)>,
@@ -81,7 +81,7 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// A batch that is not written yet: where it stands in the buffer, and where in the answers its offset belongs.
+/// An unwritten batch: its range in the buffer, and the position of its offset in the responses.
 struct Received {
     log: Arc<Mutex<Log>>,
     batch: Range<usize>,
@@ -89,7 +89,7 @@ struct Received {
     wants_sync: bool,
 }
 
-/// Until the client goes.
+/// Serves a connection until the client disconnects.
 fn serve(node: &Node, mut stream: TcpStream) -> io::Result<()> {
     let mut buffer = vec![0; BUFFER_BYTES];
     let (mut begin, mut end) = (0, 0);
@@ -147,7 +147,7 @@ fn serve(node: &Node, mut stream: TcpStream) -> io::Result<()> {
     }
 }
 
-/// What producers wait for that was written and not synced.
+/// Writes that must be synced before producers get their responses.
 #[derive(Default)]
 struct Unsynced {
     files: Vec<Arc<File>>,
@@ -204,7 +204,7 @@ fn frame_size(bytes: &[u8]) -> Option<usize> {
 }
 
 impl Node {
-    /// Puts the answer behind those that wait, and batches behind those that are to be written.
+    /// Queues the response and any batches to write.
     fn handle(&self, request: &mut Request<'_>, answer: &mut Answers, received: &mut Vec<Received>) -> io::Result<()> {
         let (api, version, correlation) = (request.i16(), request.i16(), request.i32());
         let start = answer.used;
@@ -337,7 +337,7 @@ impl Node {
         })
     }
 
-    /// Each topic that is asked for is there, with one partition.
+    /// Reports every requested topic as existing, with one partition.
     fn metadata(&self, request: &mut Request<'_>, answer: &mut Answers) {
         answer.i32(1);
         answer.i32(1);
@@ -364,7 +364,7 @@ impl Node {
 }
 
 impl Log {
-    /// Gives a batch its offset and its place behind the last one.
+    /// Assigns a batch the next offset and file position.
     fn note(&mut self, batch: &mut [u8]) -> i64 {
         let base = self.next_offset;
         batch[..8].copy_from_slice(&base.to_be_bytes());
@@ -375,7 +375,7 @@ impl Log {
         base
     }
 
-    /// The bytes of whole batches from the one that holds `offset` on; one at the least.
+    /// The byte range of at least one whole batch, starting with the batch that contains `offset`.
     fn range(&self, offset: i64, bytes_max: u64) -> Range<u64> {
         if offset >= self.next_offset {
             return self.size..self.size;
@@ -435,14 +435,14 @@ impl Request<'_> {
         i64::from_be_bytes(self.take())
     }
 
-    /// Empty where there is none.
+    /// Reads a string. Null becomes empty.
     fn string(&mut self) -> String {
         let length = self.i16().max(0) as usize;
         self.at += length;
         String::from_utf8_lossy(&self.bytes[self.at - length..self.at]).into_owned()
     }
 
-    /// Where they stand in the buffer.
+    /// Reads a byte field and returns its range in the buffer.
     fn bytes(&mut self) -> Range<usize> {
         let length = self.i32().max(0) as usize;
         self.at += length;
@@ -450,7 +450,7 @@ impl Request<'_> {
     }
 }
 
-/// Answers that wait to be sent, in memory that is kept and never cleared.
+/// Unsent responses, in a buffer that is reused without zeroing.
 #[derive(Default)]
 struct Answers {
     memory: Vec<u8>,

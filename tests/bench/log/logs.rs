@@ -1,6 +1,6 @@
-//! Logs to measure with: their batches, and those that are made once and then only read.
+//! Builds the batches and logs for the benchmarks. Read-only logs are built once and reused.
 //!
-//! The record at offset n has the time [`EPOCH_MS`] + n, so that what a look-up by time has to find is known.
+//! The record at offset n has the timestamp [`EPOCH_MS`] + n, so the result of a timestamp lookup is known.
 
 use std::error::Error;
 use std::io::IoSlice;
@@ -12,7 +12,7 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use storage::disk::OpenMode;
 use storage::{AppendAs, Disk, File, GuardedDisk, LogOptions, Origin, PartitionLog, RealDisk, Start};
 
-/// As the broker uses it.
+/// The log type that the broker uses.
 pub(crate) type Log = PartitionLog<GuardedDisk<RealDisk>>;
 pub(crate) type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -25,12 +25,12 @@ const VALUE: [u8; 100] = [b'.'; 100];
 /// How many logs are opened at once.
 pub(crate) const OPENED_LOGS: u64 = 1000;
 const KEYS: u64 = 100_000;
-/// Into so many segments a log is cut that is to be compacted.
+/// The number of segments in the log to compact.
 const COMPACTED_SEGMENTS: u64 = 4;
-/// A log that was made whole has a file beside it that ends so and says how large it was to be and where it ends.
+/// The extension of the marker file for a completed log. It holds the target size and the end offset.
 const MADE: &str = "made";
 
-/// What a batch is made of: records of 100 bytes, up to so many bytes together, or one alone.
+/// The layout of a batch: a single 100-byte record, or as many as fit in a size limit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Shape {
     pub(crate) name: &'static str,
@@ -67,13 +67,13 @@ impl Shape {
     }
 }
 
-/// A log that was closed in good order.
-pub(crate) struct Made {
+/// A cleanly closed log.
+pub(crate) struct PreparedLog {
     path: PathBuf,
     end: Offset,
 }
 
-impl Made {
+impl PreparedLog {
     fn clean(&self) -> Start {
         Start {
             clean: true,
@@ -83,7 +83,7 @@ impl Made {
     }
 }
 
-/// Numbers without an order to be seen in them, the same in each run.
+/// A deterministic pseudorandom sequence.
 pub(crate) struct Numbers(u64);
 
 impl Numbers {
@@ -100,19 +100,19 @@ impl Numbers {
     }
 }
 
-/// Where the logs are, and how large those are that are read.
-pub(crate) struct Place {
+/// The directory and size of the benchmark logs.
+pub(crate) struct LogFixtures {
     directory: PathBuf,
     pub(crate) log_bytes: u64,
-    /// Whether page cache is provided for what is to be written. Not where the program is looked at by a profiler.
+    /// Whether to pre-fault page cache before writing. Disabled when profiling.
     provides: bool,
     disk: GuardedDisk<RealDisk>,
 }
 
-impl Place {
+impl LogFixtures {
     pub(crate) fn new(directory: PathBuf, log_bytes: u64, provides: bool) -> Self {
         let disk = GuardedDisk::new(RealDisk, &directory);
-        Place {
+        LogFixtures {
             directory,
             log_bytes,
             provides,
@@ -133,8 +133,8 @@ impl Place {
         self.open(&self.work(), LogOptions::default(), Start::default())
     }
 
-    /// Sees to it that there are so many bytes of page cache: pages that were given back to the machine's host and are
-    /// faulted in anew would be the costliest part of a write.
+    /// Pre-faults `bytes` of page cache. Otherwise, faulting in pages that were returned to the hypervisor would
+    /// dominate the cost of a write.
     fn provide(&self, bytes: u64) -> Outcome<()> {
         let path = self.directory.join("ballast");
         let file = self.disk.open(&path, OpenMode::Replace)?;
@@ -161,19 +161,18 @@ impl Place {
         Ok(log)
     }
 
-    /// Opens a log that was closed in good order.
-    pub(crate) fn open_clean(&self, made: &Made) -> Outcome<Log> {
+    /// Opens a cleanly closed log.
+    pub(crate) fn open_clean(&self, made: &PreparedLog) -> Outcome<Log> {
         self.open(&made.path, LogOptions::default(), made.clean())
     }
 
-    /// Opens it as after a crash before anything was known to be durable; who does is to close it, so that it is in good
-    /// order again.
-    pub(crate) fn recover(&self, made: &Made) -> Outcome<Log> {
+    /// Opens a log with full recovery. The caller must close it cleanly.
+    pub(crate) fn recover(&self, made: &PreparedLog) -> Outcome<Log> {
         self.open(&made.path, LogOptions::default(), Start::default())
     }
 
     /// A log of `log_bytes` in such batches.
-    pub(crate) fn filled(&self, shape: Shape) -> Outcome<Made> {
+    pub(crate) fn filled(&self, shape: Shape) -> Outcome<PreparedLog> {
         self.made(&format!("{}-0", shape.name), |path| {
             let mut log = self.open(path, LogOptions::default(), Start::default())?;
             fill(&mut log, shape, self.log_bytes, || None)?;
@@ -182,7 +181,7 @@ impl Place {
     }
 
     /// A log of `log_bytes` that has most of its keys many times, all of it in segments that may be compacted.
-    fn keyed(&self) -> Outcome<Made> {
+    fn keyed(&self) -> Outcome<PreparedLog> {
         self.made("keyed-0", |path| {
             let mut log = self.open(path, self.compacted(), Start::default())?;
             let mut numbers = Numbers::new();
@@ -194,7 +193,7 @@ impl Place {
         })
     }
 
-    /// A copy of that, open; segments' logs are linked, as compaction writes into none that is there.
+    /// Opens a copy of the keyed log. Segment files are hard-linked, because compaction never modifies them.
     pub(crate) fn to_compact(&self) -> Outcome<Log> {
         let (from, to) = (self.keyed()?, self.work());
         remove(&to)?;
@@ -220,8 +219,8 @@ impl Place {
         }
     }
 
-    /// Logs of a batch each.
-    pub(crate) fn many(&self) -> Outcome<Vec<Made>> {
+    /// Builds logs with one batch each.
+    pub(crate) fn many(&self) -> Outcome<Vec<PreparedLog>> {
         let paths: Vec<PathBuf> = (0..OPENED_LOGS)
             .map(|number| self.directory.join(format!("many-{number}")))
             .collect();
@@ -234,23 +233,26 @@ impl Place {
             }
             Ok(end)
         })?;
-        Ok(paths.into_iter().map(|path| Made { path, end: made.end }).collect())
+        Ok(paths
+            .into_iter()
+            .map(|path| PreparedLog { path, end: made.end })
+            .collect())
     }
 
-    /// Makes a log, unless that was done before; `make` tells where it ends.
-    fn made(&self, name: &str, make: impl FnOnce(&Path) -> Outcome<Offset>) -> Outcome<Made> {
+    /// Builds a log unless it exists. `make` returns its end offset.
+    fn made(&self, name: &str, make: impl FnOnce(&Path) -> Outcome<Offset>) -> Outcome<PreparedLog> {
         let path = self.directory.join(name);
         let sign = self.directory.join(format!("{name}.{MADE}"));
         if let Some(end) = std::fs::read_to_string(&sign).ok().and_then(|text| self.end_in(&text)) {
-            return Ok(Made { path, end });
+            return Ok(PreparedLog { path, end });
         }
         remove(&path)?;
         let end = make(&path)?;
         std::fs::write(sign, format!("{} {end}", self.log_bytes))?;
-        Ok(Made { path, end })
+        Ok(PreparedLog { path, end })
     }
 
-    /// What the sign of a log of this size says; `None` for one of another size.
+    /// Reads the end offset from a marker. Returns `None` if the log has another size.
     fn end_in(&self, sign: &str) -> Option<Offset> {
         let (bytes, end) = sign.split_once(' ')?;
         (bytes == self.log_bytes.to_string()).then_some(Offset::new(end.parse().ok()?))
@@ -261,7 +263,7 @@ fn fill(log: &mut Log, shape: Shape, bytes: u64, mut key: impl FnMut() -> Option
     let mut written = 0;
     while written < bytes {
         let batch = shape.batch(log.log_end_offset().get(), &mut key)?;
-        // The clock goes along with the records, as it does for a producer.
+        // The clock advances with the record timestamps, as it does for a producer.
         let now = Timestamp::from_millis(EPOCH_MS + log.log_end_offset().get());
         written += log.append(&batch, ROLE, now)?.size_bytes as u64;
     }

@@ -1,11 +1,11 @@
-//! What one partition's log costs by itself: no broker, no socket, one thread, the machine's disk.
+//! Benchmarks one partition log on the local disk, with one thread and no broker or socket.
 //!
-//! `log-bench --directory DIR [--once NAME] [--quick] [--json]` runs all benches, or one, and prints a line for each:
-//! bytes and calls a second, and the CPU time of the process, user and system, for a GiB and for a call.
+//! `log-bench --directory DIR [--once NAME] [--quick] [--json]` runs one benchmark or all. It prints bytes and calls
+//! per second, and user plus system CPU time per GiB and per call.
 //!
-//! - Logs that are only read are made once in DIR and left there. So a second run with `--once` does little else, and can
-//!   be run under perf or valgrind.
-//! - Each bench checks what it got: a log that answers wrongly ends the program.
+//! - Read-only logs are built once and kept in DIR. A second run with `--once` needs little setup, which suits perf and
+//!   valgrind.
+//! - Each benchmark verifies its results. A wrong result ends the program.
 #![allow(clippy::print_stdout, reason = "it prints what it measured")]
 #![allow(
     clippy::disallowed_methods,
@@ -20,12 +20,12 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use benches::{BENCHES, Work};
-use logs::Place;
+use logs::LogFixtures;
 
 const USAGE: &str = "usage: log-bench --directory DIR [--once NAME] [--quick] [--json]";
 const GIB: u64 = 1 << 30;
 const MIB: f64 = (1 << 20) as f64;
-/// Of a full run's data and calls, a quick one takes so little: to try the program, not to quote.
+/// A quick run divides data and calls by this factor. Use it for testing, not for published figures.
 const QUICK_DIVISOR: u64 = 16;
 
 struct Arguments {
@@ -39,7 +39,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let arguments = arguments()?;
     std::fs::create_dir_all(&arguments.directory)?;
     let divisor = if arguments.quick { QUICK_DIVISOR } else { 1 };
-    let place = Place::new(arguments.directory, GIB / divisor, arguments.once.is_none());
+    let fixtures = LogFixtures::new(arguments.directory, GIB / divisor, arguments.once.is_none());
     let wanted: Vec<_> = BENCHES
         .iter()
         .filter(|bench| arguments.once.as_ref().is_none_or(|name| name == bench.name))
@@ -50,7 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     for bench in wanted {
         let mut clock = Clock::default();
-        let work = (bench.run)(&place, divisor, &mut clock)?;
+        let work = (bench.run)(&fixtures, divisor, &mut clock)?;
         println!("{}", clock.line(bench.name, work, arguments.json));
     }
     Ok(())
@@ -76,7 +76,7 @@ fn arguments() -> Result<Arguments, String> {
     })
 }
 
-/// The time of the part that is measured; what comes before and after is not in it.
+/// Times the measured section, excluding setup and cleanup.
 #[derive(Default)]
 struct Clock {
     wall_seconds: f64,
@@ -113,8 +113,8 @@ impl Clock {
     }
 }
 
-/// The time that this thread, the only one, has been on a processor: what the kernel keeps of it in nanoseconds. Read as a
-/// file, because older valgrinds end a program that looks for the kernel's clocks by itself.
+/// The CPU time of the only thread, from the kernel's nanosecond counter. It is read from a file, because older
+/// valgrind versions abort programs that look up the kernel's clocks directly.
 fn cpu_seconds() -> f64 {
     // Brings the kernel's count up to date.
     std::thread::yield_now();

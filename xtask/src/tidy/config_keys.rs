@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use metadata::config_keys::{Scope, Standing, all};
+use metadata::config_keys::{KeySupport, Scope, all};
 
 use crate::root;
 
@@ -33,7 +33,7 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
         }
         .push_str(code);
     }
-    let in_effect = |scope| all(scope).filter(|key| key.standing == Standing::InEffect);
+    let in_effect = |scope| all(scope).filter(|key| key.support == KeySupport::InEffect);
     let is_topic_default = |name| {
         in_effect(Scope::Topic)
             .flat_map(|key| key.synonyms)

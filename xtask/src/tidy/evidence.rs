@@ -1,8 +1,7 @@
-//! The tests that `docs/compatibility.md` names as evidence are there.
+//! Checks that the tests named in `docs/compatibility.md` exist.
 //!
-//! The last cell of each row of the section's tables holds files and, behind each, names of tests in it, all in backticks:
-//! `` `server/a/tests/b.rs` `one_test`, `another` ``. A row without a test is a finding, too. A name that ends with `_` is the
-//! beginning of names that a suite puts together.
+//! The last cell of each table row lists files, each followed by test names, all in backticks. A row without a test is
+//! reported. A name that ends with `_` is a prefix of generated test names.
 
 use std::path::Path;
 
@@ -59,8 +58,7 @@ fn check_cell(cell: &str, read: impl Fn(&str) -> Option<String>) -> impl Iterato
     findings.into_iter()
 }
 
-/// Whether a test of that name is there: a function of Rust's or Python's, a name in a macro that makes tests, or a string that a
-/// suite calls its case.
+/// Whether `text` defines the test as a Rust or Python function, a macro entry or a quoted case name.
 fn defines(text: &str, name: &str) -> bool {
     if name.ends_with('_') {
         return text.contains(&format!("\"{name}")) || text.contains(&format!("`{name}"));

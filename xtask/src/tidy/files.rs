@@ -1,4 +1,4 @@
-//! Heads, names and sizes of files, and words that have no place in them.
+//! Checks module comments, file names, file sizes and forbidden words.
 
 use std::path::Path;
 
@@ -6,13 +6,13 @@ use anyhow::Context;
 
 use crate::root;
 
-/// Lines of code, tests and comments not counted, past which a file must be split.
+/// The maximum lines of code per file, excluding tests and comments.
 const CODE_LINES_MAX: usize = 1000;
 
-/// Files larger than this are data, not text of ours.
+/// Larger files are treated as data and skipped.
 const TEXT_BYTES_MAX: u64 = 2 << 20;
 
-/// Names that say nothing about what is inside.
+/// File names that are too generic.
 const CATCH_ALL_NAMES: &[&str] = &[
     "mod.rs",
     "utils.rs",
@@ -25,17 +25,17 @@ const CATCH_ALL_NAMES: &[&str] = &[
     "types.rs",
 ];
 
-/// Paths of one machine, unfinished code and private talk. Written in two halves so that this file passes.
+/// Forbidden strings with their reasons. Each is split in two so that this file passes the check.
 const UNWANTED: &[(&str, &str)] = &[
-    (concat!("/wo", "rk/"), "a path of one machine"),
-    (concat!("/ho", "me/"), "a path of one machine"),
-    (concat!("/ro", "ot/"), "a path of one machine"),
-    (concat!("sub", "agent"), "the project speaks of itself alone"),
-    (concat!("dbg", "!("), "left over from a search for a bug"),
-    (concat!("unimple", "mented!("), "a part that is not built is absent"),
+    (concat!("/wo", "rk/"), "machine-specific path"),
+    (concat!("/ho", "me/"), "machine-specific path"),
+    (concat!("/ro", "ot/"), "machine-specific path"),
+    (concat!("sub", "agent"), "reference to tooling outside the project"),
+    (concat!("dbg", "!("), "leftover debugging code"),
+    (concat!("unimple", "mented!("), "unfinished code"),
 ];
 
-/// Endings of files that hold text of ours.
+/// The extensions of the checked text files.
 const TEXT_ENDINGS: &[&str] = &[
     "rs", "md", "toml", "py", "js", "mjs", "go", "java", "sh", "yaml", "yml", "json", "xml", "wit", "",
 ];
@@ -77,11 +77,13 @@ fn unwanted_words(name: &str, text: &str) -> Vec<String> {
 fn check_rust(name: &str, text: &str) -> Vec<String> {
     let mut findings = Vec::new();
     if !text.starts_with("//!") {
-        findings.push(format!("{name}: does not begin with //! and what this room is for"));
+        findings.push(format!(
+            "{name}: does not begin with a //! comment that describes the module"
+        ));
     }
     let file_name = name.rsplit('/').next().unwrap_or(name);
     if CATCH_ALL_NAMES.contains(&file_name) {
-        findings.push(format!("{name}: this name says nothing about what is inside"));
+        findings.push(format!("{name}: the file name is too generic"));
     }
     let lines = code_lines(name, text);
     if lines > CODE_LINES_MAX {
@@ -90,7 +92,7 @@ fn check_rust(name: &str, text: &str) -> Vec<String> {
     findings
 }
 
-/// Lines that are neither empty nor comment, up to the tests at the end; nothing where the whole file is tests.
+/// Counts code lines, excluding blanks, comments and tests.
 fn code_lines(name: &str, text: &str) -> usize {
     if name.ends_with("/tests.rs") || name.contains("/tests/") {
         return 0;
@@ -121,7 +123,7 @@ mod tests {
         let found = check_rust("server/a/src/b.rs", "use std::fmt;\n");
         assert_eq!(
             found,
-            ["server/a/src/b.rs: does not begin with //! and what this room is for"]
+            ["server/a/src/b.rs: does not begin with a //! comment that describes the module"]
         );
     }
 
@@ -149,7 +151,7 @@ mod tests {
         let text = format!("one\ncd {}x\n", UNWANTED[0].0);
         assert_eq!(
             unwanted_words("a.md", &text),
-            [format!("a.md:2: {}: a path of one machine", UNWANTED[0].0)]
+            [format!("a.md:2: {}: machine-specific path", UNWANTED[0].0)]
         );
     }
 }

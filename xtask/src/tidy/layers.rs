@@ -1,7 +1,7 @@
-//! Which crate may use which.
+//! Checks the dependencies between crates.
 //!
-//! The table is the layering of ARCHITECTURE.md, bottom up; the manifests are held to it. A test may use every crate that
-//! stands above its own in the table, that is, every lower one.
+//! The table lists the layers of ARCHITECTURE.md from the bottom up, and the manifests must follow it. Tests may use
+//! any crate listed before their own.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -83,10 +83,10 @@ const LAYERS: &[Layer] = &[
     },
 ];
 
-/// Libraries that bring a clock, a socket, a thread or chance.
+/// Libraries that introduce clocks, sockets, threads or randomness.
 const NOT_DETERMINISTIC: &[&str] = &["tokio", "socket2", "getrandom", "rand", "futures", "reqwest", "axum"];
 
-/// What a deterministic crate's clippy.toml must forbid.
+/// The items that a deterministic crate's clippy.toml must disallow.
 const FORBIDDEN_THERE: &[&str] = &[
     "std::time::Instant::now",
     "std::time::SystemTime::now",
@@ -143,12 +143,14 @@ fn compare(crates: &BTreeMap<String, Vec<Dependency>>) -> Vec<String> {
     findings
 }
 
-/// Workspace lints everywhere, and in deterministic crates the clippy.toml that keeps them so.
+/// Checks that the crate inherits the workspace lints and, if deterministic, has the required clippy.toml.
 fn check_lints(folder: &Path, name: &str) -> Vec<String> {
     let mut findings = Vec::new();
     let manifest = std::fs::read_to_string(folder.join("Cargo.toml")).unwrap_or_default();
     if !manifest.contains("[lints]\nworkspace = true") {
-        findings.push(format!("server/{name}/Cargo.toml: does not take the workspace's lints"));
+        findings.push(format!(
+            "server/{name}/Cargo.toml: does not inherit the workspace lints"
+        ));
     }
     if LAYERS.iter().any(|layer| layer.name == name && layer.deterministic) {
         let lints = std::fs::read_to_string(folder.join("clippy.toml")).unwrap_or_default();
@@ -175,7 +177,7 @@ fn crates(root: &Path) -> anyhow::Result<BTreeMap<String, Vec<Dependency>>> {
         "cargo metadata: {}",
         String::from_utf8_lossy(&output.stderr)
     );
-    parse(&serde_json::from_slice(&output.stdout).context("read what cargo metadata says")?)
+    parse(&serde_json::from_slice(&output.stdout).context("parse the output of cargo metadata")?)
 }
 
 fn parse(metadata: &Value) -> anyhow::Result<BTreeMap<String, Vec<Dependency>>> {

@@ -1,4 +1,4 @@
-//! Count, minimum and average of a number field in windows: for flights the delay, for stocks the price.
+//! Count, minimum and average of a numeric field per window, such as a flight delay or stock price.
 //!
 //! Rows are grouped by their key, or by the field `key_field`. Event time is the record's timestamp, or the field
 //! `time_field`: milliseconds since 1970, or text such as `2001-01-14T21:55:00+01:00`.
@@ -23,13 +23,14 @@ struct Statistics {
 
 impl Plugin for DelayStatistics {
     fn describe() -> Descriptor {
-        let doc = "Count, minimum and average of a number field of JSON values in windows.";
+        let doc = "Count, minimum and average of a numeric JSON field per window.";
         Descriptor::new("delay-statistics", "0.1.0", doc)
-            .optional("value_field", "The number that is looked at.", Some("delay"))
-            .optional("key_field", "Group by this field, not by the record's key.", None)
+            .optional("value_field", "The numeric field to aggregate.", Some("delay"))
+            .optional("key_field", "Group by this field instead of the record key.", None)
             .optional(
                 "time_field",
-                "Take event time from this field: milliseconds since 1970 or a date and time; without it, from the record.",
+                "The field that holds the event time, as milliseconds since 1970 or a date and time. Defaults to the \
+                 record timestamp.",
                 None,
             )
     }
@@ -56,7 +57,7 @@ impl Keying for DelayStatistics {
             });
         }
         let Value::Object(value) = parse(row)? else {
-            return Err("the value is no JSON object".into());
+            return Err("the value is not a JSON object".into());
         };
         let key = match &self.key_field {
             None => Key::Kept,
@@ -88,7 +89,7 @@ impl WindowAggregator for DelayStatistics {
     fn read(&self, row: &Row<'_>) -> Result<f64, String> {
         let value = parse(row)?;
         let number = value.get(&self.value_field).and_then(Value::as_f64);
-        number.ok_or_else(|| format!("field {:?} is no number", self.value_field))
+        number.ok_or_else(|| format!("field {:?} is not a number", self.value_field))
     }
 
     fn begin(&self) -> Statistics {
@@ -141,7 +142,7 @@ impl WindowAggregator for DelayStatistics {
 
 fn parse(row: &Row<'_>) -> Result<Value, String> {
     let value = row.value().ok_or("the value is null")?;
-    serde_json::from_slice(value).map_err(|error| format!("the value is no JSON: {error}"))
+    serde_json::from_slice(value).map_err(|error| format!("the value is not valid JSON: {error}"))
 }
 
 /// JSON has no infinities: they are shown as null.

@@ -1,12 +1,12 @@
-//! JSON outside, MessagePack inside: records are smaller, and who reads by HTTP sees JSON all the same.
+//! Stores JSON as MessagePack. Records are smaller, and HTTP clients still read JSON.
 //!
-//! Whole numbers of 64 bits are exact in both directions; fields keep their order.
+//! 64-bit integers and field order are preserved in both directions.
 
 use millstream_sdk::{Datum, Descriptor, Part, Plugin, Serde, serde};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Deepest nesting that is read; JSON's reader has the same limit.
+/// Maximum nesting depth, the same as the JSON parser's.
 const DEPTH_MAX: usize = 127;
 
 struct JsonBinary;
@@ -16,7 +16,7 @@ impl Plugin for JsonBinary {
         Descriptor::new(
             "json-binary-serde",
             "0.1.0",
-            "Stores JSON as MessagePack and shows it as JSON.",
+            "Stores JSON as MessagePack and decodes it back to JSON.",
         )
     }
 
@@ -28,9 +28,9 @@ impl Plugin for JsonBinary {
 impl Serde for JsonBinary {
     fn encode(&mut self, _topic: &str, _part: Part, item: &Datum) -> Result<Vec<u8>, String> {
         let Datum::Json(text) = item else {
-            return Err("this topic takes JSON".into());
+            return Err("this topic accepts only JSON".into());
         };
-        let value: Value = serde_json::from_str(text).map_err(|error| format!("no JSON: {error}"))?;
+        let value: Value = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
         rmp_serde::to_vec(&value).map_err(|error| error.to_string())
     }
 
@@ -39,7 +39,7 @@ impl Serde for JsonBinary {
         let mut reader = rmp_serde::Deserializer::new(&mut rest);
         reader.set_max_depth(DEPTH_MAX);
         let value: Value =
-            Value::deserialize(&mut reader).map_err(|error| format!("no MessagePack that JSON can show: {error}"))?;
+            Value::deserialize(&mut reader).map_err(|error| format!("cannot convert MessagePack to JSON: {error}"))?;
         drop(reader);
         if rest.is_empty() {
             Ok(Datum::Json(value.to_string()))

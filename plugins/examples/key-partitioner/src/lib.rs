@@ -1,5 +1,7 @@
-//! Equal keys share a partition, the same one that Kafka's clients choose (murmur2). With the setting `separator`, only
-//! the part of the key before it counts, so that `customer-7:order-1` and `customer-7:order-2` stay together.
+//! Partitions by key with murmur2, as Kafka's clients do.
+//!
+//! If `separator` is set, only the part of the key before it is hashed. This keeps `customer-7:order-1` and
+//! `customer-7:order-2` in one partition.
 
 use millstream_sdk::{Descriptor, Partitioner, Plugin, Row, Topic, host, partitioner};
 
@@ -12,11 +14,11 @@ impl Plugin for KeyPartitioner {
         Descriptor::new(
             "key-partitioner",
             "0.1.0",
-            "Equal keys share a partition, as with Kafka's clients.",
+            "Partitions records by key hash, as Kafka's clients do.",
         )
         .optional(
             "separator",
-            "Only the part of the key before the first occurrence of this text counts.",
+            "Hash only the part of the key before the first occurrence of this string.",
             None,
         )
     }

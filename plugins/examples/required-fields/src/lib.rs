@@ -1,4 +1,4 @@
-//! Refuses records whose value is no JSON object with certain fields; the producer is told which field is missing.
+//! Rejects records whose value is not a JSON object with the required fields. The error names the missing field.
 
 use millstream_sdk::{Descriptor, Plugin, Row, Validator, host, validator};
 use serde_json::{Map, Value};
@@ -9,8 +9,8 @@ struct RequiredFields {
 
 impl Plugin for RequiredFields {
     fn describe() -> Descriptor {
-        let doc = "Refuses records whose value is no JSON object with certain fields.";
-        Descriptor::new("required-fields", "0.1.0", doc).required("fields", "Names, separated by commas.")
+        let doc = "Rejects records whose value is not a JSON object with the required fields.";
+        Descriptor::new("required-fields", "0.1.0", doc).required("fields", "Comma-separated field names.")
     }
 
     fn start() -> Result<Self, String> {
@@ -27,7 +27,7 @@ impl Validator for RequiredFields {
     fn validate(&mut self, _topic: &str, row: &Row<'_>) -> Result<(), String> {
         let Some(value) = row.value() else { return Ok(()) };
         let value: Map<String, Value> =
-            serde_json::from_slice(value).map_err(|error| format!("the value is no JSON object: {error}"))?;
+            serde_json::from_slice(value).map_err(|error| format!("the value is not a JSON object: {error}"))?;
         match self.fields.iter().find(|name| !value.contains_key(*name)) {
             None => Ok(()),
             Some(name) => Err(format!("the field {name:?} is missing")),

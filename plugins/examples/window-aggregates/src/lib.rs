@@ -1,7 +1,7 @@
-//! The usual aggregates over JSON values in windows: count, sum, min, max, list, stats.
+//! Common window aggregates over JSON values: count, sum, min, max, list and stats.
 //!
-//! Settings: `aggregate` names one; `value_field` aggregates a field of the value, not the value itself; `rekey_field`
-//! groups by a field, not by the record's key. The accumulator is the result, as JSON.
+//! `aggregate` selects the function. `value_field` aggregates one field instead of the whole value. `rekey_field`
+//! groups by a field instead of the record key. The accumulator is the result as JSON.
 
 mod numbers;
 
@@ -46,7 +46,7 @@ impl Plugin for WindowAggregates {
             Some("stats") => Aggregate::Stats,
             Some(other) => {
                 return Err(format!(
-                    "aggregate is {other:?}, not count, sum, min, max, list or stats"
+                    "aggregate is {other:?}; expected count, sum, min, max, list or stats"
                 ));
             }
             None => return Err("the setting aggregate is missing".into()),
@@ -72,7 +72,7 @@ impl Keying for WindowAggregates {
                 Some(Value::String(text)) => Key::Is(text.into_bytes()),
                 Some(other) => Key::Is(other.to_string().into_bytes()),
             },
-            Some(_) => return Err("the value is no JSON object".into()),
+            Some(_) => return Err("the value is not a JSON object".into()),
         };
         Ok(Assigned { key, timestamp: None })
     }
@@ -94,7 +94,7 @@ impl WindowAggregator for WindowAggregates {
         }
         match (self.aggregate, &value) {
             (Aggregate::List, _) | (_, Value::Number(_)) => Ok(value),
-            _ => Err("the value is no number".into()),
+            _ => Err("the value is not a number".into()),
         }
     }
 
@@ -155,7 +155,7 @@ impl WindowAggregator for WindowAggregates {
 }
 
 fn parse(value: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(value).map_err(|error| format!("the value is no JSON: {error}"))
+    serde_json::from_slice(value).map_err(|error| format!("the value is not valid JSON: {error}"))
 }
 
 keyed_aggregator!(WindowAggregates);

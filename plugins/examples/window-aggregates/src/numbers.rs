@@ -1,4 +1,4 @@
-//! Sums and comparisons of JSON numbers: whole numbers stay whole as long as they fit into 64 bits.
+//! Adds and compares JSON numbers. Integers stay integers while they fit in 64 bits.
 
 use serde_json::{Number, Value};
 
@@ -9,7 +9,7 @@ pub(crate) fn add(left: &Value, right: &Value) -> Value {
         return Value::from(sum);
     }
     let sum = Number::from_f64(float(left) + float(right));
-    Value::Number(sum.expect("a sum that JSON can show"))
+    Value::Number(sum.expect("the sum is finite"))
 }
 
 pub(crate) fn smaller(left: Value, right: Value) -> Value {

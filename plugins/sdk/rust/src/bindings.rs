@@ -1,4 +1,4 @@
-//! The interface as the generator writes it, for plugins that want more than the traits of this crate give.
+//! Generated WIT bindings, for plugins that need more than this crate's traits.
 
 wit_bindgen::generate!({
     path: "../../../wit",

@@ -1,15 +1,15 @@
-//! What the macros of this crate expand to; not for hands.
+//! Support code for this crate's macros. Do not use it directly.
 
 pub use crate::plugin::Adapter;
 
-/// The worlds, as a component carries them.
+/// The encoded worlds that components embed.
 pub const PARTITIONER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/partitioner"));
 pub const SERDE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/serde"));
 pub const VALIDATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/validator"));
 pub const WINDOW_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/window-aggregator"));
 pub const KEYED_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/keyed-aggregator"));
 
-/// Exports the interfaces of one world, implemented by `$implementor`, and says which world that is.
+/// Exports `$implementor`'s implementation of a world and embeds the world's type.
 #[macro_export]
 #[doc(hidden)]
 macro_rules! __world {

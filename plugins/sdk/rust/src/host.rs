@@ -1,34 +1,34 @@
-//! What a plugin may ask of its host.
+//! Host functions available to plugins.
 
 use crate::bindings::millstream::plugin::{context, log, metrics};
 
-/// The deployment's setting of this name.
+/// Returns a value from the deployment's configuration.
 #[must_use]
 pub fn config(name: &str) -> Option<String> {
     context::config(name)
 }
 
-/// The time of day, in milliseconds since 1970. What is computed from it is not the same when it is computed again.
+/// Wall-clock time in milliseconds since the Unix epoch. Results that depend on it change when rows are reprocessed.
 #[must_use]
 pub fn now() -> i64 {
     context::now()
 }
 
-/// For a random generator: the same for the same rows of the same task.
+/// A random seed that is the same for the same task and rows.
 #[must_use]
 pub fn seed() -> u64 {
     context::seed()
 }
 
-/// How urgent a message is. The latest error of a call that traps is shown as its reason.
+/// Log severity. If a call traps, its last error message is reported as the reason.
 pub use log::Level;
 
-/// Logs a message; only so many bytes a second are kept.
+/// Logs a message. The host limits the bytes logged per second.
 pub fn log(level: Level, message: &str) {
     log::log(level, message, &[]);
 }
 
-/// From now on a panic logs its text before it ends the instance. Plugins that use the traits of this crate do it anyway.
+/// Installs a hook that logs panic messages. Plugins that use this crate's traits get it automatically.
 pub fn report_panics() {
     std::panic::set_hook(Box::new(|info| log(Level::Error, &info.to_string())));
 }

@@ -1,4 +1,4 @@
-//! Another key, another time: what a windowed plugin may say of each row before windows are assigned.
+//! Lets a window aggregator set each row's key and event time before windows are assigned.
 
 use crate::bindings::exports::millstream::plugin::keying;
 use crate::bindings::millstream::plugin::types::{Batch, Rejection};
@@ -8,10 +8,10 @@ use crate::rows::{Row, Rows, append};
 /// The key that a row is grouped by.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub enum Key {
-    /// Its own.
+    /// Use the record's key.
     #[default]
     Kept,
-    /// None: the row falls into no window.
+    /// No key. The row is not added to any window.
     Nothing,
     Is(Vec<u8>),
 }
@@ -25,7 +25,7 @@ pub struct Assigned {
 
 pub trait Keying: Plugin {
     /// # Errors
-    /// Why the row is refused; it goes to the dead-letter topic with this text.
+    /// The reason for rejecting the row. It is sent to the dead-letter topic with the row.
     fn assign(&mut self, row: &Row<'_>) -> Result<Assigned, String>;
 }
 
@@ -35,7 +35,7 @@ impl<P: Keying> keying::Guest for Adapter<P> {
     }
 }
 
-/// Columns in which nothing changes are left out.
+/// Omits unchanged columns.
 fn assign<P: Keying>(plugin: &mut P, rows: &Rows) -> keying::Keys {
     let mut keys = keying::Keys {
         spans: Vec::new(),

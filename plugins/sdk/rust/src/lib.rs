@@ -1,18 +1,17 @@
-//! Plugins for Millstream in Rust.
+//! The Rust SDK for Millstream plugins.
 //!
-//! A plugin is a type that implements [`Plugin`] (what it is called, how it starts) and the trait of its kind, and one
-//! macro that makes the library a component of that kind:
+//! A plugin implements [`Plugin`] and the trait for its kind, then exports itself with the matching macro:
 //!
-//! | kind | trait | macro |
+//! | Purpose | Trait | Macro |
 //! |---|---|---|
-//! | chooses partitions | [`Partitioner`] | [`partitioner!`] |
-//! | JSON to bytes and back | [`Serde`] | [`serde!`] |
-//! | refuses records at produce | [`Validator`] | [`validator!`] |
-//! | folds rows into windows | [`WindowAggregator`] | [`window_aggregator!`] |
-//! | the same, with its own keys or event times | and [`Keying`] | [`keyed_aggregator!`] |
+//! | Choose partitions | [`Partitioner`] | [`partitioner!`] |
+//! | Convert between JSON and bytes | [`Serde`] | [`serde!`] |
+//! | Reject records on produce | [`Validator`] | [`validator!`] |
+//! | Aggregate rows in windows | [`WindowAggregator`] | [`window_aggregator!`] |
+//! | Aggregate with custom keys or event times | [`WindowAggregator`] and [`Keying`] | [`keyed_aggregator!`] |
 //!
-//! Rows come in batches and the interface moves them as columns; here they look like rows. One instance serves one task
-//! and is used by one thread. It may be replaced between any two calls: what must not be lost belongs into accumulators.
+//! The host passes columnar batches, which the SDK presents as rows. An instance serves one task on one thread. It can
+//! be replaced between any two calls, so keep durable state in accumulators.
 
 pub mod bindings;
 pub mod calendar;

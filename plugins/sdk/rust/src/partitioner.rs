@@ -5,7 +5,7 @@ use crate::bindings::millstream::plugin::types::Batch;
 use crate::plugin::{Adapter, Plugin, with};
 use crate::rows::{Row, Rows};
 
-/// The topic that rows are for.
+/// The destination topic.
 pub struct Topic {
     pub name: String,
     pub partitions: u32,
@@ -35,7 +35,7 @@ impl<P: Partitioner> partitioning::Guest for Adapter<P> {
     }
 }
 
-/// Makes the library a component of the world `partitioner`.
+/// Exports the plugin as a component of the `partitioner` world.
 #[macro_export]
 macro_rules! partitioner {
     ($plugin:ty) => {

@@ -1,4 +1,4 @@
-//! What every plugin has: a description, a start, and one instance that lives between calls.
+//! The descriptor, startup and instance state common to all plugins.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -10,13 +10,13 @@ use crate::host;
 
 /// A plugin of any kind.
 pub trait Plugin: Sized + 'static {
-    /// Shown to who deploys the plugin. Nothing of the host may be used here.
+    /// Describes the plugin to users. Must not call host functions.
     fn describe() -> Descriptor;
 
-    /// Reads the configuration ([`host::config`]) and makes the instance.
+    /// Reads the configuration ([`host::config`]) and creates the instance.
     ///
     /// # Errors
-    /// If the configuration cannot be used; the text is shown to who deployed the plugin.
+    /// If the configuration is invalid. The message is shown to the user.
     fn start() -> Result<Self, String>;
 }
 
@@ -40,13 +40,13 @@ impl Descriptor {
         }
     }
 
-    /// A setting that must be given.
+    /// Adds a required parameter.
     #[must_use]
     pub fn required(self, name: &str, doc: &str) -> Self {
         self.with(name, doc, None, true)
     }
 
-    /// A setting that may be left out; `fallback` says what is then taken.
+    /// Adds an optional parameter. `fallback` documents its default.
     #[must_use]
     pub fn optional(self, name: &str, doc: &str, fallback: Option<&str>) -> Self {
         self.with(name, doc, fallback.map(str::to_owned), false)
@@ -72,7 +72,7 @@ pub struct Parameter {
     pub required: bool,
 }
 
-/// Stands between a plugin and the exports of its world.
+/// Adapts a plugin to the exports of its world.
 pub struct Adapter<P>(PhantomData<P>);
 
 thread_local! {

@@ -1,11 +1,11 @@
-//! Rows as they come: columns over one arena, read a row at a time.
+//! Row access to a columnar batch.
 
 use crate::bindings::millstream::plugin::types::Batch;
 
-/// The length of a span that stands for null.
+/// The span length that represents null.
 pub(crate) const NULL: u32 = u32::MAX;
 
-/// Rows of one partition. The host has checked the columns, so every span lies in the arena.
+/// Rows of one partition. The host has validated that every span is inside the arena.
 pub struct Rows {
     batch: Batch,
 }
@@ -64,7 +64,7 @@ impl<'a> Row<'a> {
         self.batch.partition
     }
 
-    /// Milliseconds since 1970, as the record says.
+    /// The record timestamp in milliseconds since the Unix epoch.
     #[must_use]
     pub fn timestamp(&self) -> i64 {
         self.batch.timestamps[self.index]
@@ -99,7 +99,7 @@ fn bytes<'a>(spans: &[u32], index: usize, arena: &'a [u8]) -> Option<&'a [u8]> {
     (length != NULL).then(|| &arena[position as usize..position as usize + length as usize])
 }
 
-/// Appends to an arena; gives the span.
+/// Appends to an arena and returns the span.
 pub(crate) fn append(arena: &mut Vec<u8>, part: Option<&[u8]>) -> [u32; 2] {
     let Some(part) = part else { return [0, NULL] };
     let position = u32::try_from(arena.len()).expect("a guest's memory has 32 bits");

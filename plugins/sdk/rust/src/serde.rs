@@ -1,16 +1,16 @@
-//! Between a record's bytes and what people and programs read.
+//! Converts keys and values between stored bytes and their readable form.
 
 use crate::bindings::exports::millstream::plugin::coding;
 use crate::plugin::{Adapter, Plugin, with};
 
-/// Which half of a record.
+/// Selects a record's key or value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     Key,
     Value,
 }
 
-/// What a reader or writer of a topic sees.
+/// A decoded key or value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Datum {
     /// JSON text.
@@ -21,14 +21,14 @@ pub enum Datum {
 
 pub trait Serde: Plugin {
     /// # Errors
-    /// A text that says what is wrong with the item.
+    /// The reason the item is invalid.
     fn encode(&mut self, topic: &str, part: Part, item: &Datum) -> Result<Vec<u8>, String>;
 
     /// # Errors
-    /// A text that says what is wrong with the item.
+    /// The reason the item is invalid.
     fn decode(&mut self, topic: &str, part: Part, item: &[u8]) -> Result<Datum, String>;
 
-    /// The JSON schema of what [`Serde::decode`] gives, if there is one.
+    /// The JSON schema of the output of [`Serde::decode`], if there is one.
     fn json_schema(&mut self, _topic: &str, _part: Part) -> Option<String> {
         None
     }
@@ -77,7 +77,7 @@ fn own_part(part: coding::Part) -> Part {
     }
 }
 
-/// Makes the library a component of the world `serde`.
+/// Exports the plugin as a component of the `serde` world.
 #[macro_export]
 macro_rules! serde {
     ($plugin:ty) => {

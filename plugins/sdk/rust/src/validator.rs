@@ -1,4 +1,4 @@
-//! Refuses records before they are appended.
+//! Validates records before they are appended.
 
 use crate::bindings::exports::millstream::plugin::validation;
 use crate::bindings::millstream::plugin::types::{Batch, Rejection};
@@ -7,7 +7,7 @@ use crate::rows::{Row, Rows};
 
 pub trait Validator: Plugin {
     /// # Errors
-    /// Why the row may not enter the topic; its producer gets to see the text.
+    /// The reason for rejecting the row. It is returned to the producer.
     fn validate(&mut self, topic: &str, row: &Row<'_>) -> Result<(), String>;
 }
 
@@ -24,7 +24,7 @@ impl<P: Validator> validation::Guest for Adapter<P> {
     }
 }
 
-/// Makes the library a component of the world `validator`.
+/// Exports the plugin as a component of the `validator` world.
 #[macro_export]
 macro_rules! validator {
     ($plugin:ty) => {

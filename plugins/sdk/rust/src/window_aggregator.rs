@@ -1,7 +1,7 @@
-//! Folds rows into windows.
+//! Aggregates rows in windows.
 //!
-//! The host owns windows, time and accumulators. The plugin says what of a row counts, how it is folded in, and what the
-//! result looks like; how an accumulator is written down is its own business.
+//! The host manages windows, time and accumulators. The plugin extracts a value from each row, folds it into an
+//! accumulator and formats the result. It also defines the accumulator's encoding.
 
 use crate::bindings::exports::millstream::plugin::aggregation;
 use crate::bindings::millstream::plugin::output;
@@ -16,18 +16,18 @@ pub struct Window {
     pub end: i64,
 }
 
-/// Why a window gives a result.
+/// The reason a window emits a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The window closed: this is its only and final result.
     OnTime,
-    /// The window may still change, and its end has not come.
+    /// The window is open and stream time has not reached its end.
     Early,
-    /// The window may still change, though its end has come.
+    /// The window is open although stream time has reached its end.
     Late,
 }
 
-/// One result that is due.
+/// A request to emit one window's result.
 #[derive(Clone, Copy, Debug)]
 pub struct Firing<'a> {
     pub window: Window,
@@ -38,32 +38,32 @@ pub struct Firing<'a> {
 }
 
 pub trait WindowAggregator: Plugin {
-    /// What of a row counts.
+    /// The value extracted from a row.
     type Input;
     type Accumulator;
 
     /// # Errors
-    /// Why the row is refused; it goes to the dead-letter topic with this text.
+    /// The reason for rejecting the row. It is sent to the dead-letter topic with the row.
     fn read(&self, row: &Row<'_>) -> Result<Self::Input, String>;
 
-    /// The accumulator of a window that has seen nothing.
+    /// The accumulator of an empty window.
     fn begin(&self) -> Self::Accumulator;
 
     fn fold(&self, accumulator: &mut Self::Accumulator, input: &Self::Input);
 
-    /// What both together have seen.
+    /// Combines two accumulators.
     fn merge(&self, left: Self::Accumulator, right: Self::Accumulator) -> Self::Accumulator;
 
     fn encode(&self, accumulator: &Self::Accumulator) -> Vec<u8>;
 
-    /// What [`WindowAggregator::encode`] wrote. May panic at anything else.
+    /// Decodes the output of [`WindowAggregator::encode`]. May panic on other input.
     fn decode(&self, bytes: &[u8]) -> Self::Accumulator;
 
-    /// Gives out what the window has to say.
+    /// Emits the window's result.
     fn fire(&self, firing: &Firing<'_>, accumulator: &Self::Accumulator, output: &mut Output);
 }
 
-/// Takes the results of one call.
+/// Collects the results of one call.
 #[derive(Default)]
 pub struct Output {
     firing: u32,
@@ -73,7 +73,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// One row; its timestamp is the firing's.
+    /// Emits a row with the firing's timestamp.
     pub fn row(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
         self.origins.push(self.firing);
         for part in [key, value] {
@@ -83,7 +83,7 @@ impl Output {
     }
 }
 
-/// Which rows are in some pane: only those are read.
+/// Marks the rows that belong to a pane. Other rows are not read.
 fn wanted(rows: &Rows, panes: impl Iterator<Item = impl Iterator<Item = u32>>) -> Vec<bool> {
     let mut wanted = vec![false; rows.len()];
     for row in panes.flatten() {
@@ -185,7 +185,7 @@ impl<P: WindowAggregator> aggregation::Guest for Adapter<P> {
     }
 }
 
-/// Makes the library a component of the world `window-aggregator`.
+/// Exports the plugin as a component of the `window-aggregator` world.
 #[macro_export]
 macro_rules! window_aggregator {
     ($plugin:ty) => {
@@ -197,7 +197,7 @@ macro_rules! window_aggregator {
     };
 }
 
-/// Makes the library a component of the world `keyed-aggregator`.
+/// Exports the plugin as a component of the `keyed-aggregator` world.
 #[macro_export]
 macro_rules! keyed_aggregator {
     ($plugin:ty) => {

@@ -1,4 +1,4 @@
-//! The cleaner over real logs, without its threads.
+//! Tests of the cleaner on real logs, without its threads.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -46,7 +46,7 @@ fn size(partition: &Arc<Partition>) -> u64 {
     partition.with_replica(|replica| replica.log().size_bytes())
 }
 
-/// What a thread does once; the topic that it chose.
+/// Runs one iteration of a cleaner thread and returns the topic it selected.
 fn turn(broker: &Arc<Broker>) -> Option<String> {
     let job = broker.cleaner().take(broker)?;
     clean(broker, &job);
@@ -145,7 +145,7 @@ fn progress_says_why_a_log_cannot_be_cleaned_and_is_silent_of_what_is_not_compac
     let CompactionState::Uncleanable(reason) = progress.state else {
         panic!("{:?}", progress.state)
     };
-    assert!(reason.contains("the batch at offset 0 is damaged"), "{reason}");
+    assert!(reason.contains("the batch at offset 0 is corrupt"), "{reason}");
     bad.delete();
     let progress = broker.compaction(bad.topic()).remove(&bad.index()).unwrap();
     assert_eq!(progress.backlog, None);

@@ -1,8 +1,8 @@
-//! The shell around one shard of `__consumer_offsets`: carries out its effects in order, keeps its clock, and answers
-//! its callers.
+//! Runs one shard of `__consumer_offsets`: executes its effects in order, drives its timers and responds to its
+//! callers.
 //!
-//! Everything that touches the shard runs under one lock, with the appends that it asks for, so that the log has the
-//! order of the decisions. Nothing under the lock waits: the commit of an append is awaited by a task of its own.
+//! All shard operations and their appends run under one lock, so the log has the same order as the decisions. Nothing
+//! waits while holding the lock. A separate task awaits the commit of each append.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,7 +23,7 @@ use crate::clock::Clock;
 use crate::errors::describe;
 use crate::partitions::{Committed, Partition};
 
-/// How much of a write goes into one batch; a write that is larger is split between records.
+/// The maximum batch size. A larger write is split at record boundaries.
 const BATCH_BYTES_MAX: usize = 512 * 1024;
 
 enum Phase {
@@ -31,7 +31,7 @@ enum Phase {
     Active(Box<GroupShard>),
     /// Only part of a write is in the log, so the shard was dropped. It is loaded again once that part is committed.
     Stale(Option<Committed>),
-    /// The log could not be read, or the partition is another broker's.
+    /// The log could not be read, or another broker leads the partition.
     Over,
 }
 
@@ -49,7 +49,7 @@ struct State {
     next_token: u64,
 }
 
-/// One partition of the groups' topic that this node leads.
+/// The coordinator for one `__consumer_offsets` partition that this node leads.
 pub(crate) struct GroupCoordinator {
     partition: Arc<Partition>,
     clock: Clock,
@@ -59,7 +59,7 @@ pub(crate) struct GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    /// Begins to load the partition; requests are told to come again until that is done.
+    /// Starts loading the partition. Requests fail with COORDINATOR_LOAD_IN_PROGRESS until it is loaded.
     pub(crate) fn start(partition: Arc<Partition>, config: GroupConfig, clock: Clock) -> (Arc<Self>, JoinHandle<()>) {
         let state = State {
             phase: Phase::Loading,
@@ -76,15 +76,12 @@ impl GroupCoordinator {
         (coordinator, task)
     }
 
-    /// Takes a request; the answer comes now or when what it waits for has come to pass, and never where the partition is
-    /// given up meanwhile.
+    /// Submits a request. The response arrives immediately or when the operation completes. It may never arrive if the
+    /// coordinator resigns first.
     ///
     /// # Errors
-    /// If the groups are still being loaded, or are another broker's.
-    pub(crate) fn hand_in(
-        self: &Arc<Self>,
-        call: GroupCall<'_>,
-    ) -> Result<oneshot::Receiver<GroupResponse>, ErrorCode> {
+    /// If the groups are still loading, or another broker coordinates them.
+    pub(crate) fn submit(self: &Arc<Self>, call: GroupCall<'_>) -> Result<oneshot::Receiver<GroupResponse>, ErrorCode> {
         let now = self.now();
         let mut state = self.lock();
         let token = Token(state.next_token);
@@ -107,7 +104,7 @@ impl GroupCoordinator {
         Ok(answer)
     }
 
-    /// Topics are gone: so are the offsets that groups have committed to them.
+    /// Deletes the committed offsets of deleted topics.
     pub(crate) fn topics_deleted(self: &Arc<Self>, topics: &[String]) {
         let mut state = self.lock();
         let Phase::Active(shard) = &mut state.phase else { return };
@@ -116,7 +113,7 @@ impl GroupCoordinator {
         self.carry_out(&mut state, effects);
     }
 
-    /// The partition is another broker's or gone: whoever waits is told to look for the coordinator again.
+    /// Resigns after the partition was moved or deleted. Pending requests fail with NOT_COORDINATOR.
     pub(crate) fn resign(self: &Arc<Self>) {
         let mut state = self.lock();
         if let Phase::Active(shard) = &mut state.phase {
@@ -158,7 +155,7 @@ impl GroupCoordinator {
         match loaded {
             Ok(Ok(shard)) => self.activate(shard),
             Ok(Err(error)) => return self.give_up(&error),
-            // The pool is going down with the node.
+            // The node is shutting down.
             Err(_) => return,
         }
         while let Some(deadline) = self.next_wait() {
@@ -184,11 +181,11 @@ impl GroupCoordinator {
     }
 
     fn give_up(&self, error: &LoadError) {
-        error!(partition = %self.partition.index(), error = describe(error), "groups not loaded");
+        error!(partition = %self.partition.index(), error = describe(error), "cannot load consumer groups");
         self.lock().phase = Phase::Over;
     }
 
-    /// `None` when it is over; else when the next tick is due, if ever.
+    /// Returns the time of the next tick, if any. The outer `None` means that the coordinator has stopped.
     fn next_wait(&self) -> Option<Option<Instant>> {
         let now = self.clock.monotonic();
         match &self.lock().phase {
@@ -206,7 +203,7 @@ impl GroupCoordinator {
         self.carry_out(&mut state, effects);
     }
 
-    /// Does what the shard asks for, in order; what comes of an append may ask for more.
+    /// Executes the shard's effects in order. The result of an append may add more effects.
     fn carry_out(self: &Arc<Self>, state: &mut State, effects: Vec<Effect<GroupResponse>>) {
         let mut effects = std::collections::VecDeque::from(effects);
         while let Some(effect) = effects.pop_front() {
@@ -250,7 +247,7 @@ impl GroupCoordinator {
         tokio::spawn(async move {
             match committed.await {
                 Ok(Ok(())) => coordinator.committed(),
-                // What is in the log is not known any more: this shard cannot go on.
+                // The contents of the log are now unknown, so the shard cannot continue.
                 Ok(Err(_)) | Err(_) => coordinator.resign(),
             }
         });
@@ -267,7 +264,7 @@ impl GroupCoordinator {
 
     fn now(&self) -> Now {
         Now {
-            // Offsets expire by it.
+            // Offset expiration uses this time.
             wall: self.clock.for_ages(),
             monotonic: self.clock.monotonic(),
         }
@@ -278,15 +275,15 @@ impl GroupCoordinator {
     }
 }
 
-/// Appends the records of one write, in as many batches as it takes. Gives the offset behind the last record, and what
-/// resolves when it is committed.
+/// Appends the records of one write in one or more batches. Returns the offset after the last record and a receiver
+/// that resolves when it is committed.
 fn append(
     partition: &Arc<Partition>,
     records: &[Record],
     now: Timestamp,
 ) -> Result<(Offset, Option<Committed>), WriteError> {
     let refused = |code: ErrorCode| {
-        warn!(topic = %partition.topic(), partition = %partition.index(), %code, "write refused");
+        warn!(topic = %partition.topic(), partition = %partition.index(), %code, "cannot append group coordinator records");
         WriteError::Refused(code)
     };
     let mut last = None;

@@ -1,7 +1,7 @@
-//! The group coordinators of this node, and the way from a request to the one that it is for.
+//! The group coordinators of this node and the routing of requests to them.
 //!
-//! A group belongs to one partition of `__consumer_offsets`, and to the broker that leads it. Requests that name several
-//! groups are split by group and put together again in their order.
+//! A group belongs to one partition of `__consumer_offsets` and is coordinated by that partition's leader. A request
+//! for several groups is split by group, and the responses are merged in request order.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -18,7 +18,7 @@ use crate::clock::Clock;
 use crate::node::View;
 use crate::partitions::Partition;
 
-/// The topic whose partitions are the coordinators.
+/// The offsets topic. Each of its partitions has one coordinator.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 struct Running {
@@ -33,7 +33,7 @@ pub(crate) struct Groups {
     running: RwLock<BTreeMap<PartitionIndex, Running>>,
 }
 
-/// What a call needs beside the request.
+/// The context of a group request.
 pub(crate) struct Caller<'a> {
     pub(crate) context: &'a RequestContext,
     pub(crate) view: &'a View,
@@ -63,7 +63,7 @@ impl Groups {
         }
     }
 
-    /// This node leads a partition of the groups' topic.
+    /// Starts the coordinator for an offsets partition that this node now leads.
     pub(crate) fn start(&self, partition: Arc<Partition>) {
         let index = partition.index();
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
@@ -76,7 +76,7 @@ impl Groups {
         });
     }
 
-    /// This node does not lead that partition any more.
+    /// Stops the coordinator for a partition that this node no longer leads.
     pub(crate) fn stop(&self, index: PartitionIndex) {
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(Running { coordinator, task }) = running.remove(&index) {
@@ -85,7 +85,7 @@ impl Groups {
         }
     }
 
-    /// This node does not lead the groups' topic any more.
+    /// Stops all coordinators.
     pub(crate) fn stop_all(&self) {
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
         for Running { coordinator, task } in std::mem::take(&mut *running).into_values() {
@@ -100,7 +100,7 @@ impl Groups {
         }
     }
 
-    /// Answers any request of the group protocol.
+    /// Handles any request of the group protocol.
     pub(crate) async fn call(&self, caller: Caller<'_>, request: GroupRequest) -> GroupResponse {
         let version = caller.context.api_version;
         let partitions = caller
@@ -141,7 +141,7 @@ impl Groups {
         if getrandom::fill(&mut entropy).is_err() {
             return refusal(request, version, ErrorCode::UnknownServerError);
         }
-        let answer = coordinator.hand_in(GroupCall {
+        let answer = coordinator.submit(GroupCall {
             request,
             version,
             client_id: caller.context.client_id.as_deref().unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! Reads a coordinator's partition from its start to the high watermark and replays it.
+//! Loads a coordinator by replaying its partition from the log start offset to the high watermark.
 
 use coordinator::pending::{PendingTransactions, TooManyPending};
 use coordinator::{GroupShard, Record, Shard, shard::ReplayError, shard::Replayed};
@@ -16,21 +16,21 @@ const READ_BYTES: usize = 1 << 20;
 /// Why a partition's groups cannot be served.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LoadError {
-    #[error("reading the log at offset {offset}: {code}")]
+    #[error("cannot read the log at offset {offset}: {code}")]
     Read { offset: i64, code: model::ErrorCode },
-    #[error("a batch at offset {offset} cannot be opened")]
+    #[error("cannot decode the batch at offset {offset}")]
     Batch {
         offset: i64,
         #[source]
         source: BatchError,
     },
-    #[error("a record of the batch at offset {offset} cannot be replayed")]
+    #[error("cannot replay a record of the batch at offset {offset}")]
     Replay {
         offset: i64,
         #[source]
         source: ReplayError,
     },
-    #[error("the batch at offset {offset} cannot be held back until its transaction ends")]
+    #[error("cannot buffer the batch at offset {offset} until its transaction ends")]
     Pending {
         offset: i64,
         #[source]
@@ -38,7 +38,7 @@ pub(crate) enum LoadError {
     },
 }
 
-/// The damage that a read was refused for.
+/// Returns the corrupt range that caused a read to fail, if any.
 fn damaged(partition: &Partition, refusal: &Refusal, offset: Offset) -> Option<DamagedRange> {
     if refusal.code != ErrorCode::CorruptMessage {
         return None;
@@ -50,7 +50,7 @@ fn damaged(partition: &Partition, refusal: &Refusal, offset: Offset) -> Option<D
         .copied()
 }
 
-/// Gives the shard back as the log has it. Blocks for as long as the disk takes.
+/// Replays the log into the shard and returns it. Blocks on the disk.
 pub(crate) fn load(partition: &Partition, shard: GroupShard) -> Result<GroupShard, LoadError> {
     let mut from = partition.ends().log_start_offset;
     let end = partition.ends().high_watermark;
@@ -70,9 +70,9 @@ pub(crate) fn load(partition: &Partition, shard: GroupShard) -> Result<GroupShar
             .err()
             .and_then(|refusal| damaged(partition, refusal, from));
         if let Some(range) = damage {
-            // The groups go on with what the rest says: what was committed in there is as if it had not been.
+            // Continue with the rest of the log. Commits in the corrupt range are lost.
             let (topic, partition) = (partition.topic(), partition.index());
-            error!(%topic, %partition, from = %range.from, to = %range.to, "offsets in damaged records are lost");
+            error!(%topic, %partition, from = %range.from, to = %range.to, "skipping corrupt records; the offsets committed in them are lost");
             from = range.to;
             continue;
         }
@@ -98,7 +98,7 @@ pub(crate) fn load(partition: &Partition, shard: GroupShard) -> Result<GroupShar
 
 struct Loading {
     shard: GroupShard,
-    /// Offsets that consumers committed within transactions, in a log that Kafka wrote.
+    /// Transactional offset commits, found in logs written by Kafka.
     pending: PendingTransactions,
     replayed: u64,
 }

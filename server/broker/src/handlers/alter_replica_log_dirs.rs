@@ -1,16 +1,16 @@
-//! AlterReplicaLogDirs, versions 1–2: partitions of this broker are to lie in another of its log directories (KIP-113).
+//! AlterReplicaLogDirs, versions 1–2: moves partitions between the log directories of this broker (KIP-113).
 //!
-//! What is asked for is begun, not done, when the answer leaves; DescribeLogDirs shows how far it is. A partition that is
-//! named with the directory that it lies in stays there: a move that is under way is given up. One that is not there yet is
-//! made in the directory, if it is made while this node runs.
+//! The response is sent when the move has started. DescribeLogDirs shows its progress. Naming the current directory of
+//! a partition cancels a running move. A partition that does not exist yet is placed in the requested directory if it
+//! is created before the node restarts.
 //!
-//! | error | of what |
+//! | Error | Cause |
 //! |---|---|
-//! | LOG_DIR_NOT_FOUND | a path that is none of the node's directories, as DescribeLogDirs spells them |
-//! | KAFKA_STORAGE_ERROR | that directory, or the partition's own, is offline or takes nothing |
-//! | UNKNOWN_TOPIC_OR_PARTITION | the cluster has no such partition |
-//! | REPLICA_NOT_AVAILABLE | this broker has none of it |
-//! | INVALID_TOPIC_EXCEPTION | the topic's name leaves no room for that of the copy's folder |
+//! | LOG_DIR_NOT_FOUND | The path is not one of those that DescribeLogDirs returns |
+//! | KAFKA_STORAGE_ERROR | The source or target directory is offline or not writable |
+//! | UNKNOWN_TOPIC_OR_PARTITION | The partition does not exist |
+//! | REPLICA_NOT_AVAILABLE | This broker has no replica of the partition |
+//! | INVALID_TOPIC_EXCEPTION | The topic name is too long for the directory name of the future replica |
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -30,16 +30,16 @@ use crate::partitions::LogDirectories;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=2;
 
-/// Makes the folders of the copies, so it runs on the pool of threads that may wait for the disk.
+/// Runs on the blocking pool because it creates the directories of future replicas.
 pub(crate) async fn handle(broker: &Arc<Broker>, request: AlterReplicaLogDirsRequest) -> Answer {
     let broker = broker.clone();
     let done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
-    // The pool is going down with the node.
+    // The node is shutting down.
     done.map_or(Answer::Close, Answer::now)
 }
 
 fn answer(broker: &Arc<Broker>, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
-    // Where a partition is named twice, the last directory counts.
+    // If a partition is listed twice, the last directory wins.
     let mut wanted: BTreeMap<(&str, i32), &str> = BTreeMap::new();
     for directory in &request.dirs {
         for topic in &directory.topics {
@@ -97,20 +97,15 @@ fn alter(broker: &Arc<Broker>, topic: &str, partition: i32, path: &str) -> Resul
     if running.is_offline() {
         return Err(ErrorCode::KafkaStorageError);
     }
-    match broker.directories().want_move(&place, running.topic_id(), to) {
+    match broker.directories().request_move(&place, running.topic_id(), to) {
         Ok(true) => {
-            info!(
-                topic,
-                partition,
-                directory = path,
-                "the log is to lie in this directory"
-            );
+            info!(topic, partition, directory = path, "log move requested");
             Ok(())
         }
         Ok(false) => Ok(()),
         Err(error) => {
             let error = describe(&error);
-            warn!(topic, partition, directory = path, error, "the log cannot be moved");
+            warn!(topic, partition, directory = path, error, "cannot move the log");
             Err(ErrorCode::KafkaStorageError)
         }
     }

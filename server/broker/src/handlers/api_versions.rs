@@ -48,7 +48,7 @@ pub(crate) fn handle(
         supported_features: broker
             .supported_features()
             .iter()
-            // Up to version 3 a range that begins at 0 cannot be told apart from "not supported" (KAFKA-17011).
+            // Up to version 3, a range that starts at 0 is indistinguishable from "not supported" (KAFKA-17011).
             .filter(|(_, min, _)| context.api_version >= FIRST_WITH_FEATURES_FROM_ZERO || *min > 0)
             .map(|(name, min_version, max_version)| SupportedFeatureKey {
                 name: Text::from(*name),

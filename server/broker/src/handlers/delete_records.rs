@@ -1,4 +1,4 @@
-//! DeleteRecords, versions 0–2: raises the start of logs. Offset −1 is the high watermark (KIP-107).
+//! DeleteRecords, versions 0–2: advances log start offsets. Offset −1 means the high watermark (KIP-107).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::handlers::keep_last_entries;
 use crate::node::Broker;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=2;
-/// In a request: everything that is committed.
+/// The request offset that deletes all committed records.
 const HIGH_WATERMARK: i64 = -1;
 
-/// Checkpoints and deletions of whole segments touch the disk, so it runs on the pool of threads that may wait for it.
+/// Runs on the blocking pool because it writes checkpoints and deletes segments.
 pub(crate) async fn handle(broker: &Arc<Broker>, mut request: DeleteRecordsRequest) -> Answer {
     let entries = request
         .topics
@@ -27,7 +27,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, mut request: DeleteRecordsReque
     keep_last_entries(entries, |asked| asked.partition_index);
     let broker = broker.clone();
     let done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
-    // The pool is going down with the node.
+    // The node is shutting down.
     done.map_or(Answer::Close, Answer::now)
 }
 
@@ -60,7 +60,7 @@ fn delete(broker: &Arc<Broker>, topic: &str, partition: i32, offset: i64) -> Res
     if partition.is_internal() {
         return Err(ErrorCode::InvalidTopicException.into());
     }
-    // A compacted topic's records are deleted by tombstones alone.
+    // Only tombstones delete records of a compacted topic.
     let options = partition.options();
     if options.compact && !options.delete {
         return Err(ErrorCode::PolicyViolation.into());

@@ -1,5 +1,5 @@
-//! DescribeCluster, versions 0–2: the cluster's id and its brokers, fenced ones from version 2 on where they are asked
-//! for (KIP-1073).
+//! DescribeCluster, versions 0–2: returns the cluster id and the brokers. From version 2, a request can include fenced
+//! brokers (KIP-1073).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use protocol::messages::describe_cluster_response::{DescribeClusterBroker, Descr
 use crate::node::Broker;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=2;
-/// What a request may ask this listener for; controllers are told on theirs (KIP-919).
+/// The only endpoint type that this listener describes. The controller listener describes controllers (KIP-919).
 const ENDPOINT_TYPE_BROKERS: i8 = 1;
 
 pub(crate) fn handle(broker: &Arc<Broker>, context: &RequestContext, request: &DescribeClusterRequest) -> Answer {
@@ -25,7 +25,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, context: &RequestContext, request: &D
         };
         return Answer::now(DescribeClusterResponse {
             error_code: code.code(),
-            error_message: Some("this listener tells of brokers only".into()),
+            error_message: Some("this listener describes only broker endpoints".into()),
             ..Default::default()
         });
     }

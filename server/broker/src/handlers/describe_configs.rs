@@ -1,5 +1,5 @@
-//! DescribeConfigs, versions 1–4: every key of topics, of this broker, of groups and of client metrics, with the value
-//! in effect, its source and synonyms (KIP-133, KIP-226, KIP-569).
+//! DescribeConfigs, versions 1–4: returns the configuration of topics, this broker, groups and client metrics. Each key
+//! has its effective value, source and synonyms (KIP-133, KIP-226, KIP-569).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &DescribeConfigsRequest) -> 
 
 fn entries(broker: &Arc<Broker>, view: &View, resource: &DescribeConfigsResource) -> Result<Vec<ConfigEntry>, Refusal> {
     let unknown = || {
-        let message = format!("resource type {} has no configuration here", resource.resource_type);
+        let message = format!("resource type {} is not supported", resource.resource_type);
         Refusal::new(ErrorCode::InvalidRequest, message)
     };
     let kind = ConfigResourceType::from_wire(resource.resource_type).ok_or_else(unknown)?;
@@ -69,18 +69,21 @@ fn entries(broker: &Arc<Broker>, view: &View, resource: &DescribeConfigsResource
         ConfigResourceType::Broker => {
             let id = broker.id().to_string();
             if **name != *id {
-                let message = format!("this is broker {id}: its configuration, or with an empty name that of all");
+                let message = format!(
+                    "unexpected broker id: use {id} for this broker, or an empty name for the cluster-wide defaults"
+                );
                 return Err(Refusal::new(ErrorCode::InvalidRequest, message));
             }
             Ok(described(Described::Broker))
         }
-        ConfigResourceType::Group if name.is_empty() => {
-            Err(Refusal::new(ErrorCode::InvalidRequest, "a group has a name"))
-        }
+        ConfigResourceType::Group if name.is_empty() => Err(Refusal::new(
+            ErrorCode::InvalidRequest,
+            "the group name must not be empty",
+        )),
         ConfigResourceType::Group => Ok(described(Described::Group(&own()))),
         ConfigResourceType::ClientMetrics if name.is_empty() => Err(Refusal::new(
             ErrorCode::InvalidRequest,
-            "a subscription of client metrics has a name",
+            "the client metrics subscription name must not be empty",
         )),
         ConfigResourceType::ClientMetrics => Ok(described(Described::ClientMetrics(&own()))),
     }

@@ -1,8 +1,8 @@
-//! DescribeLogDirs, versions 1–5: this broker's log directories, with the sizes of the logs in them (KIP-113) and from
-//! version 4 on the room of their disks (KIP-827).
+//! DescribeLogDirs, versions 1–5: returns this broker's log directories and the sizes of their logs (KIP-113). Version
+//! 4 adds total and usable disk space (KIP-827).
 //!
-//! A directory that is offline is listed with KAFKA_STORAGE_ERROR and nothing in it. One that became read-only is not
-//! offline: what lies there is read. A partition that is on its way to another directory is listed in both.
+//! An offline directory is listed with KAFKA_STORAGE_ERROR and no partitions. A read-only directory is not offline,
+//! because it still serves reads. A partition that is moving is listed in both directories.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -21,11 +21,11 @@ use crate::partitions::{DirectoryState, FutureState, Partition, shown};
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=5;
 
-/// Asks the file systems, so it runs on the pool of threads that may wait for the disk.
+/// Runs on the blocking pool because it queries the file systems.
 pub(crate) async fn handle(broker: &Arc<Broker>, request: DescribeLogDirsRequest) -> Answer {
     let broker = broker.clone();
     let done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
-    // The pool is going down with the node.
+    // The node is shutting down.
     done.map_or(Answer::Close, Answer::now)
 }
 
@@ -93,7 +93,7 @@ fn render<'a>(
     result
 }
 
-/// A copy that grows: how large it is, and how many records it is behind.
+/// Adds a future replica with its size and offset lag.
 fn add_future(result: &mut DescribeLogDirsResult, partitions: &[Arc<Partition>], future: &FutureState) {
     let log = partitions.iter().find(|it| it.place() == future.place);
     let log_end = log.map_or(future.end, |log| log.log_end_offset());

@@ -106,7 +106,7 @@ fn refuse(name: &Text) -> DescribeTopicPartitionsResponseTopic {
     }
 }
 
-/// At most `room` partitions from `first` on, and the one that did not fit.
+/// Returns at most `room` partitions starting at `first`, and the index of the first partition that did not fit.
 fn render(
     view: &View,
     context: &RequestContext,

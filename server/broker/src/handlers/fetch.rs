@@ -27,12 +27,12 @@ use crate::partitions::{FetchWait, Partition, Slice};
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 4..=18;
 const FIRST_WITH_TOPIC_IDS: i16 = 13;
-/// The last epoch of a session, and the one of a request outside any (KIP-227).
+/// The epoch that closes a session, also used by requests without a session (KIP-227).
 const SESSIONLESS_EPOCH: i32 = -1;
 const NEW_SESSION_EPOCH: i32 = 0;
 const READ_COMMITTED: i8 = 1;
 
-/// One partition of the request, with what is read of it.
+/// One requested partition with its fetch offset and size limit.
 struct Wanted {
     index: i32,
     offset: i64,
@@ -40,14 +40,14 @@ struct Wanted {
     partition: Result<Arc<Partition>, Refusal>,
 }
 
-/// A fetch under way: everything that a second look at the partitions needs.
+/// A fetch in progress, with the state needed to read the partitions again.
 struct Fetch {
     topics: Vec<(FetchTopic, Vec<Wanted>)>,
     bytes_max: usize,
     read_committed: bool,
 }
 
-/// What one look at the partitions found.
+/// The result of one read of all partitions.
 struct Found {
     response: FetchResponse,
     bytes: usize,
@@ -55,7 +55,7 @@ struct Found {
     refused: bool,
     /// A partition has committed records beyond those in the response, so waiting would only slow the consumer down.
     has_more: bool,
-    /// Some bytes are not in memory, and the look was not allowed to wait for the disk.
+    /// Some data is not in memory, and the read was not allowed to block on the disk.
     on_disk: bool,
 }
 
@@ -77,7 +77,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     let bytes_min = bytes_min.min(fetch.bytes_max);
     let deadline = Instant::now() + wait_max;
     loop {
-        // Registered before the look, so that nothing that comes between look and wait is missed.
+        // Created before the read, so that records appended between the read and the wait are not missed.
         let wait = FetchWait::new(fetch.partitions());
         let found = look(&fetch).await;
         let enough = found.bytes >= bytes_min
@@ -87,12 +87,12 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
         if enough || Instant::now() >= deadline {
             return Answer::now(found.response);
         }
-        // Too little arrived by the deadline: what there is then is the answer.
+        // At the deadline, the next read returns whatever is available.
         wait.until_grown(bytes_min - found.bytes, deadline).await;
     }
 }
 
-/// Looks from memory; where that does not do, on the pool of threads that may wait for the disk.
+/// Reads from memory, and falls back to the blocking pool if the data is on disk.
 async fn look(fetch: &Arc<Fetch>) -> Found {
     let found = fetch.look(Wait::Refused);
     if !found.on_disk {
@@ -101,7 +101,7 @@ async fn look(fetch: &Arc<Fetch>) -> Found {
     let again = fetch.clone();
     match tokio::task::spawn_blocking(move || again.look(Wait::Allowed)).await {
         Ok(found) => found,
-        // The pool is going down with the node.
+        // The node is shutting down.
         Err(_) => found,
     }
 }
@@ -167,7 +167,7 @@ impl Fetch {
 
     fn read(&self, wanted: &Wanted, wait: Wait, found: &mut Found) -> PartitionData {
         let room = self.bytes_max.saturating_sub(found.bytes).min(wanted.bytes_max);
-        // The first records of an answer go out whatever their size.
+        // The first batch of a response is returned regardless of its size.
         let first = found.bytes == 0;
         let slice = match &wanted.partition {
             Err(refusal) => Err(refusal.clone()),

@@ -1,8 +1,8 @@
-//! FindCoordinator, versions 0–6: the broker that leads a group's partition of `__consumer_offsets`, which is created
-//! when it is first asked for.
+//! FindCoordinator, versions 0–6: returns the leader of a group's `__consumer_offsets` partition. The first request
+//! creates that topic.
 //!
-//! From version 4 on a request names several keys. Coordinators of transactions and of share groups (key types 1 and 2)
-//! are not here: who asks for one is told so at once, rather than to try again for ever.
+//! From version 4, a request has several keys. Transaction and share coordinators (key types 1 and 2) are not
+//! supported. Requests for them fail immediately, so that clients do not retry forever.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -83,19 +83,19 @@ fn find(context: &RequestContext, view: &View, key_type: i8, key: &Text) -> Resu
         KEY_TYPE_TRANSACTION => {
             return Err(Refusal::new(
                 ErrorCode::InvalidRequest,
-                "transactions are not served by this broker",
+                "transactions are not supported by this broker",
             ));
         }
         KEY_TYPE_SHARE => {
             return Err(Refusal::new(
                 ErrorCode::InvalidRequest,
-                "share groups are not served by this broker",
+                "share groups are not supported by this broker",
             ));
         }
         _ => {
             return Err(Refusal::new(
                 ErrorCode::InvalidRequest,
-                format!("there is no coordinator of type {key_type}"),
+                format!("unknown coordinator type {key_type}"),
             ));
         }
     }

@@ -1,9 +1,8 @@
-//! Requests that the controller answers: CreateTopics 2–7, DeleteTopics 1–6, CreatePartitions 0–3,
-//! IncrementalAlterConfigs 0–1, AlterPartitionReassignments 0–1, ListPartitionReassignments 0 and DescribeQuorum 0–2 are
-//! passed on whole (KIP-590).
+//! Requests forwarded unchanged to the controller (KIP-590): CreateTopics 2–7, DeleteTopics 1–6, CreatePartitions 0–3,
+//! IncrementalAlterConfigs 0–1, AlterPartitionReassignments 0–1, ListPartitionReassignments 0 and DescribeQuorum 0–2.
 //!
-//! The answer goes back once this broker has seen what came of it, so that a client that goes on with the same broker
-//! finds there what it was told.
+//! The response is sent after this broker has applied the resulting metadata, so the client's next request to this
+//! broker sees the change.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -23,10 +22,11 @@ pub(crate) const ALTER_PARTITION_REASSIGNMENTS: RangeInclusive<i16> = 0..=1;
 pub(crate) const LIST_PARTITION_REASSIGNMENTS: RangeInclusive<i16> = 0..=0;
 pub(crate) const DESCRIBE_QUORUM: RangeInclusive<i16> = 0..=2;
 
-/// How long an answer is held back for this broker to follow. The controller's word stands in any case.
+/// The maximum time that a response waits for this broker to apply the change. The controller's response is sent either
+/// way.
 const FOLLOW_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Passes a request on; what cannot reach the controller ends the connection, and the client tries again.
+/// Forwards a request. If the controller is unreachable, the connection is closed and the client retries.
 pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: Request) -> Answer {
     match broker.controller().forward(request, context.api_version).await {
         Ok(response) => {
@@ -37,7 +37,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
             Answer::Response(Box::new(response))
         }
         Err(error) => {
-            warn!(%error, "request not passed on to the controller");
+            warn!(%error, "cannot forward the request to the controller");
             Answer::Close
         }
     }

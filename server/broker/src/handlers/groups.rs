@@ -1,6 +1,6 @@
-//! The requests of the classic group protocol and of committed offsets, answered by the group coordinators: JoinGroup
-//! 0–9, SyncGroup 0–5, Heartbeat 0–4, LeaveGroup 0–5, OffsetCommit 2–10, OffsetFetch 1–10, OffsetDelete 0,
-//! DescribeGroups 0–6, ListGroups 0–5, DeleteGroups 0–3.
+//! The classic group protocol and offset APIs, handled by the group coordinators: JoinGroup 0–9, SyncGroup 0–5,
+//! Heartbeat 0–4, LeaveGroup 0–5, OffsetCommit 2–10, OffsetFetch 1–10, OffsetDelete 0, DescribeGroups 0–6, ListGroups
+//! 0–5, DeleteGroups 0–3.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! InitProducerId, versions 0–5: a fresh producer id, epoch 0, for an idempotent producer (KIP-98).
+//! InitProducerId, versions 0–5: returns a new producer id with epoch 0 for an idempotent producer (KIP-98).
 //!
-//! Ids come from blocks that the controller hands out, so none is given twice, whatever restarts. A request that names
-//! a transactional id is refused: there is no transaction coordinator here.
+//! Ids come from blocks allocated by the controller, so they are unique across restarts. A request with a transactional
+//! id is rejected, because there is no transaction coordinator.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

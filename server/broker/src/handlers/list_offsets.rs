@@ -1,8 +1,15 @@
-//! ListOffsets, versions 1–11: the offset at a time, or at a named place of the log.
+//! ListOffsets, versions 1–11: returns the offset for a timestamp or for a special position in the log.
 //!
-//! Named places are negative times: −1 latest, −2 earliest, −3 (from version 7) the record with the greatest time, −4
-//! (8) the earliest that is on this node's disk, −5 (9) the latest that is in tiered storage, −6 (11) the earliest
-//! that is to go there (KIP-405, KIP-1005). Without tiered storage −4 is −2, and −5 and −6 find nothing.
+//! Negative timestamps select special positions (KIP-405, KIP-1005):
+//!
+//! - −1: the latest offset.
+//! - −2: the earliest offset.
+//! - −3 (from version 7): the record with the largest timestamp.
+//! - −4 (from version 8): the earliest offset on the local disk.
+//! - −5 (from version 9): the latest offset in tiered storage.
+//! - −6 (from version 11): the earliest offset pending upload to tiered storage.
+//!
+//! There is no tiered storage, so −4 equals −2, and −5 and −6 return no offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -30,8 +37,8 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// The first version that knows each named place.
-const PLACES: [(i64, i16); 6] = [
+/// Each special timestamp and the first version that supports it.
+const SPECIAL_TIMESTAMPS: [(i64, i16); 6] = [
     (LATEST, 1),
     (EARLIEST, 1),
     (MAX_TIMESTAMP, 7),
@@ -40,12 +47,12 @@ const PLACES: [(i64, i16); 6] = [
     (EARLIEST_PENDING_UPLOAD, 11),
 ];
 
-/// Look-ups by time read the disk, so all of a request's run on the pool of threads that may wait for it.
+/// Runs on the blocking pool because timestamp lookups read from disk.
 pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: ListOffsetsRequest) -> Answer {
     let broker = broker.clone();
     let version = context.api_version;
     let answered = tokio::task::spawn_blocking(move || answer(&broker, version, &request)).await;
-    // The pool is going down with the node.
+    // The node is shutting down.
     answered.map_or(Answer::Close, Answer::now)
 }
 
@@ -99,7 +106,7 @@ fn find(
     if let Some(time) = Timestamp::from_wire(asked.timestamp) {
         return partition.offset_at(time);
     }
-    if !PLACES
+    if !SPECIAL_TIMESTAMPS
         .iter()
         .any(|(place, since)| *place == asked.timestamp && version >= *since)
     {

@@ -1,10 +1,10 @@
-//! Metadata, versions 0–13: the live brokers, and the topics asked for with the leaders of their partitions.
+//! Metadata, versions 0–13: returns the live brokers and the requested topics with their partition leaders.
 //!
-//! - Version 0 asks for all topics by an empty list, later ones by null; from 10 on topics have ids (KIP-516), from 12
-//!   on they may be asked for by id alone.
-//! - A topic that does not exist is created where the broker's `auto.create.topics.enable` and the request allow it, and
-//!   the answer is UNKNOWN_TOPIC_OR_PARTITION all the same: the client asks again.
-//! - The controller named is some live broker: requests for the controller are passed on from there (KIP-590).
+//! - Version 0 requests all topics with an empty list, later versions with null. Topics have ids from version 10
+//!   (KIP-516) and can be requested by id alone from version 12.
+//! - A missing topic is created if both `auto.create.topics.enable` and the request allow it. The response is still
+//!   UNKNOWN_TOPIC_OR_PARTITION, and the client retries.
+//! - The reported controller is a live broker, which forwards requests to the real controller (KIP-590).
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -27,7 +27,7 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=13;
 const FIRST_WITH_AUTO_CREATION_FLAG: i16 = 4;
 const FIRST_WITH_LISTENER_NOT_FOUND: i16 = 6;
 const FIRST_WITH_NULL_NAMES: i16 = 12;
-/// In a response: the caller did not ask which operations are allowed (KIP-430).
+/// The response value if the client did not request the authorized operations (KIP-430).
 const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
 
 pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: MetadataRequest) -> Answer {
@@ -115,7 +115,7 @@ fn brokers(view: &View, context: &RequestContext) -> Vec<MetadataResponseBroker>
         .collect()
 }
 
-/// The topic that is asked for, by its id where one is given; an error with the name of one that could be created.
+/// Finds a requested topic, by id if one is given. The error includes the topic name if the topic could be created.
 fn find<'a>(view: &'a View, asked: &MetadataRequestTopic) -> Result<&'a TopicImage, (Refusal, Option<TopicName>)> {
     if !asked.topic_id.is_zero() {
         let found = view.image.topics.by_id(asked.topic_id).map(AsRef::as_ref);

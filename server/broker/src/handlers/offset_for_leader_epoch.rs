@@ -1,5 +1,5 @@
-//! OffsetForLeaderEpoch, versions 2–4: where a leader epoch ended, so that a client can tell whether the log it has read
-//! was cut since (KIP-320).
+//! OffsetForLeaderEpoch, versions 2–4: returns the end offset of a leader epoch, so that a client can detect log
+//! truncation (KIP-320).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

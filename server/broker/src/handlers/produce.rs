@@ -1,9 +1,11 @@
-//! Produce, versions 3–13 (0–2 are advertised for librdkafka's feature test and refused): appends one batch to each
-//! partition named, together with those of other requests that came with it.
+//! Produce, versions 3–13: appends one batch to each partition. Batches from requests that arrived together are written
+//! together. Versions 0–2 are advertised for librdkafka's feature detection but rejected.
 //!
-//! From version 13 on topics go by id (KIP-516). acks=0 is answered by silence, and by the end of the connection where
-//! anything failed; acks=1 after the append; acks=all when the high watermark has passed what was appended, or with
-//! REQUEST_TIMED_OUT. Transactional batches are refused: there is no transaction coordinator here.
+//! - From version 13, topics are identified by id (KIP-516).
+//! - acks=0 has no response. Any error closes the connection.
+//! - acks=1 responds after the append.
+//! - acks=all responds when the high watermark has passed the batch, or fails with REQUEST_TIMED_OUT.
+//! - Transactional batches are rejected, because there is no transaction coordinator.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -27,7 +29,7 @@ use crate::partitions::{Committed, Partition};
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 3..=13;
 pub(crate) const ADVERTISED: RangeInclusive<i16> = 0..=13;
-/// From here on an unverified transaction is told that it can be aborted (KIP-890).
+/// The first version in which an unverified transaction fails with TRANSACTION_ABORTABLE (KIP-890).
 const FIRST_WITH_ABORTABLE_ERROR: i16 = 11;
 /// KIP-110.
 const FIRST_WITH_ZSTD: i16 = 7;
@@ -45,12 +47,12 @@ struct Started {
     failed: bool,
 }
 
-/// Which batch of the requests it is: by the request, its topic and the topic's partition.
-type Place = (usize, usize, usize);
+/// The position of a batch: the indexes of its request, topic and partition.
+type BatchPosition = (usize, usize, usize);
 
 /// A batch that may be appended.
 struct Accepted {
-    place: Place,
+    place: BatchPosition,
     partition: Arc<Partition>,
     batch: Bytes,
     /// Set if the batch was validated ahead of the append.
@@ -58,21 +60,21 @@ struct Accepted {
     wait: bool,
 }
 
-/// For the high watermark to pass a batch.
+/// A pending wait for the high watermark to pass a batch.
 struct Wait {
-    place: Place,
+    place: BatchPosition,
     partition: Arc<Partition>,
     reached: Committed,
 }
 
-/// Starts on requests in their order; what they bring for one partition is written together. There is an answer for each.
+/// Starts the requests in order and returns one answer for each. Batches for the same partition are written together.
 pub(crate) async fn handle(broker: &Arc<Broker>, requests: Vec<(RequestContext, ProduceRequest)>) -> Vec<Answer> {
     let mut started = Vec::with_capacity(requests.len());
     let mut accepted = Vec::with_capacity(requests.len());
     for (context, request) in requests {
         started.push(accept(broker, &context, request, started.len(), &mut accepted).await);
     }
-    // Stable: what a partition gets stays in its order.
+    // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
     for together in accepted.chunk_by(|one, next| Arc::ptr_eq(&one.partition, &next.partition)) {
         append(broker, together, &mut started);
@@ -80,7 +82,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, requests: Vec<(RequestContext, 
     started.into_iter().map(Started::answer).collect()
 }
 
-/// Looks at each batch of a request, and refuses those that no log is to see.
+/// Checks each batch of a request and rejects those that must not reach a log.
 async fn accept(
     broker: &Arc<Broker>,
     context: &RequestContext,
@@ -90,7 +92,7 @@ async fn accept(
 ) -> Started {
     let mut started = Started {
         acks: request.acks,
-        // Counts from here: the answers of a connection are waited for one after the other.
+        // The timeout starts now, because a connection awaits its responses one at a time.
         deadline: Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)),
         response: ProduceResponse::default(),
         waits: Vec::new(),
@@ -156,7 +158,7 @@ fn check(
     if partition.is_internal() {
         return Err(Refusal::new(
             ErrorCode::InvalidTopicException,
-            "records of an internal topic are the node's own",
+            "clients cannot produce to an internal topic",
         ));
     }
     let Some(batch) = data.records.clone() else {
@@ -173,7 +175,7 @@ fn check(
     Ok((partition, batch))
 }
 
-/// Appends what came for one partition.
+/// Appends the batches for one partition.
 fn append(broker: &Arc<Broker>, together: &[Accepted], started: &mut [Started]) {
     let produced = together.iter().map(|accepted| Produced {
         batch: match &accepted.validated {
@@ -218,13 +220,13 @@ impl Started {
         }
     }
 
-    /// Fills in what became of the batches that wait for the high watermark.
+    /// Waits for the high watermark and fills in the result of each pending batch.
     async fn await_durable(mut self) -> Answer {
         for wait in self.waits {
             let error = match timeout_at(self.deadline, wait.reached).await {
                 Ok(Ok(Ok(()))) => continue,
                 Ok(Ok(Err(code))) => code,
-                // The partition went away with everything that waited for it.
+                // The partition was dropped together with its waiters.
                 Ok(Err(_)) => ErrorCode::NotLeaderOrFollower,
                 Err(_) => ErrorCode::RequestTimedOut,
             };
@@ -257,7 +259,7 @@ fn check_format(version: i16, records: &[u8]) -> Result<(), Refusal> {
     }
 }
 
-/// A batch of a transaction that nobody has verified is not appended (KIP-890).
+/// Rejects transactional batches, because no coordinator has verified the transaction (KIP-890).
 fn refuse_transactions(version: i16, transactional: bool, records: &[u8]) -> Result<(), Refusal> {
     let marked = BatchHeader::parse(records).is_ok_and(|header| header.attributes.is_transactional());
     match (marked, transactional) {

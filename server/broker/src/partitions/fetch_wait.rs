@@ -1,7 +1,7 @@
-//! A consumer's wait for partitions to grow.
+//! Lets a fetch wait for new records in its partitions.
 //!
-//! Made before the partitions are looked at: what comes between look and wait is noticed by the high watermarks having
-//! moved on since.
+//! The wait is created before the partitions are read. Records that arrive between the read and the wait are detected
+//! by comparing high watermarks.
 
 use std::sync::Arc;
 
@@ -12,17 +12,17 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Partition;
 
-/// Where one partition stood when the wait was made.
+/// The state of one partition when the wait was created.
 struct Seen {
     partition: Arc<Partition>,
     high_watermark: Offset,
     appended_bytes: u64,
-    /// There was more than could be read yet: it is not in the count of what comes later.
+    /// The partition had uncommitted records. They are not included in the count of bytes appended later.
     uncommitted: bool,
     waiter: Option<WaiterId>,
 }
 
-/// Waits on all partitions of a fetch at once. Dropping it takes it out of all of them.
+/// Waits on all partitions of a fetch. Dropping it unregisters it from all of them.
 pub(crate) struct FetchWait {
     seen: Vec<Seen>,
     grown: Arc<Notify>,
@@ -43,7 +43,7 @@ impl FetchWait {
         }
     }
 
-    /// Returns when about `bytes` more may be there to read, something has failed, or at the deadline.
+    /// Returns when about `bytes` more may be readable, a partition fails, or the deadline passes.
     pub(crate) async fn until_grown(mut self, bytes: usize, deadline: Instant) {
         loop {
             let grown = self.grown.clone();
@@ -57,7 +57,8 @@ impl FetchWait {
         }
     }
 
-    /// Registers in every partition, at its present end; true if something has come somewhere since the look.
+    /// Registers with every partition at its current high watermark. Returns true if any partition has advanced since
+    /// the read.
     fn register(&mut self) -> bool {
         let mut moved = false;
         for seen in &mut self.seen {
@@ -71,8 +72,8 @@ impl FetchWait {
         moved
     }
 
-    /// Counts what has been appended, synced or not: a look that comes too early finds less and waits again. What had been
-    /// appended before and was not yet committed has no count, so that it is looked at in any case.
+    /// Counts appended bytes, synced or not. A read that happens too early finds fewer bytes and waits again. Records
+    /// that were already appended but uncommitted are not counted, so they always trigger a read.
     fn has_grown_by(&self, bytes: usize) -> bool {
         let grown = |seen: &Seen| seen.partition.appended_bytes().saturating_sub(seen.appended_bytes);
         let total: u64 = self.seen.iter().map(grown).sum();

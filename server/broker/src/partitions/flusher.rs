@@ -1,4 +1,4 @@
-//! Syncs what nobody waits for, within [`FLUSH_INTERVAL`]: what was produced with acks=1, say.
+//! Syncs data that no request waits for, such as records produced with acks=1, within [`FLUSH_INTERVAL`].
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -8,10 +8,10 @@ use tokio::time::sleep;
 
 use super::Partition;
 
-/// How long bytes that nobody waits for may stay unsynced.
+/// The maximum time that data without a waiter stays unsynced.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The partitions that have said that they have unsynced bytes; each says so once until it is synced.
+/// The partitions with unsynced data. A partition registers once per sync.
 #[derive(Default)]
 pub(crate) struct Flusher {
     dirty: Mutex<Vec<Arc<Partition>>>,
@@ -27,7 +27,7 @@ impl Flusher {
         }
     }
 
-    /// Runs for as long as the node does.
+    /// Runs until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             self.something.notified().await;

@@ -1,7 +1,7 @@
-//! The node's log directories: where partitions lie, how their logs are opened, deleted and left in good order.
+//! The node's log directories: partition placement, and opening, deleting and cleanly closing logs.
 //!
-//! A directory that has failed, or that could not be opened at the start, is left alone: nothing is looked for, made or
-//! recorded in it. A partition that lies there is not made anew elsewhere.
+//! A directory that has failed, or could not be opened at startup, is not searched or written. Its partitions are not
+//! recreated in another directory.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,7 +15,7 @@ use model::{
 };
 use storage::disk::FailureKind;
 use storage::log_directory::{DirectoryError, FolderKind, read_topic_id};
-use storage::relocation::{Noted, SettleError, read_note, settle};
+use storage::relocation::{MoveMarkerState, SettleError, read_note, settle};
 use storage::{Disk, LogDirectory, LogOptions, OpenError, PartitionLog, Recovery};
 use tokio::sync::Notify;
 use tracing::{error, info, warn};
@@ -30,50 +30,51 @@ mod open_files;
 pub use health::DirectoryFigures;
 pub(crate) use health::{DirectoryState, FailedDirectory};
 use moves::Moves;
-pub(crate) use moves::{FutureState, MoveEnd, WantedMove, shown};
+pub(crate) use moves::{FutureState, MoveError, RequestedMove, shown};
 
-/// The controllers' own log lies in one of the directories and is not the broker's.
+/// The metadata log is in one of the directories but belongs to the controller.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// How many ids are drawn at most for the name of a folder that is set aside.
+/// The maximum attempts to generate a unique id for a renamed partition directory.
 const UNIQUE_DRAWS_MAX: usize = 100;
 
-/// Why a log is not there.
+/// The reason why a log is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub enum LogDirectoriesError {
-    #[error("no log directory can be used")]
+    #[error("no usable log directory")]
     None,
-    #[error("the log directory that the partition lies in is offline")]
+    #[error("the partition's log directory is offline")]
     Offline,
-    #[error("the log has moved to a log directory that is not there")]
+    #[error("the log was moved to a log directory that is missing")]
     MovedAway,
-    #[error("the folder {0} says that it is of another topic, which is there: put its own partition.metadata back")]
+    #[error("directory {0} has the topic id of another existing topic: restore its original partition.metadata")]
     Foreign(PathBuf),
     #[error(
-        "several logs of the partition were set aside, and nothing tells which is the right one: remove or rename all but one of {0}"
+        "the partition has several stray logs and the correct one cannot be determined: remove or rename all but one \
+         of {0}"
     )]
     SetAside(String),
     #[error(transparent)]
     Settle(#[from] SettleError),
-    #[error("too few files may be open (ulimit -n): {limit}, of which {kept} are kept for connections")]
+    #[error("the open file limit is too low (ulimit -n): {limit}, of which {kept} are reserved for connections")]
     TooFewFiles { limit: u64, kept: u64 },
-    #[error("no random bytes from the system")]
+    #[error("cannot get random bytes from the operating system")]
     Entropy,
-    #[error("the log has been closed already, or its disk has failed")]
+    #[error("the log is already closed, or its disk has failed")]
     Closed,
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error(transparent)]
     Open(#[from] OpenError),
-    #[error("using a log directory")]
+    #[error("cannot access a log directory")]
     Io(#[from] io::Error),
 }
 
-/// Where a partition's log is to be looked for, and where it may be made.
+/// The directories in which a partition's log is searched for and may be created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Placement {
-    /// It is new.
+    /// The partition is new.
     Anywhere,
-    /// It has been somewhere before, and nobody has said where.
+    /// The partition existed before, but its directory is unknown.
     WhereItWas,
     At(DirectoryId),
 }
@@ -81,7 +82,7 @@ pub(crate) enum Placement {
 struct Directory {
     log_directory: LogDirectory<LogDisk>,
     partitions: usize,
-    /// What others have been told of its failure.
+    /// The failure that has already been reported.
     told: Option<FailureKind>,
 }
 
@@ -98,12 +99,12 @@ impl Directory {
         self.failure_kind().is_none()
     }
 
-    /// Whether what lies in it can be read.
+    /// Whether the logs in the directory can be read.
     fn is_readable(&self) -> bool {
         self.failure_kind() != Some(FailureKind::Dead)
     }
 
-    /// Nothing where nothing can be written.
+    /// Does nothing if the directory is not writable.
     fn write_checkpoints(&self) -> Result<(), LogDirectoriesError> {
         if self.is_writable() {
             self.log_directory.write_recovery_points()?;
@@ -114,36 +115,36 @@ impl Directory {
     }
 }
 
-/// A folder that was set aside before this start.
+/// A partition directory that was marked as stray before this startup.
 struct Stray {
     directory: usize,
     path: PathBuf,
-    /// The topic's name may be cut short.
+    /// The topic name may be truncated.
     partition: TopicPartition,
 }
 
-/// What is unlinked when its time has come.
-enum Doomed {
+/// A file or directory that is unlinked after a delay.
+enum PendingDeletion {
     File(PathBuf),
     Folder { directory: usize, path: PathBuf },
 }
 
-impl Doomed {
+impl PendingDeletion {
     fn path(&self) -> &Path {
         match self {
-            Doomed::File(path) | Doomed::Folder { path, .. } => path,
+            PendingDeletion::File(path) | PendingDeletion::Folder { path, .. } => path,
         }
     }
 }
 
 struct State {
     directories: Vec<Directory>,
-    /// Those that could not be opened at the start.
+    /// The directories that could not be opened at startup.
     missing: Vec<PathBuf>,
     metadata_directory: Option<PathBuf>,
-    /// Which directory each partition lies in.
+    /// The index of each partition's directory.
     places: BTreeMap<TopicPartition, usize>,
-    doomed: Vec<(Monotonic, Doomed)>,
+    pending_deletions: Vec<(Monotonic, PendingDeletion)>,
     strays: Vec<Stray>,
     moves: Moves,
 }
@@ -153,17 +154,18 @@ pub struct LogDirectories {
     state: Mutex<State>,
     /// `file.delete.delay.ms` of the broker, for whole partitions.
     delete_delay: Duration,
-    /// Told when a directory fails.
+    /// Notified when a directory fails.
     failure: Arc<Notify>,
 }
 
 impl LogDirectories {
-    /// Takes over opened directories. What was being deleted when the node stopped goes with the next clean-up.
+    /// Takes ownership of opened directories. Deletions that were pending at shutdown are completed by the next
+    /// cleanup.
     ///
     /// # Errors
     /// If a directory cannot be listed.
     pub fn new(directories: Vec<LogDirectory<LogDisk>>, delete_delay: Duration) -> Result<Self, LogDirectoriesError> {
-        let (mut doomed, mut strays) = (Vec::new(), Vec::new());
+        let (mut pending_deletions, mut strays) = (Vec::new(), Vec::new());
         let mut moves = Moves::default();
         let failure = Arc::new(Notify::new());
         for (at, directory) in directories.iter().enumerate() {
@@ -172,9 +174,9 @@ impl LogDirectories {
             for folder in directory.folders()? {
                 let path = directory.path().join(&folder.name);
                 match folder.kind {
-                    FolderKind::Deleted if moves.note_left(at, directory, &folder.partition, &path)? => {}
+                    FolderKind::Deleted if moves.note_move_source(at, directory, &folder.partition, &path)? => {}
                     FolderKind::Deleted => {
-                        doomed.push((Monotonic::default(), Doomed::Folder { directory: at, path }));
+                        pending_deletions.push((Monotonic::default(), PendingDeletion::Folder { directory: at, path }));
                     }
                     FolderKind::Future => moves.note_leftover(at, folder.partition, path),
                     FolderKind::Stray => strays.push(Stray {
@@ -200,7 +202,7 @@ impl LogDirectories {
                 missing: Vec::new(),
                 metadata_directory: None,
                 places: BTreeMap::new(),
-                doomed,
+                pending_deletions,
                 strays,
                 moves,
             }),
@@ -209,7 +211,7 @@ impl LogDirectories {
         })
     }
 
-    /// Names what could not be opened, and where the controllers' log lies.
+    /// Sets the directories that could not be opened and the directory of the metadata log.
     #[must_use]
     pub fn with(self, missing: Vec<PathBuf>, metadata_directory: &Path) -> Self {
         let mut state = self.lock();
@@ -219,7 +221,7 @@ impl LogDirectories {
         self
     }
 
-    /// The id of the directory that a partition lies in, opened or not.
+    /// Returns the id of the directory that holds a partition, whether or not its log is open.
     pub(crate) fn directory_of(
         &self,
         place: &TopicPartition,
@@ -233,13 +235,13 @@ impl LogDirectories {
         Ok(at.and_then(|at| state.directories[at].id()))
     }
 
-    /// Whether the node has this directory and no other, so that no log can lie elsewhere.
+    /// Whether this is the node's only directory, so that no log can be elsewhere.
     pub(crate) fn has_only(&self, id: DirectoryId) -> bool {
         let state = self.lock();
         state.missing.is_empty() && matches!(&state.directories[..], [only] if only.id() == Some(id))
     }
 
-    /// The ids of the directories, as the controller is told.
+    /// Returns the directory ids to register with the controller.
     #[must_use]
     pub fn ids(&self) -> Vec<Uuid> {
         let state = self.lock();
@@ -257,7 +259,7 @@ impl LogDirectories {
         self.lock().directories.len()
     }
 
-    /// The broker epoch under which the node was stopped in good order; `None` if any directory was not.
+    /// Returns the broker epoch of the last clean shutdown, or `None` if any directory was not shut down cleanly.
     #[must_use]
     pub fn previous_broker_epoch(&self) -> Option<i64> {
         let state = self.lock();
@@ -267,9 +269,9 @@ impl LogDirectories {
     }
 
     /// # Errors
-    /// [`LogDirectoriesError::Foreign`] where the folder of a partition has the id of another topic that is there. A topic
-    /// that was deleted and made again has left a folder with an id that nobody has: it is set aside. But here an id was
-    /// overwritten or folders were swapped, and a new log would give offsets away again that are acknowledged.
+    /// [`LogDirectoriesError::Foreign`] if the partition directory has the id of another existing topic. In that case
+    /// an id was overwritten or directories were swapped, and a new log would reuse acknowledged offsets. A directory
+    /// left by a deleted and recreated topic is different: no topic has its id, so it is marked as stray.
     pub(crate) fn refuse_foreign(&self, place: &TopicPartition, image: &Image) -> Result<(), LogDirectoriesError> {
         let state = self.lock();
         for directory in state.directories.iter().filter(|it| it.is_readable()) {
@@ -282,8 +284,8 @@ impl LogDirectories {
         Ok(())
     }
 
-    /// Opens a partition's log where it lies, or makes it where it may be: in the directory with the fewest partitions if
-    /// nothing else is said.
+    /// Opens a partition's log, or creates it as `placement` allows. By default a new log goes to the directory with
+    /// the fewest partitions.
     pub(crate) fn open(
         &self,
         topic: &TopicName,
@@ -306,8 +308,8 @@ impl LogDirectories {
         open_at(state, at, partition, options, now)
     }
 
-    /// Opens a partition's log where a start finds nearly every one: in the only folder of its name, which is that of its topic
-    /// and tells of no move. `None` where there is more to be looked at. Several are opened side by side.
+    /// The fast path at startup. Opens the log if exactly one directory has the partition's name, its topic id matches
+    /// and it has no move marker. Returns `None` otherwise. Several calls can run in parallel.
     pub(crate) fn open_settled(
         &self,
         place: &TopicPartition,
@@ -336,17 +338,17 @@ impl LogDirectories {
         let Some((at, folder)) = home else {
             return Ok(None);
         };
-        if read_note(&disks[at], &folder)? != Noted::Nothing {
+        if read_note(&disks[at], &folder)? != MoveMarkerState::Nothing {
             return Ok(None);
         }
         open_files::check_for_log()?;
         let state = self.lock();
-        state.tell_strays(place, topic_id)?;
+        state.warn_of_strays(place, topic_id)?;
         open_at(state, at, place.clone(), options.clone(), now).map(Some)
     }
 
-    /// Takes partitions of a topic that is deleted out of the checkpoints, all at once: they hold a line for each partition,
-    /// and each deletion by itself would write them anew.
+    /// Removes all partitions of a deleted topic from the checkpoints at once. Removing them one by one would rewrite
+    /// the checkpoint files for each partition.
     pub(crate) fn forget(&self, places: &[TopicPartition], topic_id: TopicId) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
         for directory in state.directories.iter_mut().filter(|it| it.is_writable()) {
@@ -361,8 +363,8 @@ impl LogDirectories {
         Ok(())
     }
 
-    /// Sets a deleted partition's folder aside; it is unlinked later, so that those who still read it can end. It need not
-    /// have been opened. Nothing happens where there is none, or where it is of another topic.
+    /// Renames the directory of a deleted partition and unlinks it later, so that running reads can finish. The log
+    /// does not have to be open. Does nothing if the directory is missing or belongs to another topic.
     pub(crate) fn delete(
         &self,
         place: &TopicPartition,
@@ -384,15 +386,16 @@ impl LogDirectories {
             let directory = &mut state.directories[at];
             match directory.log_directory.delete_partition(place, unique()?) {
                 Ok(path) => state
-                    .doomed
-                    .push((self.due(now), Doomed::Folder { directory: at, path })),
+                    .pending_deletions
+                    .push((self.due(now), PendingDeletion::Folder { directory: at, path })),
                 Err(error) => outcome = Err(error.into()),
             }
         }
         outcome
     }
 
-    /// Sets aside what the cluster does not know, or has given to other brokers: an operator decides what becomes of it.
+    /// Marks partitions as stray if they are not in the metadata or are assigned to other brokers. The operator decides
+    /// what to do with them.
     pub(crate) fn set_strays_aside(&self, image: &Image, broker: BrokerId) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
         for directory in state.directories.iter_mut().filter(|it| it.is_writable()) {
@@ -410,16 +413,16 @@ impl LogDirectories {
                 let topic_id = match topic_id {
                     Ok(Some(id)) if names_another(image, id, &partition.topic) => {
                         let error = LogDirectoriesError::Foreign(directory.log_directory.partition_path(partition));
-                        error!(%error, "the folder stays where it is");
+                        error!(%error, "leaving the partition directory unchanged");
                         continue;
                     }
                     Err(error @ DirectoryError::PartitionMetadata(_)) => {
-                        error!(%error, "the folder stays where it is");
+                        error!(%error, "leaving the partition directory unchanged");
                         continue;
                     }
                     read => read?,
                 };
-                // A crash may have come before the id was on the disk, and before any record was.
+                // A crash may have happened before the topic id, or any record, reached the disk.
                 let id = topic_id.or(expected);
                 let known = id.and_then(|id| image.topics.by_id(id)?.partitions.get(&partition.partition));
                 if known.is_some_and(|partition| partition.replicas.contains(&broker)) {
@@ -430,49 +433,54 @@ impl LogDirectories {
             directory.log_directory.forget(&strays)?;
             for partition in &strays {
                 let path = directory.log_directory.set_stray_aside(partition, unique()?)?;
-                warn!(folder = %path.display(), "the cluster does not know this partition: set aside, not deleted");
+                warn!(folder = %path.display(), "the metadata does not assign this partition to this broker: directory marked as stray, not \
+                     deleted");
             }
         }
         Ok(())
     }
 
-    /// Files that retention has taken out of a log.
+    /// Schedules files that retention removed from a log to be unlinked.
     pub(crate) fn unlink_at(&self, due: Monotonic, files: Vec<PathBuf>) {
         self.lock()
-            .doomed
-            .extend(files.into_iter().map(|file| (due, Doomed::File(file))));
+            .pending_deletions
+            .extend(files.into_iter().map(|file| (due, PendingDeletion::File(file))));
     }
 
-    /// Whether anything was set aside long enough ago.
+    /// Whether any pending deletion is due.
     pub(crate) fn has_due(&self, now: Monotonic) -> bool {
-        self.lock().doomed.iter().any(|(at, _)| *at <= now)
+        self.lock().pending_deletions.iter().any(|(at, _)| *at <= now)
     }
 
-    /// Unlinks what was set aside long enough ago.
+    /// Unlinks the files and directories that are due.
     pub(crate) fn unlink_due(&self, now: Monotonic) {
         self.unlink_where(|at, _| at <= now);
     }
 
     fn unlink_where(&self, is_due: impl Fn(Monotonic, &Path) -> bool) {
         let mut state = self.lock();
-        let doomed = std::mem::take(&mut state.doomed);
-        let (due, kept): (Vec<_>, Vec<_>) = doomed.into_iter().partition(|(at, doomed)| is_due(*at, doomed.path()));
-        state.doomed = kept;
-        for (_, doomed) in due {
-            let unlinked = match &doomed {
-                Doomed::File(path) => state.disk_of(path).map_or(Ok(()), |disk| disk.remove_file(path)),
-                Doomed::Folder { directory, path } => state.directories[*directory].log_directory.remove_folder(path),
+        let pending_deletions = std::mem::take(&mut state.pending_deletions);
+        let (due, kept): (Vec<_>, Vec<_>) = pending_deletions
+            .into_iter()
+            .partition(|(at, deletion)| is_due(*at, deletion.path()));
+        state.pending_deletions = kept;
+        for (_, deletion) in due {
+            let unlinked = match &deletion {
+                PendingDeletion::File(path) => state.disk_of(path).map_or(Ok(()), |disk| disk.remove_file(path)),
+                PendingDeletion::Folder { directory, path } => {
+                    state.directories[*directory].log_directory.remove_folder(path)
+                }
             };
             match unlinked {
                 Ok(()) => {}
-                // Its whole folder may have gone before it.
+                // The parent directory may have been deleted first.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => warn!(path = %doomed.path().display(), %error, "not unlinked"),
+                Err(error) => warn!(path = %deletion.path().display(), %error, "cannot delete the file or directory"),
             }
         }
     }
 
-    /// Records how far each log is synced, where it begins and how far it is committed.
+    /// Checkpoints the recovery point, log start offset and high watermark of each log.
     pub(crate) fn write_checkpoints(&self, partitions: &[Arc<Partition>]) -> Result<(), LogDirectoriesError> {
         let mut recorded = Vec::with_capacity(partitions.len());
         let mut state = self.lock();
@@ -489,7 +497,7 @@ impl LogDirectories {
             directory.set_high_watermark(&place, ends.high_watermark);
             recorded.push((at, partition, recovery_point));
         }
-        // One directory's trouble is not another's.
+        // A failure in one directory must not affect the others.
         let mut outcome = Ok(());
         let mut failed = Vec::new();
         for (at, directory) in state.directories.iter().enumerate() {
@@ -507,7 +515,7 @@ impl LogDirectories {
         outcome
     }
 
-    /// Records a log's new start at once: what was deleted must not come back with a crash.
+    /// Checkpoints a new log start offset immediately, so that deleted records do not reappear after a crash.
     pub(crate) fn write_log_start(&self, partition: &Partition, start: Offset) -> Result<(), LogDirectoriesError> {
         let place = partition.place();
         let mut state = self.lock();
@@ -519,7 +527,7 @@ impl LogDirectories {
         Ok(())
     }
 
-    /// Up to where a compacted log was cleaned, as recorded last.
+    /// Returns the last checkpointed offset up to which a compacted log is clean.
     pub(crate) fn cleaned_to(&self, place: &TopicPartition) -> Option<Offset> {
         let state = self.lock();
         let at = state.places.get(place)?;
@@ -536,12 +544,12 @@ impl LogDirectories {
         Ok(())
     }
 
-    /// Closes the logs and records how they were left.
+    /// Closes the logs and writes their checkpoints.
     pub(crate) fn close(&self, partitions: &[Arc<Partition>]) -> Result<(), LogDirectoriesError> {
         let mut outcome = Ok(());
         for partition in partitions {
             if let Err(error) = partition.close() {
-                warn!(topic = %partition.topic(), partition = %partition.index(), %error, "log not closed in good order");
+                warn!(topic = %partition.topic(), partition = %partition.index(), %error, "cannot close the log cleanly");
                 outcome = Err(error.into());
             }
         }
@@ -549,10 +557,10 @@ impl LogDirectories {
         outcome
     }
 
-    /// Marks the directories as left in good order: the last thing that a node does, when all logs in them are closed.
+    /// Writes the clean shutdown markers. This is the last step of a shutdown, after all logs are closed.
     ///
     /// # Errors
-    /// If a mark cannot be written.
+    /// If a marker cannot be written.
     pub fn mark_clean(&self, broker_epoch: i64) -> Result<(), LogDirectoriesError> {
         for directory in self.lock().directories.iter().filter(|it| it.is_writable()) {
             directory.log_directory.mark_clean(Some(broker_epoch))?;
@@ -570,7 +578,7 @@ impl LogDirectories {
 }
 
 impl State {
-    /// The directories that have a folder of that partition of that very topic.
+    /// Returns the log directories that contain this partition with this topic id.
     fn holders(&self, place: &TopicPartition, topic_id: TopicId) -> Result<Vec<usize>, LogDirectoriesError> {
         let mut holders = Vec::new();
         for (at, directory) in self.directories.iter().enumerate().filter(|(_, it)| it.is_readable()) {
@@ -581,8 +589,8 @@ impl State {
         Ok(holders)
     }
 
-    /// The directory that has the log of that partition of that very topic. `assigned` is where the controller believes it
-    /// to be. Of several folders those of interrupted moves are set aside.
+    /// Returns the log directory that holds the log of this partition and topic id. `assigned` is the controller's
+    /// assignment. If there are several copies, those left by interrupted moves are renamed and not used.
     fn holder(
         &mut self,
         place: &TopicPartition,
@@ -591,7 +599,7 @@ impl State {
     ) -> Result<Option<usize>, LogDirectoriesError> {
         if let [only] = self.holders(place, topic_id)?[..] {
             let directory = &self.directories[only].log_directory;
-            if read_note(directory.disk(), &directory.partition_path(place))? == Noted::Nothing {
+            if read_note(directory.disk(), &directory.partition_path(place))? == MoveMarkerState::Nothing {
                 return Ok(Some(only));
             }
         }
@@ -603,7 +611,7 @@ impl State {
         Ok(settle(&mut readable, place, topic_id, assigned, || unique().ok())?)
     }
 
-    /// The disk of the directory that `path` lies in.
+    /// Returns the disk of the log directory that contains `path`.
     fn disk_of(&self, path: &Path) -> Option<LogDisk> {
         let mut directories = self.directories.iter().map(|it| it.log_directory.disk());
         directories.find(|disk| path.starts_with(disk.directory())).cloned()
@@ -613,7 +621,7 @@ impl State {
         self.missing.is_empty() && self.directories.iter().all(Directory::is_readable)
     }
 
-    /// Which of the folders that were set aside hold a log of that partition of that very topic.
+    /// Returns the stray directories that hold a log of this partition and topic id.
     fn strays_of(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<Vec<usize>, LogDirectoriesError> {
         let mut found = Vec::new();
         for (index, stray) in self.strays.iter().enumerate() {
@@ -629,22 +637,23 @@ impl State {
         Ok(found)
     }
 
-    fn tell_strays(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<(), LogDirectoriesError> {
+    fn warn_of_strays(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<(), LogDirectoriesError> {
         for stray in self.strays_of(partition, topic_id)? {
             let folder = self.strays[stray].path.display();
-            warn!(%partition, %folder, "another log of this partition was set aside and is not served");
+            warn!(%partition, %folder, "this partition also has a stray log, which is not served");
         }
         Ok(())
     }
 
-    /// Finds the log among those that were set aside. Once the metadata were those of another time or cluster; now they know
-    /// the topic again, and beside its records an empty log would give their offsets away anew.
+    /// Restores a log from the stray directories. The node previously ran with outdated metadata or that of another
+    /// cluster, and now knows the topic again. Creating an empty log instead would reuse the offsets of existing
+    /// records.
     fn take_back(
         &mut self,
         partition: &TopicPartition,
         topic_id: TopicId,
     ) -> Result<Option<usize>, LogDirectoriesError> {
-        // The log may lie in a directory that is not there now.
+        // The log may be in a directory that is currently offline.
         if !self.all_are_online() {
             return Ok(None);
         }
@@ -657,19 +666,19 @@ impl State {
             }
         };
         let aside = &self.strays[index];
-        // Without an id, as a crash may leave one.
+        // A crash can leave a partition directory without a topic id.
         if self.directories[aside.directory].log_directory.has_folder(partition)? {
             return Ok(None);
         }
         let Stray { directory, path, .. } = self.strays.swap_remove(index);
         let log_directory = &self.directories[directory].log_directory;
         log_directory.take_stray_back(&path, partition)?;
-        warn!(folder = %path.display(), %partition, "the cluster knows this partition again: its log is taken back");
+        warn!(folder = %path.display(), %partition, "the partition is in the metadata again: stray log restored");
         Ok(Some(directory))
     }
 
-    /// The directory that holds the partition, else the one that it may be made in. A folder of that name that belongs to
-    /// another topic, of the same name and long deleted, is set aside.
+    /// Returns the directory that holds the partition, or else the one in which to create it. A partition directory of
+    /// a deleted topic with the same name is marked as stray.
     fn find(
         &mut self,
         partition: &TopicPartition,
@@ -687,13 +696,13 @@ impl State {
             let directory = &mut self.directories[at].log_directory;
             match directory.topic_id_near(partition, topic_id)? {
                 Some(found) if found == topic_id => {
-                    self.tell_strays(partition, topic_id)?;
+                    self.warn_of_strays(partition, topic_id)?;
                     let holder = self.holder(partition, topic_id, assigned)?;
                     return holder.ok_or(LogDirectoriesError::Offline);
                 }
                 Some(_) => {
                     let path = directory.set_stray_aside(partition, unique()?)?;
-                    warn!(folder = %path.display(), "the folder is of another topic of this name: set aside");
+                    warn!(folder = %path.display(), "the directory belongs to another topic with the same name: marked as stray");
                 }
                 None => {}
             }
@@ -710,7 +719,7 @@ impl State {
                 if let Some(at) = preferred.filter(|at| self.directories[*at].is_writable()) {
                     return Ok(at);
                 }
-                // Begun before a crash.
+                // Reuse a directory whose creation was interrupted by a crash.
                 for (at, directory) in self.directories.iter().enumerate().filter(|(_, it)| it.is_writable()) {
                     if self.directories.len() > 1 && directory.log_directory.has_folder(partition)? {
                         return Ok(at);
@@ -732,7 +741,7 @@ impl State {
     }
 }
 
-/// Opens the log of a partition in the directory at `at`; the state is let go before that.
+/// Opens a partition's log in the directory with index `at`. Releases the state lock first.
 fn open_at(
     mut state: MutexGuard<'_, State>,
     at: usize,
@@ -748,7 +757,8 @@ fn open_at(
         state.directories[at].partitions += 1;
     }
     drop(state);
-    let (log, recovery) = PartitionLog::open(disk, &path, options, start, now).map_err(open_files::name_want)?;
+    let (log, recovery) =
+        PartitionLog::open(disk, &path, options, start, now).map_err(open_files::classify_open_error)?;
     if was_compacted {
         log.note_compacted();
     }
@@ -756,7 +766,7 @@ fn open_at(
     Ok(log)
 }
 
-/// Whether the id is that of a topic of another name.
+/// Whether the id belongs to a topic with a different name.
 fn names_another(image: &Image, id: TopicId, topic: &TopicName) -> bool {
     image.topics.by_id(id).is_some_and(|known| known.name != *topic)
 }

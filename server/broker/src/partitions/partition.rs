@@ -1,7 +1,7 @@
-//! One partition on this node: the shell around its replica.
+//! One partition on this node: locking, syncs and wake-ups around its replica.
 //!
-//! The lock is held for an append to the page cache and for bookkeeping, never for a sync. Reads go by the log's reader
-//! and take no lock at all; the high watermark that bounds them is published beside it.
+//! The lock is held for appends to the page cache and for bookkeeping, never for a sync. Reads use the log's reader and
+//! take no lock. The high watermark that bounds them is published atomically.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,32 +26,32 @@ use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
 use super::{Flusher, LogDisk};
-use crate::cleaner::Standing;
+use crate::cleaner::CleaningState;
 use crate::errors::{Refusal, describe};
 
-/// The least time between the beginnings of two syncs of a log where producers do not wait for one another. On a disk that
-/// syncs faster, this lets more of them share a sync, which costs the node more CPU than the append of a small batch does.
-/// A lone producer that sends again only when it has been answered never waits for it.
+/// The minimum time between the starts of two syncs of a log under concurrent produce requests. On a fast disk, this
+/// lets more requests share a sync, which costs more CPU than appending a small batch. A single producer that awaits
+/// each response is never delayed.
 const SYNC_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// Where a partition begins and how far it may be read.
+/// The readable offset range of a partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ends {
     pub(crate) log_start_offset: Offset,
     pub(crate) high_watermark: Offset,
 }
 
-/// What a fetch gets of one partition.
+/// The fetch result of one partition.
 pub(crate) struct Slice {
     pub(crate) records: Bytes,
     pub(crate) ends: Option<Ends>,
-    /// Nothing was read, because the disk would have had to be waited for.
+    /// Nothing was read, because the read would have blocked on the disk.
     pub(crate) on_disk: bool,
     /// Committed records follow: the read stopped at a size limit or at the end of a segment.
     pub(crate) has_more: bool,
 }
 
-/// A place in the log, as ListOffsets tells it.
+/// The result of a ListOffsets lookup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FoundOffset {
     pub(crate) offset: Offset,
@@ -59,19 +59,19 @@ pub(crate) struct FoundOffset {
     pub(crate) leader_epoch: Option<LeaderEpoch>,
 }
 
-/// What became of an append.
+/// The result of an append.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Appended {
     pub(crate) first_offset: Offset,
     pub(crate) last_offset: Offset,
-    /// Where the topic's timestamps are the broker's.
+    /// Set if the topic uses LogAppendTime.
     pub(crate) log_append_time: Option<Timestamp>,
 }
 
-/// Resolves once what was appended is committed, or cannot be any more.
+/// Resolves when the appended records are committed or can no longer be committed.
 pub(crate) type Committed = oneshot::Receiver<Result<(), ErrorCode>>;
 
-/// Who is woken when a waiter's turn comes.
+/// The handle that wakes a waiter.
 enum Waiting {
     Producer(oneshot::Sender<Result<(), ErrorCode>>),
     Consumer(Arc<Notify>),
@@ -81,22 +81,22 @@ struct State {
     replica: Replica<LogDisk>,
     waiting: BTreeMap<WaiterId, Waiting>,
     effects: Vec<Effect>,
-    /// The next sync has its thread already and begins after [`SYNC_INTERVAL_MIN`].
+    /// A thread is already assigned to the next sync and starts it after [`SYNC_INTERVAL_MIN`].
     gathering: bool,
-    /// How many threads wait for `sync_ended`: to tell nobody is a system call, too.
+    /// The number of threads waiting on `sync_ended`. Notifying costs a system call even without waiters.
     awaiting_sync: usize,
 }
 
-/// Where the log lies, for those who take no lock. Whoever holds an old one still reads what was there then.
-struct Home {
+/// The current log, for lock-free readers. After a move, an old instance can still read the earlier contents.
+struct CurrentLog {
     reader: LogReader<LogDisk>,
-    /// Of the directory.
+    /// The disk of the log directory.
     disk: LogDisk,
 }
 
-impl Home {
+impl CurrentLog {
     fn of(replica: &Replica<LogDisk>) -> Self {
-        Home {
+        CurrentLog {
             reader: replica.log().reader(),
             disk: replica.log().disk().clone(),
         }
@@ -110,7 +110,7 @@ pub(crate) struct Partition {
     index: PartitionIndex,
     internal: bool,
     state: Mutex<State>,
-    home: ArcSwap<Home>,
+    current_log: ArcSwap<CurrentLog>,
     /// A copy of the log's options, for validation without the lock.
     options: ArcSwap<LogOptions>,
     high_watermark: AtomicI64,
@@ -119,16 +119,16 @@ pub(crate) struct Partition {
     replicas: AtomicU64,
     in_sync_replicas: AtomicU64,
     in_sync_replicas_min: AtomicU64,
-    /// Deleted, or the node is going down.
+    /// The partition was deleted, or the node is shutting down.
     closed: AtomicBool,
     flusher: Arc<Flusher>,
-    /// Told when a sync has ended.
+    /// Notified when a sync ends.
     sync_ended: Condvar,
-    /// What the cleaner keeps of it.
-    standing: Mutex<Standing>,
+    /// The cleaner's state for this partition.
+    cleaning_state: Mutex<CleaningState>,
 }
 
-/// What a partition is made of.
+/// The dependencies of a partition.
 pub(crate) struct PartitionParts {
     pub(crate) topic: TopicName,
     pub(crate) topic_id: Uuid,
@@ -157,7 +157,7 @@ impl Partition {
             topic,
             topic_id,
             index,
-            home: ArcSwap::from_pointee(Home::of(&replica)),
+            current_log: ArcSwap::from_pointee(CurrentLog::of(&replica)),
             options: ArcSwap::from_pointee(replica.log().options().clone()),
             high_watermark: AtomicI64::new(replica.high_watermark().get()),
             leader_epoch: AtomicI64::new(replica.leader_epoch().get().into()),
@@ -175,7 +175,7 @@ impl Partition {
             }),
             flusher,
             sync_ended: Condvar::new(),
-            standing: Mutex::default(),
+            cleaning_state: Mutex::default(),
         })
     }
 
@@ -202,79 +202,80 @@ impl Partition {
         self.options.load_full()
     }
 
-    /// Where the next record will be.
+    /// Returns the offset of the next record.
     pub(crate) fn log_end_offset(&self) -> Offset {
-        self.home.load().reader.log_end_offset()
+        self.current_log.load().reader.log_end_offset()
     }
 
-    /// Everything below is on the disk for good.
+    /// Returns the offset below which all records are durable.
     pub(crate) fn recovery_point(&self) -> Offset {
-        self.home.load().reader.synced_offset()
+        self.current_log.load().reader.synced_offset()
     }
 
-    /// What the cleaner keeps of it; its lock is held for moments only, and no other is taken under it.
-    pub(crate) fn standing(&self) -> MutexGuard<'_, Standing> {
-        self.standing.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Locks the cleaner's state. Hold this lock only briefly, and take no other lock while holding it.
+    pub(crate) fn cleaning_state(&self) -> MutexGuard<'_, CleaningState> {
+        self.cleaning_state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether it belongs to a topic of the brokers themselves.
+    /// Whether the partition belongs to an internal topic.
     pub(crate) fn is_internal(&self) -> bool {
         self.internal
     }
 
-    /// How many bytes have been appended since this node opened it.
+    /// Returns the bytes appended since this node opened the log.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.appended_bytes.load(Ordering::Acquire)
     }
 
-    /// How large its log is.
+    /// Returns the size of the log.
     pub(crate) fn size_bytes(&self) -> u64 {
         self.lock().replica.log().size_bytes()
     }
 
-    /// Whether there are records that nobody may read yet, but soon will.
+    /// Whether there are records that are not readable yet but will be committed soon.
     pub(crate) fn has_uncommitted(&self) -> bool {
-        self.home.load().reader.log_end_offset() > self.ends().high_watermark && self.is_writable()
+        self.current_log.load().reader.log_end_offset() > self.ends().high_watermark && self.is_writable()
     }
 
     pub(crate) fn ends(&self) -> Ends {
         Ends {
-            log_start_offset: self.home.load().reader.log_start_offset(),
+            log_start_offset: self.current_log.load().reader.log_start_offset(),
             high_watermark: Offset::new(self.high_watermark.load(Ordering::Acquire)),
         }
     }
 
-    /// Whether nothing can be read of it any more.
+    /// Whether the partition can no longer be read.
     pub(crate) fn is_offline(&self) -> bool {
-        let home = self.home.load();
-        let failed = match home.disk.failure_kind() {
+        let current_log = self.current_log.load();
+        let failed = match current_log.disk.failure_kind() {
             Some(FailureKind::Dead) => true,
-            // The disk is sound, it only takes nothing.
+            // A read-only disk still serves reads.
             Some(FailureKind::ReadOnly) => false,
-            None => home.reader.is_offline(),
+            None => current_log.reader.is_offline(),
         };
         failed || self.closed.load(Ordering::Acquire)
     }
 
-    /// Whether anything can be written to it, a full disk left aside.
+    /// Whether the partition is writable. Does not check for a full disk.
     pub(crate) fn is_writable(&self) -> bool {
-        self.home.load().disk.failure_kind().is_none() && !self.is_offline()
+        self.current_log.load().disk.failure_kind().is_none() && !self.is_offline()
     }
 
-    /// The directory that it lies in.
+    /// Returns the partition's log directory.
     pub(crate) fn log_directory(&self) -> PathBuf {
-        self.home.load().disk.directory().to_owned()
+        self.current_log.load().disk.directory().to_owned()
     }
 
-    /// Whether the disk has room for what `origin` appends. On a full one the groups go on with a part of the reserve.
+    /// Whether the disk has space for an append from `origin`. On a full disk, group coordinators may use part of the
+    /// reserve.
     fn has_room_for(&self, origin: Origin) -> bool {
-        let home = self.home.load();
-        let disk = &home.disk;
-        disk.takes_growth() || (origin != Origin::Client && disk.has_half_of_reserve())
+        let current_log = self.current_log.load();
+        let disk = &current_log.disk;
+        disk.accepts_new_data() || (origin != Origin::Client && disk.has_half_of_reserve())
     }
 
     /// # Errors
-    /// FENCED_LEADER_EPOCH where the caller knows an older leader, UNKNOWN_LEADER_EPOCH where it knows a newer one
+    /// FENCED_LEADER_EPOCH if the caller's epoch is older than the current one. UNKNOWN_LEADER_EPOCH if it is newer
     /// (KIP-320).
     pub(crate) fn check_leader_epoch(&self, known: Option<LeaderEpoch>) -> Result<(), Refusal> {
         let current = self.leader_epoch.load(Ordering::Acquire);
@@ -285,8 +286,8 @@ impl Partition {
         }
     }
 
-    /// Appends one producer's batch. With `wait_for_all` the second half resolves when it is committed; there is none
-    /// where it is committed already.
+    /// Appends one batch. With `wait_for_all`, also returns a receiver that resolves on commit, unless the batch is
+    /// already committed.
     pub(crate) fn append(
         self: &Arc<Self>,
         batch: &[u8],
@@ -305,8 +306,8 @@ impl Partition {
         outcomes.pop().expect("each batch has an outcome")
     }
 
-    /// As [`Partition::append`] for each of several batches, which are written together where that is possible. For those that
-    /// wait, [`Partition::check_in_sync_replicas`] has been asked.
+    /// Like [`Partition::append`] for several batches, which are written together if possible. The caller must call
+    /// [`Partition::check_in_sync_replicas`] for batches that wait for their commit.
     pub(crate) fn append_all(
         self: &Arc<Self>,
         produced: &[Produced<'_>],
@@ -348,7 +349,7 @@ impl Partition {
     }
 
     /// # Errors
-    /// NOT_ENOUGH_REPLICAS where fewer are in sync than a producer that waits for all may count on.
+    /// NOT_ENOUGH_REPLICAS if fewer than `min.insync.replicas` replicas are in sync.
     pub(crate) fn check_in_sync_replicas(&self) -> Result<(), Refusal> {
         // As in Kafka, `min.insync.replicas` never requires more replicas than the partition has.
         let configured = self.in_sync_replicas_min.load(Ordering::Acquire);
@@ -359,7 +360,7 @@ impl Partition {
         }
     }
 
-    /// Whole batches from `from` on, up to the high watermark.
+    /// Reads whole batches starting at `from`, up to the high watermark.
     pub(crate) fn read(&self, from: Offset, bytes_max: usize, first: bool, wait: Wait) -> Result<Slice, Refusal> {
         if self.is_offline() {
             return Err(ErrorCode::KafkaStorageError.into());
@@ -372,7 +373,7 @@ impl Partition {
             min_one: first,
             wait,
         };
-        match self.home.load().reader.read(request) {
+        match self.current_log.load().reader.read(request) {
             Ok(read) => Ok(Slice {
                 records: read.bytes,
                 ends: Some(ends),
@@ -389,9 +390,9 @@ impl Partition {
         }
     }
 
-    /// What is known to be damaged.
+    /// Returns the known corrupt ranges.
     pub(crate) fn damage(&self) -> Arc<Vec<DamagedRange>> {
-        self.home.load().reader.damage()
+        self.current_log.load().reader.damage()
     }
 
     /// As [`LogReader::scrub`].
@@ -400,10 +401,10 @@ impl Partition {
         from: Offset,
         pace: impl FnMut(usize) -> ControlFlow<()>,
     ) -> Result<Option<Scrubbed>, ReadError> {
-        self.home.load().reader.scrub(from, pace)
+        self.current_log.load().reader.scrub(from, pace)
     }
 
-    /// The record after the last committed one.
+    /// Returns the offset after the last committed record.
     pub(crate) fn latest(&self) -> FoundOffset {
         let offset = self.ends().high_watermark;
         FoundOffset {
@@ -414,7 +415,7 @@ impl Partition {
     }
 
     pub(crate) fn earliest(&self) -> FoundOffset {
-        let offset = self.home.load().reader.log_start_offset();
+        let offset = self.current_log.load().reader.log_start_offset();
         FoundOffset {
             offset,
             time: None,
@@ -422,37 +423,37 @@ impl Partition {
         }
     }
 
-    /// The first committed record whose time is `time` or later.
+    /// Finds the first committed record with a timestamp of `time` or later.
     pub(crate) fn offset_at(&self, time: Timestamp) -> Result<Option<FoundOffset>, Refusal> {
-        let found = self
-            .home
-            .load()
-            .reader
-            .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
+        let found =
+            self.current_log
+                .load()
+                .reader
+                .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
         Ok(self.committed(found))
     }
 
-    /// The committed record with the greatest time, the first where there are several.
+    /// Finds the first committed record with the largest timestamp.
     pub(crate) fn offset_of_greatest_time(&self) -> Result<Option<FoundOffset>, Refusal> {
         let found = self
-            .home
+            .current_log
             .load()
             .reader
             .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)?;
         Ok(self.committed(found))
     }
 
-    /// Where an epoch ended, and the epoch that this speaks of: the greatest known that is not above the one asked for.
+    /// Returns the highest known epoch that is not above `epoch`, and its end offset.
     pub(crate) fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.home
+        self.current_log
             .load()
             .reader
             .end_of_epoch(epoch)
             .map(|end| (end.epoch, end.end_offset))
     }
 
-    /// Makes everything below `offset` unreadable (DeleteRecords); `None` is the high watermark. Gives the log's new
-    /// start.
+    /// Makes all records below `offset` unreadable (DeleteRecords). `None` means the high watermark. Returns the new
+    /// log start offset.
     pub(crate) fn delete_records_before(&self, offset: Option<Offset>) -> Result<Offset, Refusal> {
         let mut state = self.lock();
         let high_watermark = state.replica.high_watermark();
@@ -482,14 +483,14 @@ impl Partition {
         Some(waiter)
     }
 
-    /// A waiter has gone.
+    /// Unregisters a waiter.
     pub(crate) fn forget(&self, waiter: WaiterId) {
         let mut state = self.lock();
         state.waiting.remove(&waiter);
         state.replica.forget(waiter);
     }
 
-    /// Starts a sync if something is unsynced and no sync is under way.
+    /// Starts a sync if there is unsynced data and no sync is running.
     pub(crate) fn start_sync(self: &Arc<Self>) {
         let handle = self.lock().replica.begin_sync();
         if let Some(handle) = handle {
@@ -498,7 +499,7 @@ impl Partition {
         }
     }
 
-    /// What the housekeeping does to the log, under the lock.
+    /// Runs a maintenance operation on the replica under the lock.
     pub(crate) fn with_replica<T>(self: &Arc<Self>, act: impl FnOnce(&mut Replica<LogDisk>) -> T) -> T {
         let mut state = self.lock();
         let done = act(&mut state.replica);
@@ -506,7 +507,7 @@ impl Partition {
         done
     }
 
-    /// The controller has elected this node again, or the in-sync replicas have changed.
+    /// Applies a re-election of this node or a change of the in-sync replicas.
     pub(crate) fn set_leadership(&self, leader_epoch: LeaderEpoch, replicas: usize, in_sync_replicas: usize) {
         self.lock().replica.set_leader_epoch(leader_epoch);
         self.leader_epoch.store(leader_epoch.get().into(), Ordering::Release);
@@ -514,7 +515,7 @@ impl Partition {
         self.in_sync_replicas.store(in_sync_replicas as u64, Ordering::Release);
     }
 
-    /// Other settings hold from now on.
+    /// Applies new log settings.
     pub(crate) fn reconfigure(self: &Arc<Self>, options: LogOptions) {
         let mut state = self.lock();
         let State { replica, effects, .. } = &mut *state;
@@ -527,7 +528,7 @@ impl Partition {
         self.in_sync_replicas_min.store(least as u64, Ordering::Release);
     }
 
-    /// The topic is gone: nothing more is appended or read, and whoever waits is told.
+    /// Closes the partition of a deleted topic. Appends, reads and pending waits fail.
     pub(crate) fn delete(self: &Arc<Self>) {
         self.closed.store(true, Ordering::Release);
         let mut state = self.lock();
@@ -536,7 +537,7 @@ impl Partition {
         self.carry_out(state);
     }
 
-    /// The directory has failed: whoever waits for something to be written is told that it was in vain.
+    /// Handles a failure of the log directory. Pending waits fail.
     pub(crate) fn directory_failed(self: &Arc<Self>) {
         let mut state = self.lock();
         let State { replica, effects, .. } = &mut *state;
@@ -544,10 +545,10 @@ impl Partition {
         self.carry_out(state);
     }
 
-    /// Closes the log in good order, after a sync that is under way. Nothing is appended any more. In a directory that has
-    /// failed there is no order to be had: the next start looks the log over.
+    /// Waits for a running sync, then closes the log cleanly. Later appends fail. A log in a failed directory cannot be
+    /// closed cleanly and is recovered at the next startup.
     pub(crate) fn close(self: &Arc<Self>) -> io::Result<()> {
-        let has_failed = self.home.load().disk.failure_kind().is_some();
+        let has_failed = self.current_log.load().disk.failure_kind().is_some();
         self.closed.store(true, Ordering::Release);
         let mut state = self.lock_after_sync();
         let State { replica, effects, .. } = &mut *state;
@@ -560,7 +561,7 @@ impl Partition {
         closed
     }
 
-    /// Syncs, and again for as long as somebody waits for what came meanwhile.
+    /// Syncs repeatedly while requests are waiting for newly appended data.
     fn sync_until_clean(self: Arc<Self>, handle: SyncHandle<LogDisk>) {
         let mut next = Some(handle);
         while let Some(handle) = next.take() {
@@ -587,9 +588,9 @@ impl Partition {
         }
     }
 
-    /// Lets the log go on in another place: `change` makes that of the log, while nothing is appended and no sync runs.
-    /// `None` where the partition is closed by then.
-    pub(crate) fn rehouse<T, E>(
+    /// Replaces the log with the one that `change` returns. No append or sync runs in the meantime. Returns `None` if
+    /// the partition is closed.
+    pub(crate) fn replace_log<T, E>(
         self: &Arc<Self>,
         change: impl FnOnce(&mut Replica<LogDisk>) -> Result<(PartitionLog<LogDisk>, T), E>,
     ) -> Option<Result<T, E>> {
@@ -600,7 +601,7 @@ impl Partition {
         let State { replica, effects, .. } = &mut *state;
         let changed = change(replica).map(|(log, outcome)| {
             replica.replace_log(log, effects);
-            self.home.store(Arc::new(Home::of(replica)));
+            self.current_log.store(Arc::new(CurrentLog::of(replica)));
             outcome
         });
         if replica.log().is_offline() {
@@ -610,7 +611,7 @@ impl Partition {
         Some(changed)
     }
 
-    /// Does what the replica asked for, and lets go of the lock before anybody is woken.
+    /// Executes the replica's effects. Releases the lock before waking any waiter.
     fn carry_out(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         self.high_watermark
             .store(state.replica.high_watermark().get(), Ordering::Release);
@@ -642,10 +643,10 @@ impl Partition {
         if soon {
             self.flusher.add(self.clone());
         }
-        // The newest first: a connection waits for its oldest answer, and finds the others ready when it wakes.
+        // Wake the newest first. A connection awaits its oldest response, so the others are ready when it wakes.
         for (waiting, result) in woken.into_iter().rev() {
             match waiting {
-                // The request may have given up meanwhile.
+                // The request may have timed out in the meantime.
                 Waiting::Producer(sender) => drop(sender.send(result)),
                 Waiting::Consumer(grown) => grown.notify_one(),
             }
@@ -653,7 +654,7 @@ impl Partition {
     }
 
     fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.home.load().reader.epoch_of(offset)
+        self.current_log.load().reader.epoch_of(offset)
     }
 
     fn committed(&self, found: Option<storage::TimestampOffset>) -> Option<FoundOffset> {
@@ -665,7 +666,7 @@ impl Partition {
         })
     }
 
-    /// The lock, once no sync runs any more.
+    /// Acquires the lock once no sync is running.
     fn lock_after_sync(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock();
         while state.replica.is_syncing() {

@@ -1,4 +1,4 @@
-//! Whether a processor could run as it is asked for, next to or after what is deployed.
+//! Validates a processor deployment against its module, its previous version and the other deployments.
 
 use model::spelling;
 use plugin::deployment::{
@@ -9,7 +9,7 @@ use plugin::running::{Deployed, DeploymentError};
 use plugin::{ModuleError, Parameter};
 use streams::{Emit, Hopping, TaskOptions, Tumbling, WindowError, Windows};
 
-/// What the names of the cluster's own topics begin with.
+/// The name prefix of internal topics.
 const INTERNAL_PREFIX: &str = "__";
 
 pub(super) fn check(
@@ -31,7 +31,7 @@ pub(super) fn check(
     }
 }
 
-/// What a task of the deployment is told about its windows.
+/// Returns the window options for the deployment's tasks.
 pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, WindowError> {
     let WindowSpec {
         kind,
@@ -62,8 +62,7 @@ fn check_config(deployment: &Deployment, parameters: &[Parameter]) -> Result<(),
     let bytes: usize = config.iter().map(|(name, value)| name.len() + value.len()).sum();
     if config.len() > CONFIG_ENTRIES_MAX || bytes > CONFIG_BYTES_MAX {
         let got = format!("{} entries of {bytes} bytes", config.len());
-        let reason =
-            format!("{got}; at most {CONFIG_ENTRIES_MAX} entries of {CONFIG_BYTES_MAX} bytes in all are taken");
+        let reason = format!("{got}; the limit is {CONFIG_ENTRIES_MAX} entries and {CONFIG_BYTES_MAX} bytes in total");
         return Err(field("config", reason));
     }
     for name in config.keys() {
@@ -90,11 +89,11 @@ fn unknown(name: &str, parameters: &[Parameter]) -> String {
         .min();
     let near = nearest.filter(|(distance, known)| *distance <= known.len().div_ceil(3));
     match near {
-        Some((_, known)) => format!("the module knows no `{name}`; did you mean `{known}`?"),
-        None if parameters.is_empty() => format!("the module knows no `{name}`: it takes no configuration"),
+        Some((_, known)) => format!("the module has no parameter `{name}`; did you mean `{known}`?"),
+        None if parameters.is_empty() => format!("the module has no parameter `{name}`: it takes no configuration"),
         None => {
             let names: Vec<_> = parameters.iter().map(|parameter| parameter.name.as_str()).collect();
-            format!("the module knows no `{name}`; it takes {}", names.join(", "))
+            format!("the module has no parameter `{name}`; it takes {}", names.join(", "))
         }
     }
 }
@@ -109,10 +108,13 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
         return Err(field("input", "the processor itself writes to this topic"));
     }
     if own.contains(output) {
-        return Err(field("output", "the processor keeps this topic for itself"));
+        return Err(field(
+            "output",
+            "this topic is reserved for the processor's changelog or dead letters",
+        ));
     }
     if output.as_str().starts_with(INTERNAL_PREFIX) {
-        return Err(field("output", "this is a topic of the cluster's own"));
+        return Err(field("output", "a processor cannot write to an internal topic"));
     }
     let others = deployed.iter().filter(|other| other.name != *name);
     for Deployed {
@@ -128,18 +130,21 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
             ));
         }
         if known.input == name.changelog_topic() {
-            let reason = format!("processor {other} reads {name}{CHANGELOG_SUFFIX}, where the state would be kept");
+            let reason =
+                format!("processor {other} reads {name}{CHANGELOG_SUFFIX}, which would be this processor's changelog");
             return Err(field("name", reason));
         }
         if known.output == name.changelog_topic() {
-            let reason = format!("processor {other} writes to {name}{CHANGELOG_SUFFIX}, where the state would be kept");
+            let reason = format!(
+                "processor {other} writes to {name}{CHANGELOG_SUFFIX}, which would be this processor's changelog"
+            );
             return Err(field("name", reason));
         }
     }
     Ok(())
 }
 
-/// The state is kept by partition of the input, and in windows.
+/// Checks that the existing state stays usable. State is stored per input partition and window.
 fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), DeploymentError> {
     let changed = [
         ("input", known.input != deployment.input),
@@ -148,7 +153,7 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
     ];
     match changed.iter().find(|(_, changed)| *changed) {
         Some((what, _)) => Err(DeploymentError::OrphansState(format!(
-            "`{what}` differs from what is deployed, whose state could not be gone on from"
+            "`{what}` differs from the current deployment, so the existing state cannot be reused"
         ))),
         None => Ok(()),
     }
@@ -208,7 +213,7 @@ mod tests {
         }
     }
 
-    /// What is said of the deployment after `change`, next to the unchanged one under the name `a`.
+    /// Returns the validation result for the deployment after `change`, with the unchanged one deployed as `a`.
     fn verdict(name: &str, change: impl FnOnce(&mut Deployment)) -> String {
         let mut changed = deployment();
         change(&mut changed);
@@ -243,9 +248,15 @@ mod tests {
     #[test]
     fn windows_that_cannot_be_are_refused() {
         let refused = verdict("b", |deployment| deployment.window.advance_ms = Some(60_001));
-        assert!(refused.starts_with("`window`: an advance of 60001 ms"), "{refused}");
+        assert!(
+            refused.starts_with("`window`: invalid advance of 60001 ms"),
+            "{refused}"
+        );
         let refused = verdict("b", |deployment| deployment.window.grace_ms = -1);
-        assert!(refused.starts_with("`window`: a grace of -1 ms"), "{refused}");
+        assert!(
+            refused.starts_with("`window`: invalid grace period of -1 ms"),
+            "{refused}"
+        );
     }
 
     #[test]
@@ -260,19 +271,19 @@ mod tests {
         let refused = verdict("b", set("value_feild"));
         assert_eq!(
             refused,
-            "`config`: the module knows no `value_feild`; did you mean `value_field`?"
+            "`config`: the module has no parameter `value_feild`; did you mean `value_field`?"
         );
         let refused = verdict("b", set("quorum"));
         assert_eq!(
             refused,
-            "`config`: the module knows no `quorum`; it takes aggregate, value_field"
+            "`config`: the module has no parameter `quorum`; it takes aggregate, value_field"
         );
         let much = |deployment: &mut Deployment| {
             deployment
                 .config
                 .insert("value_field".into(), "x".repeat(CONFIG_BYTES_MAX));
         };
-        assert!(verdict("b", much).contains("at most 256 entries of 65536 bytes"));
+        assert!(verdict("b", much).contains("the limit is 256 entries and 65536 bytes"));
     }
 
     #[test]
@@ -280,10 +291,10 @@ mod tests {
         let out = |name: &'static str| move |deployment: &mut Deployment| deployment.output = topic(name);
         for (name, output, why) in [
             ("b", "in", "cannot write to the topic that it reads"),
-            ("b", "b-changelog", "keeps this topic for itself"),
-            ("b", "b-dead-letter", "keeps this topic for itself"),
+            ("b", "b-changelog", "reserved for the processor"),
+            ("b", "b-dead-letter", "reserved for the processor"),
             ("b", "a-changelog", "processor a keeps its state in this topic"),
-            ("b", "__consumer_offsets", "the cluster's own"),
+            ("b", "__consumer_offsets", "an internal topic"),
         ] {
             let refused = verdict(name, out(output));
             assert!(refused.contains(why), "{output}: {refused}");

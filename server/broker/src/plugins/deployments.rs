@@ -1,6 +1,7 @@
-//! What is deployed, as the topic of deployments says: processors by name, and plugins by topic.
+//! The contents of the deployments topic: processors by name, and plugins by topic.
 //!
-//! Logs and measurements belong to the name of a processor: they outlive its versions, not its deletion.
+//! Logs and measurements belong to the processor name. They are kept across versions and removed when the processor is
+//! deleted.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -18,10 +19,11 @@ use tracing::{info, warn};
 use super::follower::Follower;
 use crate::stream_tasks::TaskBoard;
 
-/// How long a new deployment is given to find where its tasks begin before it counts as followed all the same.
+/// The maximum wait for the tasks of a new deployment to resolve their start offsets. The deployment then counts as
+/// applied anyway.
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// A processor, and what is kept under its name.
+/// A processor with its logs and measurements.
 #[derive(Clone)]
 pub(crate) struct Processor {
     pub(crate) deployed: Deployed,
@@ -33,7 +35,7 @@ pub(crate) struct Processor {
 struct State {
     processors: BTreeMap<ProcessorName, Processor>,
     topics: BTreeMap<TopicName, Arc<TopicPlugins>>,
-    /// The end of the topic has been seen: what is not here is not deployed.
+    /// The topic has been read to its end, so the state is complete.
     complete: bool,
 }
 
@@ -59,7 +61,7 @@ impl Deployments {
         Offset::new(self.followed.load(Ordering::Acquire))
     }
 
-    /// Changes with every change of what is deployed.
+    /// Subscribes to changes of the deployments.
     pub(crate) fn generations(&self) -> watch::Receiver<u64> {
         self.generation.subscribe()
     }
@@ -85,7 +87,7 @@ impl Deployments {
         state.topics.get(topic).cloned()
     }
 
-    /// What uses a module, in words; of the plugins of topics those count of which `is_bound` says so.
+    /// Describes each use of a module. Topic plugins are included only if `is_bound` returns true.
     pub(super) fn users(&self, digest: &Digest, is_bound: impl Fn(&TopicName, &TopicPlugins) -> bool) -> Vec<String> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let processors = state.processors.values().filter_map(|processor| {
@@ -147,7 +149,7 @@ impl State {
 impl Follower for Deployments {
     fn reset(&self) {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-        // Without the topic nothing is deployed, and that is all there is to know.
+        // Without the topic nothing is deployed, so the empty state is complete.
         *state = State {
             complete: true,
             ..State::default()
@@ -161,7 +163,7 @@ impl Follower for Deployments {
         let changed = !records.is_empty() || (at_end && !state.complete);
         for record in &records {
             if let Err(error) = state.apply(record) {
-                warn!(topic = DEPLOYMENTS_TOPIC, offset = %record.offset, %error, "a record is passed over");
+                warn!(topic = DEPLOYMENTS_TOPIC, offset = %record.offset, %error, "skipping an invalid record");
             }
         }
         state.complete |= at_end;
@@ -171,7 +173,8 @@ impl Follower for Deployments {
         }
     }
 
-    /// A processor that begins at the end of its input must have found that end before those who deployed it write on.
+    /// Waits for tasks to start. A processor that starts at the end of its input must resolve that offset before the
+    /// deploying client produces more records.
     async fn settled(&self) {
         if self.all().is_none() {
             return;
@@ -179,7 +182,7 @@ impl Follower for Deployments {
         let generation = *self.generation.borrow();
         let settled = self.board.settled(generation);
         if tokio::time::timeout(SETTLE_WAIT_MAX, settled).await.is_err() {
-            info!("some tasks take long to start");
+            info!("some tasks are slow to start");
         }
     }
 

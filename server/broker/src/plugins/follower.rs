@@ -1,7 +1,7 @@
-//! Follows one compacted topic of one partition from its start, for as long as the node runs.
+//! Follows a compacted single-partition topic from its beginning until the node stops.
 //!
-//! The topic may not exist yet, go away, come again as another one, or be out of reach for a while: whoever keeps what it
-//! says is told to forget everything where it is no longer the same topic, and nothing where it is only out of reach.
+//! The topic may not exist yet, be deleted, be recreated or be temporarily unavailable. The follower's state is reset
+//! if the topic is deleted or recreated, and kept if it is only unavailable.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,34 +18,35 @@ use crate::stream_tasks::BackOff;
 
 /// How long one fetch waits for a new record.
 const FETCH_WAIT: Duration = Duration::from_secs(5);
-/// What one fetch may bring: a first batch that is larger comes whole.
+/// The maximum bytes per fetch. A larger first batch is still returned whole.
 const FETCH_BYTES_MAX: usize = 1 << 20;
 const PARTITION: PartitionIndex = PartitionIndex::new(0);
 
-/// Who keeps what a topic says.
+/// Holds the state built from a topic's records.
 pub(super) trait Follower: Send + Sync + 'static {
-    /// The topic is gone or another one: nothing of what it said holds any more.
+    /// Discards all state, because the topic was deleted or recreated.
     fn reset(&self);
 
-    /// Takes records in the order of the log. Called on a thread that may wait. `at_end`: there are no more for now.
+    /// Applies records in log order. Called on a thread that may block. `at_end` means that there are currently no more
+    /// records.
     fn take(&self, records: Vec<Record>, at_end: bool);
 
-    /// Returns when what was taken shows everywhere, or does not within reason.
+    /// Returns when the applied records have taken effect, or after a timeout.
     fn settled(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
 
-    /// Everything below `next` has been taken.
+    /// Records that all offsets below `next` have been applied.
     fn followed(&self, next: Offset);
 }
 
-/// Which topic, and by whom.
+/// The topic to follow and the client that reads it.
 pub(super) struct Source {
     pub(super) broker: Arc<Broker>,
     pub(super) client: Client,
     pub(super) context: CallContext,
     pub(super) topic: &'static str,
-    /// The topic's end has been seen: told to those who must know what is not there.
+    /// Set once the topic has been read to its end. Only then does a missing entry mean that it does not exist.
     pub(super) reached: Arc<AtomicBool>,
     /// Notified after the followed offset or `reached` may have advanced.
     pub(super) progress: watch::Sender<()>,
@@ -62,7 +63,7 @@ pub(super) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
         if begun.is_some_and(|begun| begun != id) {
             info!(
                 topic = source.topic,
-                "the topic was made anew: following it from its start"
+                "the topic was recreated; reading it from the beginning"
             );
             forget(&source, &*follower);
         }
@@ -88,14 +89,14 @@ pub(super) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
                 source.progress.send_replace(());
             }
             Err(Error::OutOfRange { log_start, .. }) => {
-                warn!(topic = source.topic, offset = %log_start, "records were deleted: following the topic from its start");
+                warn!(topic = source.topic, offset = %log_start, "records were deleted; reading the topic from the beginning");
                 forget(&source, &*follower);
                 position = Start::Earliest;
                 tokio::time::sleep(back_off.next()).await;
             }
             Err(error) => {
                 let error = crate::errors::describe(&error);
-                warn!(topic = source.topic, error, "the topic cannot be followed for now");
+                warn!(topic = source.topic, error, "cannot read the topic; will retry");
                 tokio::time::sleep(back_off.next()).await;
             }
         }
@@ -103,7 +104,7 @@ pub(super) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
 }
 
 fn forget(source: &Source, follower: &impl Follower) {
-    // First, so that nobody takes what is forgotten for what is not there.
+    // Clear the flag first, so that readers do not mistake the reset state for a complete one.
     source.reached.store(false, Ordering::Release);
     follower.reset();
     follower.followed(Offset::ZERO);
@@ -114,7 +115,7 @@ async fn take<F: Follower>(follower: &Arc<F>, fetched: Fetched) {
     let on_pool = follower.clone();
     let taken = tokio::task::spawn_blocking(move || on_pool.take(records, next >= end)).await;
     if let Err(error) = taken {
-        warn!(%error, "a record of the topic broke its reader");
+        warn!(%error, "cannot apply the records of an internal topic");
     }
     follower.settled().await;
     follower.followed(next);
@@ -123,11 +124,11 @@ async fn take<F: Follower>(follower: &Arc<F>, fetched: Fetched) {
 impl Source {
     async fn fetch(&self, position: Start) -> Result<Fetched, Error> {
         let partition = TopicPartition {
-            topic: TopicName::new(self.topic).expect("the names of internal topics are names"),
+            topic: TopicName::new(self.topic).expect("internal topic names are valid"),
             partition: PARTITION,
         };
         let limits = FetchLimits {
-            // Batches come whole.
+            // Fetch whole batches.
             records_max: usize::MAX,
             bytes_max: FETCH_BYTES_MAX,
             wait: FETCH_WAIT,
@@ -155,7 +156,7 @@ async fn led(views: &mut watch::Receiver<View>, topic: &str) -> TopicId {
     }
 }
 
-/// Returns when the topic is no longer the one with this id.
+/// Returns when the topic is deleted or gets a different id.
 async fn gone(broker: &Arc<Broker>, topic: &str, id: TopicId) {
     let mut views = broker.views();
     let other = |view: &View| view.image.topics.by_name(topic).is_none_or(|topic| topic.id != id);
@@ -174,7 +175,7 @@ mod tests {
 
     const TOPIC: &str = "followed";
 
-    /// Holds what it has taken until the test lets it go on; says at each reset whether the end counts as reached.
+    /// Blocks after applying records until the test releases it. Records the `reached` flag at each reset.
     struct Held {
         reached: Arc<AtomicBool>,
         taken: watch::Sender<usize>,
@@ -190,7 +191,7 @@ mod tests {
 
         fn take(&self, records: Vec<Record>, _: bool) {
             self.taken.send_modify(|taken| *taken += records.len());
-            // The test has ended if nobody can say it any more.
+            // A closed channel means that the test has ended.
             let _ = self.go_on.lock().unwrap().recv();
         }
 
@@ -225,14 +226,14 @@ mod tests {
             };
             let follower = tokio::spawn(follow(source, held));
             takes.wait_for(|taken| *taken == 1).await.unwrap();
-            // While it holds the last record, another one comes and both go.
+            // While the follower is blocked on the last record, another is appended and both are deleted.
             node.send(TOPIC, "k", None).await;
             let partition = node.broker.partitions().by_name(TOPIC, 0).unwrap();
             partition.delete_records_before(None).unwrap();
             let_go_on.send(()).unwrap();
             let at_reset = *resets.wait_for(Option::is_some).await.unwrap();
             assert_eq!(at_reset, Some(false));
-            // It reads on from where the log begins now.
+            // The follower continues from the new log start offset.
             node.send(TOPIC, "k", None).await;
             takes.wait_for(|taken| *taken == 2).await.unwrap();
             let_go_on.send(()).unwrap();

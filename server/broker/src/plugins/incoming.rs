@@ -1,12 +1,12 @@
-//! Modules on their way in: pieces in files until the last word of their upload comes.
+//! Module uploads in progress. Pieces are stored in files until the final record of the upload arrives.
 //!
 //! ```text
-//! modules/incoming/DIGEST/000000      a piece, as its record has it
-//! modules/DIGEST.wasm.partial         the pieces one behind the other, being checked
-//! modules/DIGEST.wasm                 a module whose bytes have its digest
+//! modules/incoming/DIGEST/000000      one piece, as stored in its record
+//! modules/DIGEST.wasm.partial         the concatenated pieces, being verified
+//! modules/DIGEST.wasm                 a module with a verified digest
 //! ```
-//! At most one piece is in memory at a time. What is begun and never ended is bounded: the upload that was touched
-//! longest ago makes room.
+//! At most one piece is in memory at a time. The number of unfinished uploads is bounded by evicting the least recently
+//! updated one.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -18,33 +18,33 @@ use plugin::host::MODULE_BYTES_MAX;
 use sha2::{Digest as _, Sha256};
 
 const INCOMING_FOLDER: &str = "incoming";
-/// Most uploads that are under way.
+/// The maximum number of uploads in progress.
 const UPLOADS_MAX: usize = 16;
-/// Most pieces of a module: even small pieces make a module of the greatest size.
+/// The maximum number of pieces per module. It allows a module of the maximum size even with small pieces.
 const PIECES_MAX: u32 = 16_384;
 const READ_BYTES: usize = 64 << 10;
 
-/// Why pieces make no module.
+/// The reason why a module cannot be assembled from its pieces.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AssemblyError {
-    #[error("its upload says {pieces} pieces of {size_bytes} bytes in all, which is more than a module may have")]
+    #[error("the upload declares {pieces} pieces and {size_bytes} bytes, which exceeds the module limits")]
     Limits { pieces: u32, size_bytes: u64 },
     #[error("piece {0} is missing")]
     Missing(u32),
-    #[error("a piece of {0} bytes is too large or has no place in a module")]
+    #[error("a piece of {0} bytes is too large or its index is out of range")]
     Piece(usize),
-    #[error("the pieces have {got} bytes, the upload says {expected}")]
+    #[error("the pieces have {got} bytes, but the upload declares {expected}")]
     Size { got: u64, expected: u64 },
-    #[error("the bytes have another digest, {0}")]
+    #[error("digest mismatch: the uploaded bytes have digest {0}")]
     Digest(Digest),
-    #[error("the folder of modules cannot be used")]
+    #[error("cannot access the module directory")]
     Disk(#[from] io::Error),
 }
 
-/// The folder of uploads.
+/// The directory of uploads in progress.
 pub(super) struct Incoming {
     modules: PathBuf,
-    /// The latest last.
+    /// Ordered by last update, oldest first.
     uploads: Vec<Digest>,
 }
 
@@ -56,10 +56,10 @@ impl Incoming {
         }
     }
 
-    /// Forgets all uploads.
+    /// Discards all uploads.
     pub(super) fn clear(&mut self) -> io::Result<()> {
         self.uploads.clear();
-        absent_is_fine(fs::remove_dir_all(self.modules.join(INCOMING_FOLDER)))
+        ignore_not_found(fs::remove_dir_all(self.modules.join(INCOMING_FOLDER)))
     }
 
     pub(super) fn keep(&mut self, digest: Digest, piece: u32, bytes: &[u8]) -> Result<(), AssemblyError> {
@@ -76,8 +76,8 @@ impl Incoming {
         self.uploads.retain(|upload| *upload != digest);
         while self.uploads.len() >= UPLOADS_MAX {
             let oldest = self.uploads.remove(0);
-            tracing::warn!(module = %oldest, "an upload that was never ended makes room for another");
-            absent_is_fine(fs::remove_dir_all(self.folder(oldest)))?;
+            tracing::warn!(module = %oldest, "too many unfinished uploads; discarding the oldest");
+            ignore_not_found(fs::remove_dir_all(self.folder(oldest)))?;
         }
         self.uploads.push(digest);
         Ok(())
@@ -85,10 +85,10 @@ impl Incoming {
 
     pub(super) fn forget(&mut self, digest: Digest) -> io::Result<()> {
         self.uploads.retain(|upload| *upload != digest);
-        absent_is_fine(fs::remove_dir_all(self.folder(digest)))
+        ignore_not_found(fs::remove_dir_all(self.folder(digest)))
     }
 
-    /// Makes the module of its pieces, and checks that they are what the digest says.
+    /// Assembles the module from its pieces and verifies its digest.
     pub(super) fn assemble(&mut self, digest: Digest, record: &ModuleRecord, to: &Path) -> Result<(), AssemblyError> {
         let ModuleRecord { size_bytes, pieces } = *record;
         if size_bytes > MODULE_BYTES_MAX as u64 || pieces > PIECES_MAX {
@@ -97,7 +97,7 @@ impl Incoming {
         let partial = to.with_extension("wasm.partial");
         let written = self.write(digest, record, &partial);
         if written.is_err() {
-            absent_is_fine(fs::remove_file(&partial))?;
+            ignore_not_found(fs::remove_file(&partial))?;
         }
         written?;
         fs::rename(&partial, to)?;
@@ -136,7 +136,7 @@ fn piece_path(folder: &Path, piece: u32) -> PathBuf {
     folder.join(format!("{piece:06}"))
 }
 
-/// Whether the file has these bytes; false where there is none.
+/// Whether the file exists and has this digest.
 pub(super) fn has_digest(path: &Path, digest: Digest) -> io::Result<bool> {
     let mut file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -153,7 +153,7 @@ pub(super) fn has_digest(path: &Path, digest: Digest) -> io::Result<bool> {
     Ok(Digest::new(hasher.finalize().into()) == digest)
 }
 
-pub(super) fn absent_is_fine(removed: io::Result<()>) -> io::Result<()> {
+pub(super) fn ignore_not_found(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

@@ -1,7 +1,7 @@
-//! The modules of the cluster: files named by digest, and what is known of each.
+//! The cluster's modules: files named by digest, and the metadata of each module.
 //!
-//! The files are a cache of the topic: one that is there is taken if its bytes have the digest, one that is missing is
-//! made of the topic's pieces. A module is loaded while something uses it and not longer.
+//! The files are a cache of the topic. An existing file is used if its digest matches. A missing file is rebuilt from
+//! the pieces in the topic. A module stays loaded only while it is in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::follower::Follower;
-use super::incoming::{AssemblyError, Incoming, absent_is_fine, has_digest};
+use super::incoming::{AssemblyError, Incoming, has_digest, ignore_not_found};
 
 const ENDING: &str = "wasm";
 
@@ -29,7 +29,7 @@ pub(crate) struct Modules {
     known: RwLock<BTreeMap<Digest, Known>>,
     reading: Mutex<Reading>,
     followed: AtomicI64,
-    /// Changes when modules come or go.
+    /// Notified when modules are added or removed.
     changes: watch::Sender<()>,
 }
 
@@ -38,12 +38,12 @@ struct Known {
     loaded: Option<Weak<dyn Module>>,
 }
 
-/// The reader's own state.
+/// The private state of the topic follower.
 struct Reading {
     incoming: Incoming,
-    /// Files whose bytes have been checked since the start.
+    /// The files verified since startup.
     checked: BTreeSet<Digest>,
-    /// The files of modules that the topic no longer has are removed when its end is seen first.
+    /// Whether the files of deleted modules have been removed. This happens when the end of the topic is first reached.
     tidied: bool,
 }
 
@@ -76,7 +76,7 @@ impl Modules {
         Offset::new(self.followed.load(Ordering::Acquire))
     }
 
-    /// Changes when modules come or go.
+    /// Subscribes to additions and removals of modules.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
@@ -94,7 +94,7 @@ impl Modules {
         known.get(digest).and_then(|known| known.info.as_ref().ok().cloned())
     }
 
-    /// Makes a module ready to run, unless it is. Waits for the disk and may compile.
+    /// Loads a module unless it is already loaded. Blocks on the disk and may compile.
     pub(crate) fn load(&self, digest: &Digest) -> Result<Arc<dyn Module>, DeploymentError> {
         {
             let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
@@ -116,10 +116,7 @@ impl Modules {
         let path = self.path(digest);
         let bytes = fs::read(&path).map_err(|error| ModuleError::Start(format!("{}: {error}", path.display())))?;
         if Digest::new(Sha256::digest(&bytes).into()) != *digest {
-            let reason = format!(
-                "{} is damaged: the next start of the node makes it anew",
-                path.display()
-            );
+            let reason = format!("{} is corrupt: restart the node to rebuild it", path.display());
             return Err(ModuleError::Start(reason));
         }
         self.host.load(&bytes)
@@ -129,7 +126,7 @@ impl Modules {
         self.folder.join(format!("{digest}.{ENDING}"))
     }
 
-    /// What a thread that panicked left behind is put right by the next piece or the next start.
+    /// Ignores lock poisoning. The next piece or the next startup repairs any partial state.
     fn reading(&self) -> MutexGuard<'_, Reading> {
         self.reading.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -161,7 +158,7 @@ impl Modules {
         reading.incoming.keep(digest, piece, bytes)
     }
 
-    /// Whether the module's file is there, each file being read once.
+    /// Whether the module's file exists and is valid. Each file is verified only once.
     fn is_sound(&self, reading: &mut Reading, digest: Digest) -> std::io::Result<bool> {
         let path = self.path(&digest);
         if reading.checked.contains(&digest) {
@@ -171,7 +168,7 @@ impl Modules {
             reading.checked.insert(digest);
             return Ok(true);
         }
-        absent_is_fine(fs::remove_file(path))?;
+        ignore_not_found(fs::remove_file(path))?;
         Ok(false)
     }
 
@@ -185,14 +182,14 @@ impl Modules {
         let known = match &loaded {
             Ok(module) => {
                 let info = module.info();
-                info!(module = %digest, plugin = info.descriptor.name, world = %info.world, "module is known");
+                info!(module = %digest, plugin = info.descriptor.name, world = %info.world, "module registered");
                 Known {
                     info: Ok(info.clone()),
                     loaded: Some(Arc::downgrade(module)),
                 }
             }
             Err(error) => {
-                warn!(module = %digest, %error, "module cannot be run here");
+                warn!(module = %digest, %error, "cannot load the module");
                 Known {
                     info: Err(error.clone()),
                     loaded: None,
@@ -214,11 +211,11 @@ impl Modules {
             .remove(&digest);
         reading.checked.remove(&digest);
         reading.incoming.forget(digest)?;
-        absent_is_fine(fs::remove_file(self.path(&digest)))
+        ignore_not_found(fs::remove_file(self.path(&digest)))
     }
 
-    /// Removes what the topic does not speak of. A module whose pieces have come and whose last word has not yet is spoken
-    /// of: its pieces were passed over because its file is there.
+    /// Removes the files of modules that are not in the topic. Keeps a module whose pieces have arrived but whose final
+    /// record has not, because its pieces were skipped in favour of the existing file.
     fn tidy(&self, checked: &BTreeSet<Digest>) -> std::io::Result<()> {
         let entries = match fs::read_dir(&self.folder) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
@@ -231,7 +228,7 @@ impl Modules {
             let is_module = path.extension().is_some_and(|ending| ending == ENDING);
             let is_kept = |digest| known.contains_key(&digest) || checked.contains(&digest);
             if is_module && !digest.is_some_and(is_kept) {
-                absent_is_fine(fs::remove_file(path))?;
+                ignore_not_found(fs::remove_file(path))?;
             }
         }
         Ok(())
@@ -244,7 +241,7 @@ impl Follower for Modules {
         reading.checked.clear();
         reading.tidied = false;
         if let Err(error) = reading.incoming.clear() {
-            warn!(%error, "unfinished uploads not removed");
+            warn!(%error, "cannot delete unfinished uploads");
         }
         self.known.write().unwrap_or_else(PoisonError::into_inner).clear();
     }
@@ -254,13 +251,13 @@ impl Follower for Modules {
         for record in records {
             if let Err(error) = self.apply(&mut reading, &record) {
                 let error = crate::errors::describe(&error);
-                warn!(topic = PLUGINS_TOPIC, offset = %record.offset, error, "a record is passed over");
+                warn!(topic = PLUGINS_TOPIC, offset = %record.offset, error, "skipping a record that cannot be applied");
             }
         }
         if at_end && !reading.tidied {
             reading.tidied = true;
             if let Err(error) = self.tidy(&reading.checked) {
-                warn!(%error, "files of modules that are gone not removed");
+                warn!(%error, "cannot remove the files of deleted modules");
             }
         }
         drop(reading);
@@ -279,7 +276,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes no module, so that it can be told whether it was asked.
+    /// Rejects every module, so that a test can see whether it was called.
     struct Refusing;
 
     impl Host for Refusing {

@@ -1,4 +1,4 @@
-//! What the node's plugins show to those who serve users.
+//! Exposes the state of the node's plugins to the HTTP API.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ use crate::stream_tasks::TaskBoard;
 
 pub(super) struct NodePlugins {
     pub(super) broker: Arc<Broker>,
-    /// The topics that are followed, and whether their ends have been seen.
+    /// The followed topics, and whether each has been read to its end.
     pub(super) reached: [(&'static str, Arc<AtomicBool>); 2],
     pub(super) progressed: watch::Receiver<()>,
     pub(super) modules: Arc<Modules>,
@@ -30,7 +30,7 @@ pub(super) struct NodePlugins {
     pub(super) board: Arc<TaskBoard>,
 }
 
-/// What an instance of a processor's module is started with.
+/// Returns the settings for an instance of a processor's module.
 pub(crate) fn instance_settings(
     name: &ProcessorName,
     deployment: &Deployment,
@@ -111,12 +111,12 @@ impl RunningPlugins for NodePlugins {
         let module = self.modules.load(&deployment.module)?;
         let others: Vec<_> = self.processors();
         check::check(name, deployment, module.info(), &others)?;
-        // An instance says whether it takes the configuration; what it logs meanwhile concerns nobody.
+        // Start an instance to validate the configuration. Its log output is discarded.
         let settings = instance_settings(name, deployment, PartitionIndex::new(0), Arc::default(), Arc::default());
         match module.window_aggregator(settings) {
             Err(ModuleError::Start(reason)) => Err(DeploymentError::Field {
                 field: "config",
-                reason: format!("the module refuses it: {reason}"),
+                reason: format!("rejected by the module: {reason}"),
             }),
             made => Ok(made.map(drop)?),
         }

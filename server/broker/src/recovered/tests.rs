@@ -1,4 +1,4 @@
-//! What is told to the controller, and what becomes of its answer.
+//! Tests of recovery reports and the handling of the controller's responses.
 
 use metadata::Replay;
 use model::Uuid;
@@ -37,7 +37,7 @@ fn image(partitions: &[(i32, i8)]) -> Image {
     replay.take().unwrap().1
 }
 
-fn places(indexes: &[i32]) -> Vec<Place> {
+fn places(indexes: &[i32]) -> Vec<PartitionKey> {
     indexes.iter().map(|index| (ID, PartitionIndex::new(*index))).collect()
 }
 
@@ -96,7 +96,7 @@ fn nothing_is_told_where_nothing_recovers() {
 fn only_what_may_be_taken_later_is_told_again() {
     let all = places(&[0, 1, 2, 3]);
     let whole = answer(ErrorCode::StaleBrokerEpoch, &[]);
-    assert_eq!(refused_for_now(&whole, &all), all);
+    assert_eq!(partitions_to_retry(&whole, &all), all);
     let parts = answer(
         ErrorCode::None,
         &[
@@ -106,7 +106,7 @@ fn only_what_may_be_taken_later_is_told_again() {
             (3, ErrorCode::NotController),
         ],
     );
-    assert_eq!(refused_for_now(&parts, &all), places(&[1, 3]));
+    assert_eq!(partitions_to_retry(&parts, &all), places(&[1, 3]));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! How long to wait before something is tried again: twice as long each time.
+//! Exponential backoff: the delay doubles with each retry.
 
 use std::time::Duration;
 

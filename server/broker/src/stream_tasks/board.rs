@@ -1,4 +1,4 @@
-//! What each task is doing, for all to see.
+//! The shared status of all tasks on this node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,17 +9,17 @@ use plugin::running::{TaskPhase, TaskStatus};
 use streams::{Rejections, Task};
 use tokio::sync::watch;
 
-/// The place of one task on the board.
-pub(super) struct Place {
+/// The status entry of one task.
+pub(super) struct TaskEntry {
     status: Mutex<TaskStatus>,
     /// Results that became dead letters since the task started.
     results: Mutex<Rejections>,
-    /// Shared with the board: counts the changes of phases.
+    /// Counts phase changes. Shared with the board.
     changes: watch::Sender<u64>,
 }
 
-impl Place {
-    /// A thread that panicked left whole values behind.
+impl TaskEntry {
+    /// Ignores lock poisoning, because a panic cannot leave partial values.
     fn lock(&self) -> MutexGuard<'_, TaskStatus> {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -41,7 +41,8 @@ impl Place {
         self.lock().end_offset = Some(end);
     }
 
-    /// Shows the task as it is now; `refused` results have been refused by their topic since it started.
+    /// Publishes the task's current status. `refused` is the number of results that the output topic has rejected since
+    /// the task started.
     pub(super) fn show(&self, task: &Task, refused: u64) {
         let (counters, calls) = (task.counters(), task.calls());
         let results = self.results().clone();
@@ -68,7 +69,7 @@ impl Place {
     }
 }
 
-type Tasks = BTreeMap<PartitionIndex, Arc<Place>>;
+type Tasks = BTreeMap<PartitionIndex, Arc<TaskEntry>>;
 
 /// All tasks of this node.
 pub(crate) struct TaskBoard {
@@ -100,8 +101,8 @@ impl TaskBoard {
         tasks.map(|place| place.status()).collect()
     }
 
-    /// A fresh place for a task that starts.
-    pub(super) fn place(&self, name: &ProcessorName, partition: PartitionIndex, phase: TaskPhase) -> Arc<Place> {
+    /// Creates the status entry for a starting task.
+    pub(super) fn place(&self, name: &ProcessorName, partition: PartitionIndex, phase: TaskPhase) -> Arc<TaskEntry> {
         let status = TaskStatus {
             partition,
             broker: self.broker,
@@ -119,7 +120,7 @@ impl TaskBoard {
             traps: 0,
             phase,
         };
-        let place = Arc::new(Place {
+        let place = Arc::new(TaskEntry {
             status: Mutex::new(status),
             results: Mutex::default(),
             changes: self.changes.clone(),
@@ -132,7 +133,7 @@ impl TaskBoard {
         place
     }
 
-    /// The task runs elsewhere now.
+    /// Removes a task that no longer runs on this node.
     pub(super) fn remove(&self, name: &ProcessorName, partition: PartitionIndex) {
         let mut places = self.lock();
         if let Some(tasks) = places.get_mut(name) {
@@ -145,7 +146,7 @@ impl TaskBoard {
         self.changes.send_modify(|changes| *changes += 1);
     }
 
-    /// Forgets processors that are gone.
+    /// Removes deleted processors.
     pub(super) fn keep_only(&self, is_deployed: impl Fn(&ProcessorName) -> bool) {
         self.lock().retain(|name, _| is_deployed(name));
     }
@@ -154,7 +155,7 @@ impl TaskBoard {
         self.reconciled.send_replace(generation);
     }
 
-    /// Returns when what was deployed up to this generation has started, however that went.
+    /// Returns when all tasks deployed up to this generation have started or failed to start.
     pub(crate) async fn settled(&self, generation: u64) {
         let mut reconciled = self.reconciled.subscribe();
         let mut changes = self.changes.subscribe();

@@ -1,7 +1,7 @@
-//! The changelog of a task as records of a topic: one batch a commit.
+//! Stores a task's changelog in a topic, with one batch per commit.
 //!
-//! The progress record names in a header the input topic that its position belongs to, by the topic's id: a topic that was
-//! deleted and made anew has other records at the same offsets.
+//! A header of the progress record holds the id of the input topic. The position is valid only for that id, because a
+//! recreated topic has different records at the same offsets.
 
 use bytes::Bytes;
 use client::{CallContext, Client, Error, Target};
@@ -13,36 +13,36 @@ use streams::ChangelogRecord;
 use streams::changelog::{ChangelogError, ChangelogKey};
 
 const INPUT_TOPIC_ID: &str = "input.topic.id";
-/// Every in-sync replica has the batch before it counts.
+/// A batch is committed only when every in-sync replica has it.
 const ACKS_ALL: i16 = -1;
 const APPEND_WAIT_MS: i32 = 15_000;
 
-/// Which topics a task is about: topics of the same names that are made later are others.
+/// The ids of a task's topics. A topic recreated with the same name has a different id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ids {
     pub(super) changelog: TopicId,
     pub(super) input: TopicId,
 }
 
-/// A batch that is not in the changelog, or not known to be.
+/// A changelog append that failed or whose outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AppendError {
-    #[error("appending to {0}")]
+    #[error("cannot append to {0}")]
     Call(TopicPartition, #[source] Error),
-    #[error("appending to {partition}: {code}{}", message.as_deref().map(|message| format!(" ({message})")).unwrap_or_default())]
+    #[error("cannot append to {partition}: {code}{}", message.as_deref().map(|message| format!(" ({message})")).unwrap_or_default())]
     Refused {
         partition: TopicPartition,
         code: ErrorCode,
         message: Option<String>,
     },
-    #[error("a commit of {0} makes no batch")]
+    #[error("cannot build the batch for a commit to {0}")]
     Batch(TopicPartition, #[source] model::record_batch::BatchError),
-    #[error("the answer about {0} cannot be understood")]
+    #[error("invalid produce response for {0}")]
     Answer(TopicPartition),
 }
 
-/// Appends records as one batch, and returns the changelog's end. One attempt: whether it worked where that stays open is
-/// for a restore to find out.
+/// Appends records as one batch and returns the changelog's end offset. Does not retry. If the outcome is unknown, the
+/// next restore determines it.
 pub(super) async fn append(
     client: &Client,
     context: &CallContext,
@@ -105,7 +105,7 @@ fn batch(
     builder.build()
 }
 
-/// A record of the topic as one of the changelog, and the input topic that it names.
+/// Decodes a changelog record and the input topic id in its header.
 pub(super) fn read(record: Record) -> Result<(ChangelogRecord, Option<Bytes>), ChangelogError> {
     let named = record
         .headers
@@ -116,7 +116,7 @@ pub(super) fn read(record: Record) -> Result<(ChangelogRecord, Option<Bytes>), C
     Ok((ChangelogRecord { key, value }, named.and_then(|header| header.value)))
 }
 
-/// Whether what a progress record names is this topic.
+/// Whether the topic id in a progress record matches `input`.
 pub(super) fn is_of(named: &[u8], input: TopicId) -> bool {
     named == input.to_string().as_bytes()
 }

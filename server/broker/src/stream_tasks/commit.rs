@@ -1,8 +1,8 @@
-//! Carries out a commit: results and dead letters to their topics, and when all of them are there the changelog batch.
+//! Executes a commit: writes results and dead letters, and then the changelog batch once they are all acknowledged.
 //!
-//! A result that its topic will never take (too large, invalid) becomes a dead letter, so that it cannot hold up its
-//! partition for ever. A dead letter that its topic will never take loses its content, and at last itself, which is
-//! logged. Whatever else goes wrong may pass: the task is restored and does the step again.
+//! A result that the output topic rejects permanently (too large or invalid) becomes a dead letter, so that it cannot
+//! block its partition. A permanently rejected dead letter is retried without its content, and finally dropped and
+//! logged. All other errors are treated as transient: the task is restored and repeats the step.
 
 use client::{Outcome, ProduceRecord, RecordError};
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
@@ -14,16 +14,16 @@ use super::dead_letters::{self, own_headers};
 use super::run::{Halt, Job};
 use crate::errors::describe;
 
-/// How many refused rows of one commit are logged one by one.
+/// The maximum number of dropped rows logged individually per commit.
 const REFUSALS_LOGGED_MAX: usize = 10;
-/// How often a dead letter is made smaller before it is given up.
+/// The maximum attempts to write a dead letter. It is reduced after each rejection.
 const LETTER_ATTEMPTS_MAX: usize = 3;
 
-/// What came of a commit.
+/// The result of a commit.
 pub(super) struct Committed {
-    /// The changelog's end.
+    /// The changelog's end offset.
     pub(super) end: Offset,
-    /// Results that their topic refused.
+    /// The number of results that the output topic rejected.
     pub(super) refused: u64,
 }
 
@@ -68,7 +68,7 @@ impl Job {
         appended.await.map_err(|error| Halt::Again(describe(&error)))
     }
 
-    /// Results to their topic; those that it will never take become letters.
+    /// Writes results to the output topic. Permanently rejected results become dead letters.
     async fn deliver(&self, results: Vec<ResultRow>, letters: &mut Vec<ProduceRecord>) -> Result<(), Halt> {
         if results.is_empty() {
             return Ok(());
@@ -89,10 +89,10 @@ impl Job {
                 self.place.results().accept();
                 continue;
             };
-            if !is_records_own(&error) {
-                return Err(Halt::Again(format!("writing to {output}: {error}")));
+            if !is_caused_by_record(&error) {
+                return Err(Halt::Again(format!("cannot write to {output}: {error}")));
             }
-            letters.push(self.refuse(&sender, result, &format!("topic {output} does not take it: {error}")));
+            letters.push(self.refuse(&sender, result, &format!("topic {output} rejected the record: {error}")));
         }
         Ok(())
     }
@@ -119,8 +119,8 @@ impl Job {
             for (outcome, letter) in outcomes.into_iter().zip(letters) {
                 match outcome {
                     Ok(_) => {}
-                    Err(error) if is_records_own(&error) => again.push(dead_letters::reduced(letter, error.code)),
-                    Err(error) => return Err(Halt::Again(format!("writing to {topic}: {error}"))),
+                    Err(error) if is_caused_by_record(&error) => again.push(dead_letters::reduced(letter, error.code)),
+                    Err(error) => return Err(Halt::Again(format!("cannot write to {topic}: {error}"))),
                 }
             }
             letters = again;
@@ -129,7 +129,7 @@ impl Job {
             let fields = dead_letters::fields(&letter);
             self.log(
                 Level::Error,
-                format!("topic {topic} does not take a dead letter, which is lost"),
+                format!("topic {topic} rejected a dead letter; the record is lost"),
                 fields,
             );
         }
@@ -138,13 +138,13 @@ impl Job {
 
     async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Halt> {
         let sent = self.parts.producer.send(topic, records).await;
-        sent.map_err(|error| Halt::Again(format!("writing to {topic}: {}", describe(&error))))
+        sent.map_err(|error| Halt::Again(format!("cannot write to {topic}: {}", describe(&error))))
     }
 
     async fn partitions(&self, topic: &TopicName) -> Result<i32, Halt> {
         let parts = &self.parts;
         let found = parts.client.topic(&parts.context, topic).await;
-        let found = found.map_err(|error| Halt::Again(format!("writing to {topic}: {}", describe(&error))))?;
+        let found = found.map_err(|error| Halt::Again(format!("cannot write to {topic}: {}", describe(&error))))?;
         Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX))
     }
 
@@ -162,7 +162,7 @@ impl Job {
     fn log_refusals(&self, refusals: &[Refusal]) {
         for refusal in refusals.iter().take(REFUSALS_LOGGED_MAX) {
             let message = match refusal.why {
-                Refused::NullKey => "a row without a key is in no window".to_owned(),
+                Refused::NullKey => "skipped a row without a key".to_owned(),
                 Refused::Late { windows, of } => format!("a row is late for {windows} of its {of} windows"),
             };
             let fields = vec![("offset".to_owned(), refusal.offset.to_string())];
@@ -171,7 +171,7 @@ impl Job {
         if let Some(more) = refusals.len().checked_sub(REFUSALS_LOGGED_MAX).filter(|more| *more > 0) {
             self.log(
                 Level::Warn,
-                format!("{more} more rows without a key, or late"),
+                format!("{more} more rows were late or had no key"),
                 Vec::new(),
             );
         }
@@ -188,8 +188,8 @@ fn record(result: &ResultRow) -> ProduceRecord {
     }
 }
 
-/// Whether the record itself is to blame: it would be refused again and again.
-fn is_records_own(error: &RecordError) -> bool {
+/// Whether the record itself caused the error, so that a retry would fail again.
+fn is_caused_by_record(error: &RecordError) -> bool {
     let own = matches!(
         error.code,
         ErrorCode::MessageTooLarge

@@ -1,5 +1,5 @@
-//! What a record of a dead-letter topic looks like: the original's key, value, headers and timestamp, and headers of our
-//! own behind them that say where it came from and why it is here. Their names are part of docs/processors.md.
+//! The dead-letter record format: the original key, value, headers and timestamp, followed by headers that give the
+//! origin and the reason. The header names are documented in docs/processors.md.
 
 use bytes::Bytes;
 use client::ProduceRecord;
@@ -19,14 +19,14 @@ const MODULE: &str = "dead-letter.module";
 const PROCESSOR: &str = "dead-letter.processor";
 const VERSION: &str = "dead-letter.version";
 const REASON: &str = "dead-letter.reason";
-/// The original's timestamp, where its topic does not take that.
+/// Holds the original timestamp if the dead-letter topic rejected the record.
 const TIMESTAMP: &str = "dead-letter.timestamp";
-/// What of the original is missing, because its topic does not take it.
+/// Names the parts of the original that were omitted because the dead-letter topic rejected them.
 const OMITTED: &str = "dead-letter.omitted";
-/// Longest key that a letter without its value keeps.
+/// The maximum key size kept when the value is omitted.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
-/// What all dead letters of a task have in common.
+/// The fields shared by all dead letters of a task.
 #[derive(Clone, Debug)]
 pub(super) struct Sender {
     pub(super) processor: ProcessorName,
@@ -38,7 +38,7 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    /// Something that the plugin refused or broke at.
+    /// Builds the dead letter for a row or window that the plugin rejected or trapped on.
     pub(super) fn letter(&self, letter: &DeadLetter) -> ProduceRecord {
         let mut headers = own_headers(&letter.headers);
         match letter.source {
@@ -59,7 +59,7 @@ impl Sender {
         }
     }
 
-    /// A result that its topic does not take.
+    /// Builds the dead letter for a result that the output topic rejected.
     pub(super) fn refused_result(&self, result: &ResultRow, reason: &str) -> ProduceRecord {
         let mut headers = own_headers(&result.headers);
         self.source(result.cause, &mut headers);
@@ -90,7 +90,7 @@ impl Sender {
     }
 }
 
-/// The same letter without what its topic does not take.
+/// Returns the dead letter without the parts that its topic rejects.
 pub(super) fn reduced(mut letter: ProduceRecord, refused: ErrorCode) -> ProduceRecord {
     if let Some(timestamp) = letter.timestamp.take() {
         letter.headers.push(header(TIMESTAMP, timestamp.millis()));
@@ -106,7 +106,7 @@ pub(super) fn reduced(mut letter: ProduceRecord, refused: ErrorCode) -> ProduceR
     letter
 }
 
-/// Our own headers as the fields of a log entry.
+/// Converts the `dead-letter.` headers to log fields.
 pub(super) fn fields(letter: &ProduceRecord) -> Vec<(String, String)> {
     let own = letter.headers.iter().filter(|header| header.key.starts_with(PREFIX));
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

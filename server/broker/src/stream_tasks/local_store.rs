@@ -1,9 +1,11 @@
-//! The local stores of this node's tasks: one fjall database, a keyspace a task (docs/decisions/0010).
+//! The local state stores of this node's tasks: one fjall database with one keyspace per task (docs/decisions/0010).
 //!
-//! A store writes only what the changelog holds, each time together with the changelog's end and with what it is a cache
-//! of: the changelog topic and the input topic, by id. So after any stop it is a sound beginning of the changelog, or is
-//! seen not to be one and wiped. Nothing is opened before there is a task, and nothing is ever synced: what a loss of
-//! power takes is read again from the changelog.
+//! A store writes only data that is already in the changelog. Each write includes the changelog's end offset and the
+//! ids of the changelog and input topics. After any shutdown, a store is therefore either a valid prefix of the
+//! changelog, or is detected as invalid and wiped.
+//!
+//! The database is opened when the first task starts. It is never synced, because data lost in a power failure is
+//! restored from the changelog.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,20 +23,20 @@ use tracing::{info, warn};
 
 use super::changelog::Ids;
 
-/// Where the store says how far it goes and what of; no key of a changelog begins so.
+/// The key of the store's changelog offset and topic ids. No changelog key has this prefix.
 const META: &[u8] = &[0xff];
-/// What the keys of panes begin with: below them is only the progress record.
+/// The prefix of pane keys. Only the progress record sorts before it.
 const PANES: &[u8] = &[1];
 
-/// How much one node's stores may take.
+/// The resource limits for the stores of one node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoresSettings {
-    /// Blocks that were read from files, for all tasks together.
+    /// The size of the block cache shared by all tasks.
     pub(crate) cache_bytes: u64,
-    /// What has been written and is not in tables yet, on disk; the same records in memory are about as large. When it
-    /// is full, those who have held it longest write tables.
+    /// The maximum disk size of writes not yet flushed to tables. They use about as much memory. When the journal is
+    /// full, the keyspaces with the oldest writes are flushed.
     pub(crate) journal_bytes: u64,
-    /// Of one task, in memory, before it becomes a table.
+    /// The size at which a task's memtable is flushed to a table.
     pub(crate) memtable_bytes: u64,
     pub(crate) files_max: usize,
     pub(crate) threads: usize,
@@ -68,7 +70,7 @@ impl Stores {
         }
     }
 
-    /// The store of a task, and how far it goes; a new one where there is none, or one of something else.
+    /// Opens a task's store. Creates an empty one if it is missing or belongs to other topics.
     pub(super) fn open(
         &self,
         name: &ProcessorName,
@@ -82,11 +84,11 @@ impl Stores {
             return Ok(store);
         }
         drop(store);
-        self.anew(name, partition, ids)
+        self.recreate(name, partition, ids)
     }
 
-    /// The same, but empty.
-    pub(super) fn anew(
+    /// Replaces a task's store with an empty one.
+    pub(super) fn recreate(
         &self,
         name: &ProcessorName,
         partition: PartitionIndex,
@@ -123,7 +125,8 @@ impl Stores {
         Ok(())
     }
 
-    /// After a failed write a database takes no other: the next task opens it anew, when the last has let go of it.
+    /// Drops the database, which rejects all writes after one has failed. It can be reopened once all tasks have
+    /// released it.
     pub(super) fn give_up(&self) {
         *self.lock() = None;
     }
@@ -151,8 +154,8 @@ impl Stores {
         let opened = match self.open_database() {
             Err(fjall::Error::Locked) => return Err(failed(fjall::Error::Locked)),
             Err(error) => {
-                // It is a cache: what cannot be read is made anew from the changelogs.
-                warn!(%error, folder = %self.folder.display(), "the local stores cannot be opened and are made anew");
+                // The stores are a cache, so an unreadable database is rebuilt from the changelogs.
+                warn!(%error, folder = %self.folder.display(), "cannot open the local stores; rebuilding them from the changelogs");
                 fs::remove_dir_all(&self.folder).map_err(failed)?;
                 self.open_database().map_err(failed)?
             }
@@ -172,7 +175,7 @@ impl Stores {
             .open()
     }
 
-    /// The database is either there or not: a thread that panicked left nothing half done.
+    /// Ignores lock poisoning, because a panic cannot leave the `Option` partially updated.
     fn lock(&self) -> MutexGuard<'_, Option<Database>> {
         self.database.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -189,10 +192,9 @@ pub(super) struct LocalStore {
     ids: Ids,
     /// The changelog's end when the store was last written; `None` for a new one.
     end: Option<Offset>,
-    /// What has been applied and is not in the changelog yet.
+    /// The applied changes that are not in the changelog yet.
     pending: BTreeMap<Bytes, Option<Bytes>>,
-    /// No pane below this is in the keyspace: closed windows leave tombstones, which a scan from the left would meet again
-    /// and again.
+    /// The keyspace has no pane below this key. Scans start here to skip the tombstones of closed windows.
     empty_below: RefCell<Vec<u8>>,
 }
 
@@ -209,7 +211,7 @@ impl LocalStore {
         })
     }
 
-    /// Whether it is empty or a cache of these topics.
+    /// Whether the store is empty or belongs to these topics.
     fn is_of(&self, ids: Ids) -> Result<bool, StoreError> {
         let meta = self.keyspace.get(META).map_err(failed)?;
         Ok(match meta {
@@ -218,18 +220,18 @@ impl LocalStore {
         })
     }
 
-    /// Where the changelog is to be read on.
+    /// Returns the changelog offset from which to resume restoring.
     pub(super) fn end(&self) -> Option<Offset> {
         self.end
     }
 
-    /// What was written so far is in tables, and no longer in memory.
+    /// Flushes the memtable to tables on disk.
     #[cfg(test)]
     pub(super) fn write_tables(&self) {
         self.keyspace.rotate_memtable_and_wait().unwrap();
     }
 
-    /// Where the first entry of the keyspace at or above `from` may be.
+    /// Returns the lowest key at or above `from` that may have an entry.
     fn seek(&self, from: &[u8]) -> (Vec<u8>, bool) {
         let empty_below = self.empty_below.borrow();
         let covers = from >= PANES && from <= empty_below.as_slice();
@@ -288,7 +290,7 @@ impl Store for LocalStore {
                 }
             }
             if first {
-                // Nothing up to the end of this scan.
+                // The keyspace is empty up to the end of this scan.
                 *self.empty_below.borrow_mut() = to.to_vec();
             }
         }

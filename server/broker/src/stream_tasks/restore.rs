@@ -1,8 +1,8 @@
-//! From the changelog to a task that can go on: what the local store does not have is read from the topic.
+//! Restores a task from its changelog. Records missing from the local store are read from the topic.
 //!
-//! Where the changelog is empty the task is new: the place in the input where it begins is looked up once and is the first
-//! record of the changelog, before any row is read. So a crash between the two changes nothing, and `latest` is the end of
-//! the input as it was when the processor was deployed.
+//! An empty changelog means a new task. Its start offset is resolved once and written as the first changelog record,
+//! before any row is read. A crash therefore does not change the start offset, and `latest` means the end of the input
+//! at deployment time.
 
 use std::time::Duration;
 
@@ -25,24 +25,24 @@ use super::run::{Halt, Job};
 use crate::errors::describe;
 use crate::plugins::{instance_settings, task_options};
 
-/// How long a task waits for its module to be known before it backs off.
+/// The maximum wait for a task's module to become available before the task backs off.
 const MODULE_WAIT_MAX: Duration = Duration::from_secs(2);
-/// What one fetch of the changelog may bring.
+/// The maximum bytes per changelog fetch.
 const FETCH_BYTES_MAX: usize = 4 << 20;
 
-/// What is known of a changelog while it is read.
+/// The state of a changelog replay.
 struct Replay {
     restoration: Restoration,
-    /// A progress record has been seen, here or in the store.
+    /// A progress record was found in the changelog or the store.
     begun: bool,
-    /// The only topic whose rows the state may be made of.
+    /// The input topic that the state must belong to.
     input: TopicId,
 }
 
-/// Why a part of a changelog is not taken.
+/// The reason why changelog records cannot be applied.
 #[derive(Debug, thiserror::Error)]
 enum TakeError {
-    #[error("the state is of another input topic")]
+    #[error("the state belongs to a different input topic")]
     OtherInput,
     #[error(transparent)]
     Restore(#[from] RestoreError),
@@ -55,7 +55,7 @@ impl std::convert::From<ChangelogError> for TakeError {
 }
 
 impl Job {
-    /// The task as its changelog left it, with its first record written if there was none.
+    /// Restores the task from its changelog. Writes the first record if the changelog is empty.
     pub(super) async fn restore(&self) -> Result<Task, Halt> {
         self.changelog_topic().await?;
         let aggregator = self.aggregator().await?;
@@ -78,7 +78,7 @@ impl Job {
         let view = self.parts.broker.view();
         let name = self.changelog.topic.as_str();
         let topic = view.image.topics.by_name(name);
-        // One that is made meanwhile makes this another task.
+        // A changelog topic created in the meantime belongs to a different task.
         let topic = topic.filter(|topic| topic.id == self.ids.changelog);
         let topic = topic.ok_or_else(|| Halt::Again(format!("topic {name} does not exist")))?;
         if topic.partitions.contains_key(&self.partition()) {
@@ -86,7 +86,7 @@ impl Job {
         }
         let input = view.image.topics.by_name(self.deployment.input.as_str());
         let count = input.map_or(0, |input| input.partitions.len());
-        let count = u32::try_from(count).expect("partitions are counted by an int32");
+        let count = u32::try_from(count).expect("partition counts fit in an int32");
         let parts = &self.parts;
         let created = parts
             .client
@@ -95,7 +95,7 @@ impl Job {
         match created {
             Ok(()) => self.log(
                 Level::Info,
-                format!("topic {name} now has {count} partitions, as the input"),
+                format!("topic {name} now has {count} partitions, to match the input topic"),
                 Vec::new(),
             ),
             // Another task of the processor was faster.
@@ -125,7 +125,7 @@ impl Job {
             });
             match made.await? {
                 Ok(aggregator) => return Ok(aggregator),
-                // The topic of modules may be followed more slowly than that of deployments.
+                // The follower of the module topic may lag behind that of the deployments topic.
                 Err(error @ DeploymentError::UnknownModule(_)) => {
                     let changed = timeout_at(until, changes.changed()).await;
                     self.check_commands()?;
@@ -144,7 +144,7 @@ impl Job {
         Ok(options)
     }
 
-    /// The local store, from where the changelog is to be read, and where the changelog ends.
+    /// Returns the local store and the start and end offsets of the changelog range to replay.
     async fn store(&self) -> Result<(LocalStore, Offset, Offset), Halt> {
         let ids = self.ids;
         let start = self.bound(&self.changelog, Start::Earliest).await?;
@@ -153,18 +153,18 @@ impl Job {
         let opened = self.on_pool(move || {
             match stores.open(&name, partition, ids) {
                 Ok(store) => match store.end() {
-                    // Ahead of the changelog, or a piece of the changelog between them is gone.
+                    // The store is ahead of the changelog, or the records that follow it were deleted.
                     Some(at) if at > end || at < start => {
-                        warn!(plugin = %name, %partition, offset = %at, log_start = %start, log_end = %end, "a local store does not fit its changelog and is wiped");
+                        warn!(plugin = %name, %partition, offset = %at, log_start = %start, log_end = %end, "the local store does not match its changelog; rebuilding it");
                     }
                     _ => return Ok(store),
                 },
                 Err(error) => {
                     let error = describe(&error);
-                    warn!(plugin = %name, %partition, error, "a local store cannot be opened and is made anew");
+                    warn!(plugin = %name, %partition, error, "cannot open the local store; rebuilding it");
                 }
             }
-            stores.anew(&name, partition, ids).inspect_err(|_| stores.give_up())
+            stores.recreate(&name, partition, ids).inspect_err(|_| stores.give_up())
         });
         let store = opened
             .await?
@@ -197,7 +197,7 @@ impl Job {
             .await?
             .map_err(halt)?;
         let limits = FetchLimits {
-            // Batches come whole, so that no commit is taken in halves.
+            // Fetch whole batches, so that no commit is applied partially.
             records_max: usize::MAX,
             bytes_max: FETCH_BYTES_MAX,
             isolation: Isolation::ReadCommitted,
@@ -215,7 +215,7 @@ impl Job {
             let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
             if fetched.next == position {
                 return Err(Halt::Again(format!(
-                    "{} ends at {position}, not at {end}",
+                    "{} ends at offset {position}, expected {end}",
                     self.changelog
                 )));
             }
@@ -232,15 +232,16 @@ impl Job {
     fn refusal(&self, error: TakeError) -> Halt {
         match error {
             TakeError::OtherInput => Halt::Stop(format!(
-                "topic {} was deleted and made anew, and the state belongs to the one before: delete the processor and \
-                 deploy it anew",
+                "topic {} was deleted and recreated, and the state belongs to the old topic: delete the processor \
+                 and deploy it again",
                 self.deployment.input
             )),
             TakeError::Restore(error) => halt(error),
         }
     }
 
-    /// Where a new task begins, as the first record of its changelog; and the changelog's end behind it.
+    /// Writes a new task's start offset as its first changelog record. Returns the record and the changelog's end
+    /// offset.
     async fn begin(&self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
         let position = self.start().await?;
         let progress = Progress {
@@ -259,7 +260,11 @@ impl Job {
         };
         let end = self.append(std::slice::from_ref(&record)).await?;
         let from = self.deployment.from;
-        self.log(Level::Info, format!("begins at offset {position} ({from})"), Vec::new());
+        self.log(
+            Level::Info,
+            format!("starting at offset {position} ({from})"),
+            Vec::new(),
+        );
         Ok((record, end))
     }
 
@@ -278,8 +283,8 @@ impl Job {
 }
 
 impl Replay {
-    /// The store takes none of the records if one is about another input: it would hold that state under the ids of this
-    /// task, and the next restore would read on behind the only record that tells them apart.
+    /// Commits none of the records if any belongs to a different input topic. Otherwise the store would hold that state
+    /// under this task's ids, and the next restore would skip the only record that reveals the mismatch.
     fn take(&mut self, records: Vec<Record>, next: Offset) -> Result<(), TakeError> {
         for record in records {
             let (record, named) = changelog::read(record)?;
@@ -297,13 +302,13 @@ fn halt(error: RestoreError) -> Halt {
     let reason = describe(&error);
     match error {
         RestoreError::Changelog(_) | RestoreError::OtherWindows => Halt::Stop(reason),
-        // Who owns the partition now writes under a higher epoch; this node learns of it in a moment.
+        // The partition's new owner writes with a higher epoch. This node will see the change shortly.
         RestoreError::Fenced { .. } => Halt::Again(reason),
         RestoreError::Store(_) => Halt::Store(reason),
     }
 }
 
-/// Whether the reading position lies before what is still there.
+/// Returns the log start offset if `position` is below it.
 pub(super) fn behind(error: &Error, position: Offset) -> Option<Offset> {
     match error {
         Error::OutOfRange { log_start, .. } if position < *log_start => Some(*log_start),

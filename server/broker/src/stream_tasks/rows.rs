@@ -1,4 +1,4 @@
-//! From records of the input to the batches that plugins take.
+//! Converts input records to row batches for plugins.
 
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex};
@@ -6,11 +6,11 @@ use plugin::{Batch, BatchBuilder};
 use streams::Windows;
 use tracing::warn;
 
-/// Most rows of one step: its results are held until they are delivered.
+/// The maximum rows per step. A step's results stay in memory until they are delivered.
 const ROWS_PER_STEP_MAX: usize = 2_000;
-/// Most folds (a row into a window) of one step.
+/// The maximum folds per step. A fold adds one row to one window.
 const FOLDS_PER_STEP_MAX: usize = 32_768;
-/// The one input that a windowed processor has.
+/// The index of a windowed processor's only input.
 const INPUT: u32 = 0;
 
 /// Rows of one step, and the position after them.
@@ -25,8 +25,8 @@ pub(super) fn rows_per_step(windows: &Windows) -> usize {
     (FOLDS_PER_STEP_MAX / windows.per_row_max()).clamp(1, ROWS_PER_STEP_MAX)
 }
 
-/// Cuts what was fetched from `position` on into steps; the last one ends at `next`. Offsets, timestamps, nulls and
-/// headers stay as they are.
+/// Splits the records fetched from `position` into steps. The last step ends at `next`. Offsets, timestamps, nulls and
+/// headers are preserved.
 pub(super) fn steps(
     partition: PartitionIndex,
     position: Offset,
@@ -39,8 +39,8 @@ pub(super) fn steps(
     let mut end = position;
     for record in records {
         if record.offset < end {
-            // A batch whose offsets do not grow was written by nobody who keeps to the format.
-            warn!(%partition, offset = %record.offset, "a record stands before the one it follows: passed over");
+            // Only a malformed batch has offsets that do not increase.
+            warn!(%partition, offset = %record.offset, "skipping a record with an out-of-order offset");
             continue;
         }
         let is_full = builder.len() >= rows_max || !push(&mut builder, &record);

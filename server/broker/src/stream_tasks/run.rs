@@ -1,9 +1,9 @@
-//! One run of a task: restores, then reads, folds and commits until it is told to stop or cannot go on.
+//! One run of a task: restores its state, then reads, folds and commits until it is stopped or fails.
 //!
 //! ```text
 //! restoring ──► running ◄──► paused
 //!     ▲            │
-//!     └ backing off┘         stopped: only a new run begins anew
+//!     └ backing off┘         stopped: final for this run
 //! ```
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tracing::{error, info, warn};
 
 use super::back_off::BackOff;
-use super::board::Place;
+use super::board::TaskEntry;
 use super::changelog::Ids;
 use super::restore::behind;
 use super::rows::{Step, rows_per_step, steps};
@@ -28,48 +28,48 @@ use crate::errors::describe;
 
 /// How long one fetch waits for new rows.
 const FETCH_WAIT: Duration = Duration::from_secs(5);
-/// What one fetch may bring.
+/// The maximum bytes per fetch.
 const FETCH_BYTES_MAX: usize = 1 << 20;
 const FETCH_RECORDS_MAX: usize = 10_000;
-/// How often a paused task looks how far its input has grown.
+/// The interval at which a paused task refreshes the end offset of its input.
 const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a run is told.
+/// A command from the supervisor to a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Command {
     Run,
     Pause,
-    /// With a reason the task shows as stopped.
+    /// If a reason is given, the task's status becomes stopped.
     Stop(Option<String>),
 }
 
-/// Why a run does not go on as it is.
+/// The reason why a run is interrupted.
 #[derive(Debug)]
 pub(super) enum Halt {
-    /// It was told to stop.
+    /// The supervisor requested a stop.
     Asked(Option<String>),
-    /// Something that may pass: restore and try again.
+    /// A transient error. The task is restored and retries.
     Again(String),
-    /// The local store failed: restore without what it holds.
+    /// The local store failed. It is wiped and restored from the changelog.
     Store(String),
-    /// For good.
+    /// A permanent error.
     Stop(String),
 }
 
-/// A call of a task.
+/// A call into a task.
 type Call = Box<dyn FnOnce(&mut Task, &mut Vec<Effect>) + Send>;
 
-/// What a call asked for beside its commits.
+/// The effects of a call other than its commits.
 #[derive(Default)]
 struct Asked {
-    /// The changelog's end behind the last commit.
+    /// The changelog's end offset after the last commit.
     end: Option<Offset>,
     back_off: Option<(Duration, String)>,
     stop: Option<String>,
     store_failed: Option<String>,
 }
 
-/// What one run needs.
+/// The dependencies of one run.
 pub(super) struct Job {
     pub(super) parts: Arc<TaskParts>,
     pub(super) name: ProcessorName,
@@ -80,7 +80,7 @@ pub(super) struct Job {
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) logs: Arc<Logs>,
     pub(super) measurements: Arc<Measurements>,
-    pub(super) place: Arc<Place>,
+    pub(super) place: Arc<TaskEntry>,
     pub(super) commands: watch::Receiver<Command>,
 }
 
@@ -89,11 +89,11 @@ impl Job {
         self.input.partition
     }
 
-    /// Returns when the run has ended; the board says how.
+    /// Returns when the run has ended. The outcome is published on the task board.
     pub(super) async fn run(mut self) {
         let mut back_off = BackOff::default();
         let version = self.deployment.version;
-        self.log(Level::Info, format!("version {version} starts"), Vec::new());
+        self.log(Level::Info, format!("starting version {version}"), Vec::new());
         loop {
             let halt = match self.go(&mut back_off).await {
                 Halt::Store(reason) => self.wipe(reason).await,
@@ -102,10 +102,10 @@ impl Job {
             let halt = match halt {
                 Halt::Again(reason) => {
                     let wait = back_off.next();
-                    warn!(plugin = %self.name, partition = %self.partition(), reason, wait_ms = wait.as_millis(), "task backs off");
+                    warn!(plugin = %self.name, partition = %self.partition(), reason, wait_ms = wait.as_millis(), "task failed; retrying after a backoff");
                     self.log(
                         Level::Warn,
-                        format!("backs off for {} ms: {reason}", wait.as_millis()),
+                        format!("retrying in {} ms: {reason}", wait.as_millis()),
                         Vec::new(),
                     );
                     self.place.set_phase(TaskPhase::BackingOff { reason });
@@ -119,7 +119,7 @@ impl Job {
             match halt {
                 Halt::Asked(None) => {
                     info!(plugin = %self.name, partition = %self.partition(), "task ended");
-                    self.log(Level::Info, format!("version {version} ends"), Vec::new());
+                    self.log(Level::Info, format!("version {version} ended"), Vec::new());
                 }
                 Halt::Asked(Some(reason)) | Halt::Stop(reason) | Halt::Again(reason) | Halt::Store(reason) => {
                     self.stop(reason);
@@ -129,7 +129,7 @@ impl Job {
         }
     }
 
-    /// From a restore to the next trouble.
+    /// Restores the task and runs it until it is interrupted.
     async fn go(&mut self, back_off: &mut BackOff) -> Halt {
         self.place.set_phase(TaskPhase::Restoring);
         let task = match self.restore().await {
@@ -140,7 +140,7 @@ impl Job {
         info!(plugin = %self.name, partition = %self.partition(), offset = %position, "task restored");
         self.log(
             Level::Info,
-            format!("restored, goes on at offset {position}"),
+            format!("restored, resuming at offset {position}"),
             Vec::new(),
         );
         match self.work(task, back_off).await {
@@ -149,14 +149,14 @@ impl Job {
         }
     }
 
-    /// The local store is a cache of the changelog: one that fails is emptied, and the task tried again after a wait, which
-    /// grows while nothing is done in between. Where it cannot even be emptied, its database is opened anew.
+    /// Wipes a failed local store, which is only a cache of the changelog. The task retries after a backoff that grows
+    /// until it makes progress. If the store cannot be wiped, its database is reopened.
     async fn wipe(&self, reason: String) -> Halt {
-        warn!(plugin = %self.name, partition = %self.partition(), reason, "a local store failed and is wiped");
+        warn!(plugin = %self.name, partition = %self.partition(), reason, "the local store failed; rebuilding it");
         let (stores, name) = (self.parts.stores.clone(), self.name.clone());
         let (partition, ids) = (self.partition(), self.ids);
         let wiped = self.on_pool(move || {
-            let wiped = stores.anew(&name, partition, ids).inspect_err(|_| stores.give_up());
+            let wiped = stores.recreate(&name, partition, ids).inspect_err(|_| stores.give_up());
             wiped.map(drop)
         });
         match wiped.await {
@@ -188,7 +188,7 @@ impl Job {
                     };
                     let lost = start.since(position);
                     warn!(plugin = %self.name, partition = %self.partition(), offset = %position, lost, "rows were deleted before they were read");
-                    let text = format!("{lost} rows from offset {position} on were deleted before they were read");
+                    let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
                     self.log(Level::Error, text, Vec::new());
                     let over = steps(self.partition(), position, Vec::new(), start, rows_max);
                     task = self.fold(task, over, &mut refused).await?;
@@ -203,7 +203,7 @@ impl Job {
         }
     }
 
-    /// Step by step; a command is heard between two of them.
+    /// Processes the steps in order and checks for commands between them.
     async fn fold(&mut self, mut task: Task, steps: Vec<Step>, refused: &mut u64) -> Result<Task, Halt> {
         for Step { batch, next } in steps {
             self.wait_while_paused(task.position()).await?;
@@ -211,14 +211,14 @@ impl Job {
             let on_rows: Call = Box::new(move |task, effects| task.on_rows(&batch, next, effects));
             task = self.advance(task, on_rows, refused).await?;
             if task.position() < next {
-                // It has backed off inside the step: what is left is read anew.
+                // The task backed off within the step, so the remaining rows are fetched again.
                 break;
             }
         }
         Ok(task)
     }
 
-    /// One call of the task off the async threads, and all that it asks for.
+    /// Calls the task on the blocking pool and executes its effects.
     async fn advance(&mut self, mut task: Task, call: Call, refused: &mut u64) -> Result<Task, Halt> {
         let mut call = call;
         loop {
@@ -235,10 +235,10 @@ impl Job {
             let Some((wait, reason)) = asked.back_off else {
                 return Ok(task);
             };
-            warn!(plugin = %self.name, partition = %self.partition(), reason, "the plugin backs off");
+            warn!(plugin = %self.name, partition = %self.partition(), reason, "plugin call failed; retrying after a backoff");
             self.log(
                 Level::Warn,
-                format!("backs off for {} ms: {reason}", wait.as_millis()),
+                format!("retrying in {} ms: {reason}", wait.as_millis()),
                 Vec::new(),
             );
             self.place.set_phase(TaskPhase::BackingOff { reason });
@@ -274,7 +274,7 @@ impl Job {
         Ok(asked)
     }
 
-    /// The store takes the changes of the whole step, so all of its commits must be in the changelog.
+    /// Commits the changes of the whole step to the store. All of the step's commits must already be in the changelog.
     async fn note(&self, mut task: Task, end: Option<Offset>) -> Result<Task, Halt> {
         let Some(end) = end else { return Ok(task) };
         let stores = self.parts.stores.clone();
@@ -285,7 +285,7 @@ impl Job {
         written.await?.map_err(|error| Halt::Again(describe(&error)))
     }
 
-    /// `None`: a command came first.
+    /// Fetches input records. Returns `None` if a command arrives first.
     async fn fetch(&mut self, position: Offset) -> Result<Option<Result<Fetched, client::Error>>, Halt> {
         let limits = FetchLimits {
             records_max: FETCH_RECORDS_MAX,
@@ -319,7 +319,7 @@ impl Job {
             if let Ok(end) = self.input_end().await {
                 self.place.set_end(end);
             }
-            // Whether time or a command ends the wait is looked at above.
+            // The loop condition handles both a timeout and a new command.
             let _ = tokio::time::timeout(PAUSED_LOOK_INTERVAL, self.commands.changed()).await;
             self.check_commands()?;
         }
@@ -356,10 +356,10 @@ impl Job {
         }
     }
 
-    /// Runs something that computes or waits for the disk on a thread for that, no more at a time than there are cores.
+    /// Runs CPU-bound or blocking work on the blocking pool, at most one job per core.
     ///
     /// # Errors
-    /// If it panics: then the task stops, and nothing else.
+    /// If the work panics. Only this task stops.
     pub(super) async fn on_pool<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -387,9 +387,9 @@ impl Job {
     }
 }
 
-/// What a panic says.
+/// Returns the message of a panic.
 pub(super) fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("for no reason given")
+        .unwrap_or("no panic message")
 }

@@ -1,4 +1,4 @@
-//! Which tasks run: what is deployed, times the partitions of its input that this node leads.
+//! Starts and stops tasks, so that each deployed processor has one for every input partition that this node leads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
 use tracing::{error, warn};
 
-use super::board::{Place, TaskBoard};
+use super::board::{TaskBoard, TaskEntry};
 use super::changelog::Ids;
 use super::local_store::Stores;
 use super::run::{Command, Job, panic_text};
@@ -20,12 +20,12 @@ use crate::errors::describe;
 use crate::node::{Broker, View};
 use crate::plugins::{Deployments, Modules, Processor};
 
-/// How long results may take to be acknowledged before the step is done again.
+/// The maximum wait for results to be acknowledged before the step is repeated.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
-/// What of all tasks together may wait for acknowledgement.
+/// The maximum unacknowledged bytes across all tasks.
 const DELIVERY_BYTES_MAX: usize = 16 << 20;
 
-/// What tasks share.
+/// The dependencies shared by all tasks.
 pub(crate) struct TaskParts {
     pub(super) broker: Arc<Broker>,
     pub(super) client: Client,
@@ -35,7 +35,7 @@ pub(crate) struct TaskParts {
     pub(super) deployments: Arc<Deployments>,
     pub(super) board: Arc<TaskBoard>,
     pub(super) stores: Arc<Stores>,
-    /// One permit for each core: so many tasks compute at a time.
+    /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
 }
 
@@ -82,12 +82,12 @@ impl Supervisor {
         Supervisor { stop, supervising }
     }
 
-    /// Stops every task after its step; after `wait` they are cut off.
+    /// Stops every task after its current step. Tasks still running after `wait` are aborted.
     pub(crate) async fn stop(self, wait: Duration) {
         self.stop.send_replace(true);
         let mut supervising = self.supervising;
         if tokio::time::timeout(wait, &mut supervising).await.is_err() {
-            warn!("some tasks take too long to stop and are cut off");
+            warn!("aborting tasks that did not stop in time");
             supervising.abort();
             let _ = supervising.await;
         }
@@ -96,10 +96,10 @@ impl Supervisor {
 
 type Key = (ProcessorName, PartitionIndex);
 
-/// What one task is to be; where any of it changes, it is another task.
+/// The identity of a task. If any field changes, the task is replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Identity {
-    /// Not paused: pausing makes no other task.
+    /// The deployment with `paused` cleared, because pausing does not replace a task.
     deployment: Deployment,
     input: TopicId,
     changelog: Option<TopicId>,
@@ -129,8 +129,8 @@ impl Wanted {
 struct Run {
     wanted: Wanted,
     commands: watch::Sender<Command>,
-    place: Arc<Place>,
-    /// It was told to stop, and makes room for another when it has.
+    place: Arc<TaskEntry>,
+    /// A stop was requested. A replacement can start once this run has ended.
     is_stopping: bool,
     has_ended: bool,
 }
@@ -147,7 +147,7 @@ struct Supervision {
     runs: BTreeMap<Key, Run>,
     tasks: JoinSet<()>,
     keys: BTreeMap<Id, Key>,
-    /// The processors whose local stores are kept; `None` before that has been looked at.
+    /// The processors whose local stores are kept, or `None` before the first cleanup.
     kept: Option<Vec<ProcessorName>>,
 }
 
@@ -189,7 +189,7 @@ impl Supervision {
         while self.tasks.join_next().await.is_some() {}
     }
 
-    /// Brings what runs closer to what is wanted; what has to end first makes room when it has.
+    /// Reconciles the running tasks with the desired ones. A replacement starts only after the old run has ended.
     fn reconcile(&mut self, processors: &[Processor], view: &View) {
         let wanted = self.wanted(processors, view);
         let names: BTreeMap<_, _> = processors
@@ -218,23 +218,23 @@ impl Supervision {
         }
         self.parts.board.keep_only(|name| names.contains_key(name));
         for (key, wanted) in wanted {
-            self.bring_about(key, wanted);
+            self.reconcile_task(key, wanted);
         }
     }
 
-    fn bring_about(&mut self, key: Key, wanted: Wanted) {
+    fn reconcile_task(&mut self, key: Key, wanted: Wanted) {
         let Some(run) = self.runs.get_mut(&key) else {
             return self.start(key, wanted);
         };
         let is_same = run.wanted.identity == wanted.identity;
         if run.has_ended {
-            let is_asked_anew = run.wanted.deployed().since != wanted.deployed().since
+            let is_redeployed = run.wanted.deployed().since != wanted.deployed().since
                 || run.wanted.deployed().deployment != wanted.deployed().deployment;
-            if run.is_stopping || !is_same || is_asked_anew {
+            if run.is_stopping || !is_same || is_redeployed {
                 self.start(key, wanted);
             }
         } else if run.is_stopping {
-            // It starts anew when it has ended.
+            // The task restarts once this run has ended.
         } else if is_same {
             let command = wanted.command();
             run.wanted = wanted;
@@ -297,7 +297,7 @@ impl Supervision {
         if let Err(error) = ended {
             let reason = match error.try_into_panic() {
                 Ok(panic) => format!("the task panicked: {}", panic_text(&*panic)),
-                Err(_) => "the task was cut off".to_owned(),
+                Err(_) => "the task was aborted".to_owned(),
             };
             error!(plugin = %run.wanted.deployed().name, reason, "task stopped");
             run.place.set_phase(TaskPhase::Stopped { reason });
@@ -334,7 +334,7 @@ impl Supervision {
         wanted
     }
 
-    /// A processor without an input has no task that could say so.
+    /// Publishes a stopped status for a processor whose input topic is missing, since it has no task to report that.
     fn show_missing(&self, processor: &Processor) {
         let Deployed { name, deployment, .. } = &processor.deployed;
         if self.parts.board.of(name).is_empty() {
@@ -344,7 +344,7 @@ impl Supervision {
         }
     }
 
-    /// Removes the local stores of processors that are gone, when their tasks have let go of them.
+    /// Removes the local stores of deleted processors once their tasks have ended.
     async fn tidy(&mut self, processors: &[Processor]) {
         let deployed = processors.iter().map(|processor| &processor.deployed.name);
         let mut names: Vec<ProcessorName> = deployed
@@ -366,7 +366,7 @@ impl Supervision {
         if let Ok(Err(error)) = kept {
             warn!(
                 error = describe(&error),
-                "local stores of deleted processors not removed"
+                "cannot remove the local stores of deleted processors"
             );
         }
     }

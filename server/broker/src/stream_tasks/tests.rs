@@ -1,5 +1,5 @@
-//! Processors in a node in process, with native plugins: what a real module cannot be made to do at the right moment.
-//! Restarts, kills and the rest are in tests/acceptance/processors.py.
+//! Tests of processors on an in-process node. Native plugins trigger failures at exact moments, which real modules
+//! cannot do. Restarts, kills and other cases are in tests/acceptance/processors.py.
 
 pub(crate) mod node;
 
@@ -21,7 +21,7 @@ use super::changelog::Ids;
 use super::local_store::{LocalStore, Stores, StoresSettings};
 use node::{TestNode, topic_name};
 
-/// Only there so that a hang becomes an error.
+/// Turns a hang into a test failure.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 const ALL: ScanLimit = ScanLimit {
     entries: 10,
@@ -70,7 +70,7 @@ async fn await_status(node: &TestNode, name: &str, wished: impl Fn(&TaskStatus) 
     }
 }
 
-/// A node with the processor `p` that has counted one row; what runs it, and what its task is about.
+/// Returns a node whose processor `p` has counted one row, with the module digest and the task's topic ids.
 async fn counted(folder: &Path) -> (TestNode, Digest, Ids) {
     let node = TestNode::start(folder);
     node.topics_of("p");
@@ -129,7 +129,7 @@ fn a_task_that_panics_stops_alone() {
         assert_eq!(stopped.phase, TaskPhase::Stopped { reason });
         row(&node, "good", "poke").await;
         node.await_values("good-out", &["1"]).await;
-        // What is deployed anew starts anew.
+        // Redeploying restarts the task.
         deployed.module = good;
         deployed.version = 2;
         deploy(&node, "bad", &deployed).await;
@@ -170,7 +170,7 @@ fn a_store_that_is_ahead_of_its_changelog_is_wiped() {
         let folder = tempfile::tempdir().unwrap();
         let (node, _, ids) = counted(folder.path()).await;
         node.stop().await;
-        // A count that the changelog knows nothing of.
+        // A count that is not in the changelog.
         let stores = Stores::new(folder.path().join("stores"), StoresSettings::default());
         let (name, partition) = (ProcessorName::new("p").unwrap(), model::PartitionIndex::new(0));
         let mut store = stores.open(&name, partition, ids).unwrap();
@@ -192,17 +192,16 @@ fn a_store_that_is_ahead_of_its_changelog_is_wiped() {
 fn a_topic_that_is_made_anew_does_not_meet_old_state_however_often_it_is_tried() {
     run(async {
         let folder = tempfile::tempdir().unwrap();
-        let is_refused =
-            |task: &TaskStatus| matches!(&task.phase, TaskPhase::Stopped { reason } if reason.contains("made anew"));
+        let is_refused = |task: &TaskStatus| matches!(&task.phase, TaskPhase::Stopped { reason } if reason.contains("deleted and recreated"));
         let (node, module, _) = counted(folder.path()).await;
-        node.topic_anew("p-in");
+        node.recreate_topic("p-in");
         await_status(&node, "p", is_refused).await;
-        // Resumed, with the store that the attempt before has left.
+        // The task resumes with the store left by the previous attempt.
         let mut again = deployment("p", module);
         again.version = 2;
         deploy(&node, "p", &again).await;
         let name = ProcessorName::new("p").unwrap();
-        let starts = |text: &str| text == "version 2 starts";
+        let starts = |text: &str| text == "starting version 2";
         let has_started = || {
             let logs = node.plugins.running().logs(&name);
             logs.is_some_and(|logs| logs.entries(0, usize::MAX).iter().any(|entry| starts(&entry.message)))
@@ -214,7 +213,7 @@ fn a_topic_that_is_made_anew_does_not_meet_old_state_however_often_it_is_tried()
         node.stop().await;
         for _ in 0..2 {
             let node = TestNode::start(folder.path());
-            node.topic_anew("p-in");
+            node.recreate_topic("p-in");
             node.topics_of("p");
             await_status(&node, "p", is_refused).await;
             row(&node, "p", "1").await;
@@ -224,12 +223,12 @@ fn a_topic_that_is_made_anew_does_not_meet_old_state_however_often_it_is_tried()
     });
 }
 
-/// The tables of the first keyspace; those of 0 are the database's own.
+/// The tables of the first task keyspace. Keyspace 0 is internal to the database.
 const TABLES: &str = "stores/keyspaces/1/tables";
-/// In the block of a table's first entries.
+/// A byte position within the first block of a table.
 const DAMAGED_AT: usize = 60;
 
-/// Damages the tables of the store of `p`: where it is to open, only its panes.
+/// Corrupts the tables of the store of `p`. With `is_open`, only the panes are affected, so the store still opens.
 fn damage(folder: &Path, ids: Ids, is_open: bool, is_damaged: impl Fn(Result<LocalStore, StoreError>) -> bool) {
     let stores = || Stores::new(folder.join("stores"), StoresSettings::default());
     let open = |stores: &Stores| {
@@ -242,7 +241,7 @@ fn damage(folder: &Path, ids: Ids, is_open: bool, is_damaged: impl Fn(Result<Loc
     let value = store.get(&progress).unwrap();
     store.write_tables();
     if is_open {
-        // What an open and a restore read is written again, and so is in memory.
+        // Rewrite the entries that opening and restoring read, so that they are in memory.
         store.apply(&[ChangelogRecord { key: progress, value }]).unwrap();
         store.committed(store.end().unwrap()).unwrap();
     }
@@ -304,7 +303,7 @@ fn what_is_followed_has_found_where_it_begins() {
         row(&node, "p", "1").await;
         let mut latest = deployment("p", module);
         latest.from = From::Latest;
-        // A first one, so that the topic has been read to its end.
+        // A first record ensures that the topic has been read to its end.
         let offset = deploy(&node, "other", &deployment("other", module)).await;
         let running = node.plugins.running();
         let followed = async |offset: Offset| {

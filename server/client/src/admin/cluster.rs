@@ -1,4 +1,4 @@
-//! The cluster as a whole.
+//! Describes the cluster.
 
 use model::BrokerId;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -6,19 +6,19 @@ use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use super::answer_of;
 use crate::{CallContext, Client, Error, Node, Target};
 
-/// Who belongs to the cluster.
+/// The cluster's id, controller and brokers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Cluster {
     pub id: String,
     /// The broker that requests to the controller go to.
     pub controller: Option<BrokerId>,
-    /// In the order of their ids.
+    /// Sorted by id.
     pub brokers: Vec<Node>,
 }
 
 impl Client {
     /// # Errors
-    /// Those of [`Client::call`], and what the broker refuses.
+    /// An error from the broker or from [`Client::call`].
     pub async fn describe_cluster(&self, context: &CallContext) -> Result<Cluster, Error> {
         let request = DescribeClusterRequest::default();
         self.administer(context, Target::AnyBroker, request, |response| {

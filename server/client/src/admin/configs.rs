@@ -11,12 +11,12 @@ use protocol::{ApiKey, Text};
 use super::answer_of;
 use crate::{CallContext, Client, Error, Target};
 
-/// Whose configuration.
+/// A resource that has a configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConfigResource {
     Topic(TopicName),
     Broker(BrokerId),
-    /// What holds for every broker that has no value of its own.
+    /// The cluster-wide defaults for brokers.
     BrokerDefault,
     Group(GroupId),
 }
@@ -31,7 +31,7 @@ impl ConfigResource {
         }
     }
 
-    /// A broker answers for itself; the rest is known to all.
+    /// A broker describes its own configuration. Any broker can describe the other resources.
     fn described_by(&self) -> Target {
         match self {
             ConfigResource::Broker(id) => Target::Broker(*id),
@@ -49,7 +49,7 @@ impl ConfigResource {
     }
 }
 
-/// Where a value comes from.
+/// The source of a configuration value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ConfigSource {
     Topic,
@@ -99,7 +99,7 @@ impl ConfigSource {
     }
 }
 
-/// What kind of value a key takes.
+/// The type of a configuration value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConfigType {
     Boolean,
@@ -131,22 +131,22 @@ impl ConfigType {
     }
 }
 
-/// A key, its value and where that comes from.
+/// A configuration key with its value and source.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigEntry {
     pub name: String,
-    /// `None` if there is none, or it is secret.
+    /// `None` if the value is unset or sensitive.
     pub value: Option<String>,
     pub source: ConfigSource,
     pub read_only: bool,
     pub sensitive: bool,
     pub kind: ConfigType,
-    /// All values that were looked at, the one in force first.
+    /// The candidate values in order of precedence.
     pub synonyms: Vec<ConfigSynonym>,
     pub documentation: Option<String>,
 }
 
-/// A value that holds where no stronger one is set.
+/// A value that applies unless one with higher precedence is set.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigSynonym {
     pub name: String,
@@ -158,11 +158,11 @@ pub struct ConfigSynonym {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConfigChange {
     Set(String, String),
-    /// Back to what holds without it.
+    /// Reverts the key to its default.
     Unset(String),
     /// Adds to a list.
     Append(String, String),
-    /// Takes out of a list.
+    /// Removes entries from a list.
     Subtract(String, String),
 }
 
@@ -184,10 +184,10 @@ impl ConfigChange {
 }
 
 impl Client {
-    /// The configuration of a topic, broker or group: all keys, or those named. By name.
+    /// Returns all configuration keys of a resource, or the named ones, sorted by name.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION and so on, and those of [`Client::call`].
+    /// A broker error such as UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
     pub async fn describe_configs(
         &self,
         context: &CallContext,
@@ -223,10 +223,10 @@ impl Client {
         .await
     }
 
-    /// Changes some keys and leaves the others as they are; all changes are made or none.
+    /// Changes the given keys atomically and keeps the others.
     ///
     /// # Errors
-    /// INVALID_CONFIG and so on, and those of [`Client::call`].
+    /// A broker error such as INVALID_CONFIG, or an error from [`Client::call`].
     pub async fn alter_configs(
         &self,
         context: &CallContext,

@@ -7,16 +7,16 @@ use super::answer_of;
 use crate::{CallContext, Client, Error};
 
 impl Client {
-    /// The log directories of a broker that are offline, as it calls them. One attempt.
+    /// Returns the paths of a broker's offline log directories. Does not retry.
     ///
     /// # Errors
-    /// If the broker cannot be reached or does not serve DescribeLogDirs.
+    /// If the broker is unreachable or does not support DescribeLogDirs.
     pub(crate) async fn offline_directories(
         &self,
         context: &CallContext,
         broker: BrokerId,
     ) -> Result<Vec<String>, Error> {
-        // Of no topic: only how the directories are is asked.
+        // An empty topic list requests only the status of the directories.
         let request = DescribeLogDirsRequest {
             topics: Some(Vec::new()),
             ..Default::default()

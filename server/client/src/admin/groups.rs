@@ -1,4 +1,4 @@
-//! Consumer groups: who belongs to them, and how far they have come.
+//! Admin operations on consumer groups, their members and their committed offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,18 +21,18 @@ use super::answer_of;
 use crate::group_member::assigned_partitions;
 use crate::{CallContext, Client, Error, Target};
 
-/// The state that brokers before Kafka 4.0 tell of a group that does not exist.
+/// The state that brokers before Kafka 4.0 report for an unknown group.
 const STATE_DEAD: &str = "Dead";
 
-/// A group as a list shows it.
+/// One entry of a group listing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupListing {
     pub id: GroupId,
     /// `consumer` for consumers; empty if the group only has offsets.
     pub protocol_type: String,
-    /// As in `Stable`, `Empty`.
+    /// For example `Stable` or `Empty`.
     pub state: String,
-    /// As in `classic`, `consumer`, `share`; empty where the broker does not say.
+    /// For example `classic`, `consumer` or `share`. Empty if the broker does not report it.
     pub kind: String,
     pub coordinator: BrokerId,
 }
@@ -43,13 +43,13 @@ pub struct GroupDescription {
     pub id: GroupId,
     pub state: String,
     pub protocol_type: String,
-    /// As in `range`.
+    /// For example `range`.
     pub assignor: String,
     pub coordinator: Option<BrokerId>,
     pub members: Vec<GroupMemberDescription>,
 }
 
-/// A member and what it reads.
+/// A group member and its assignment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupMemberDescription {
     pub id: String,
@@ -60,20 +60,20 @@ pub struct GroupMemberDescription {
     pub assignment: BTreeSet<TopicPartition>,
 }
 
-/// How far a group has come in a partition.
+/// A group's committed offset for one partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommittedOffset {
-    /// That of the next record to be read.
+    /// The next offset to read.
     pub offset: Offset,
     pub leader_epoch: Option<LeaderEpoch>,
     pub metadata: String,
 }
 
 impl Client {
-    /// All groups that the principal may see, by name.
+    /// Lists the groups visible to the principal, sorted by name.
     ///
     /// # Errors
-    /// Those of [`Client::call`], if any broker cannot be asked.
+    /// An error from [`Client::call`] if the request to any broker fails.
     pub async fn list_groups(&self, context: &CallContext) -> Result<Vec<GroupListing>, Error> {
         let mut groups = BTreeMap::new();
         for node in self.nodes(context).await? {
@@ -102,10 +102,10 @@ impl Client {
         Ok(groups.into_values().collect())
     }
 
-    /// A group and its members, of the classic protocol or the newer one (KIP-848).
+    /// Describes a group that uses the classic or the consumer protocol (KIP-848).
     ///
     /// # Errors
-    /// GROUP_ID_NOT_FOUND if there is none, and those of [`Client::call`].
+    /// GROUP_ID_NOT_FOUND, or an error from [`Client::call`].
     pub async fn describe_group(&self, context: &CallContext, id: &GroupId) -> Result<GroupDescription, Error> {
         let described = match self.describe_consumer_group(context, id).await {
             Err(error) if is_no_consumer_group(&error) => self.describe_classic_group(context, id).await,
@@ -156,10 +156,10 @@ impl Client {
         .await
     }
 
-    /// Deletes a group that has no members, with its offsets.
+    /// Deletes an empty group and its offsets.
     ///
     /// # Errors
-    /// NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND and so on, and those of [`Client::call`].
+    /// A broker error such as NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND, or an error from [`Client::call`].
     pub async fn delete_group(&self, context: &CallContext, id: &GroupId) -> Result<(), Error> {
         let request = DeleteGroupsRequest {
             groups_names: vec![Text::from(id.as_str())],
@@ -178,10 +178,10 @@ impl Client {
         .await
     }
 
-    /// Takes a member out of its group, which then rebalances.
+    /// Removes a member from its group, which triggers a rebalance.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID and so on, and those of [`Client::call`].
+    /// A broker error such as UNKNOWN_MEMBER_ID, or an error from [`Client::call`].
     pub async fn remove_group_member(&self, context: &CallContext, id: &GroupId, member_id: &str) -> Result<(), Error> {
         let member = MemberIdentity {
             member_id: Text::from(member_id),
@@ -194,7 +194,7 @@ impl Client {
         };
         self.administer(context, Target::CoordinatorOf(id.clone()), request, |response| {
             let response = answer_of!(response, LeaveGroup);
-            let what = || format!("taking member {member_id} out of group {id}");
+            let what = || format!("removing member {member_id} from group {id}");
             Error::check(response.error_code, None, what)?;
             response
                 .members
@@ -204,11 +204,11 @@ impl Client {
         .await
     }
 
-    /// How far a group has come in the given partitions, or in all that it has offsets for. Partitions without an offset
-    /// are left out; a group that does not exist has none.
+    /// Returns a group's committed offsets for the given partitions, or for all. Partitions without an offset are
+    /// omitted. An unknown group has no offsets.
     ///
     /// # Errors
-    /// UNSTABLE_OFFSET_COMMIT with `require_stable` while a transaction that moves an offset is open, and those of
+    /// UNSTABLE_OFFSET_COMMIT if `require_stable` is set and an open transaction changes an offset, or an error from
     /// [`Client::call`].
     pub async fn group_offsets(
         &self,
@@ -233,16 +233,16 @@ impl Client {
                 .groups
                 .first()
                 .ok_or_else(|| lacking(ApiKey::OffsetFetch, id))?;
-            Error::check(row.error_code, None, || format!("asking for the offsets of group {id}"))?;
+            Error::check(row.error_code, None, || format!("fetching the offsets of group {id}"))?;
             committed(id, row)
         })
         .await
     }
 
-    /// Sets the offsets of a group that has no members at present; each partition has its own outcome.
+    /// Sets the offsets of an empty group and returns a result per partition.
     ///
     /// # Errors
-    /// Those of [`Client::call`]. UNKNOWN_MEMBER_ID, for each partition, if the group has members.
+    /// An error from [`Client::call`]. If the group has members, each partition fails with UNKNOWN_MEMBER_ID.
     pub async fn alter_group_offsets(
         &self,
         context: &CallContext,
@@ -269,11 +269,11 @@ impl Client {
                     let outcome = Error::check(row.error_code, None, || {
                         format!("setting the offset of group {id} in {partition}")
                     });
-                    // The coordinator says of each partition what holds for all of them.
+                    // The coordinator repeats a group-level error for each partition.
                     if let Err(error) = &outcome
-                        && super::may_pass(error)
+                        && super::is_transient(error)
                     {
-                        return Err(outcome.expect_err("it was looked at"));
+                        return Err(outcome.expect_err("checked above"));
                     }
                     outcomes.insert(partition, outcome);
                 }
@@ -284,7 +284,7 @@ impl Client {
     }
 }
 
-/// OffsetCommit from outside the group: no member, no generation.
+/// Builds an OffsetCommit request without a member id or generation.
 pub(crate) fn commit_request(id: &GroupId, offsets: &BTreeMap<TopicPartition, Offset>) -> OffsetCommitRequest {
     let mut topics: BTreeMap<&TopicName, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
     for (partition, offset) in offsets {
@@ -362,7 +362,7 @@ fn committed(id: &GroupId, row: &OffsetFetchResponseGroup) -> Result<BTreeMap<To
                 partition,
             };
             Error::check(row.error_code, None, || {
-                format!("asking for the offset of group {id} in {partition}")
+                format!("fetching the offset of group {id} for {partition}")
             })?;
             let Some(offset) = Offset::from_wire(row.committed_offset) else {
                 continue;
@@ -395,7 +395,7 @@ fn classic_member(row: &DescribedGroupMember) -> GroupMemberDescription {
         instance_id: row.group_instance_id.as_ref().map(ToString::to_string),
         client_id: row.client_id.to_string(),
         client_host: row.client_host.to_string(),
-        // Other protocols than the consumers' put other bytes there.
+        // Other protocol types use another assignment format.
         assignment: assigned_partitions(&row.member_assignment).unwrap_or_default(),
     }
 }

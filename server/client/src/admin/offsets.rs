@@ -1,4 +1,4 @@
-//! Offsets of partitions: find them, and delete what lies below one.
+//! Lists partition offsets and deletes records below an offset.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +12,22 @@ use tokio::task::JoinSet;
 use super::answer_of;
 use crate::{CallContext, Client, Error, Isolation, Target};
 
-/// A consumer, not a replica.
+/// The replica id that identifies a consumer.
 const NO_REPLICA: i32 = -1;
-/// DeleteRecords' word for "everything up to the high watermark".
+/// The DeleteRecords offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
 const DELETE_WAIT_MS: i32 = 30_000;
 
-/// Which offset is asked for.
+/// Selects the offset to look up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OffsetSpec {
-    /// The first that is still there.
+    /// The log start offset.
     Earliest,
-    /// The end: the offset of the next record that readers of the isolation will see.
+    /// The end offset visible at the isolation level.
     Latest,
-    /// That of the record with the greatest timestamp.
+    /// The offset of the record with the largest timestamp.
     MaxTimestamp,
-    /// That of the first record with this timestamp or a later one.
+    /// The offset of the first record at or after this timestamp.
     Time(Timestamp),
 }
 
@@ -46,16 +46,16 @@ impl OffsetSpec {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ListedOffset {
     pub offset: Offset,
-    /// The timestamp of the record there, where one was looked for.
+    /// The record's timestamp, for lookups by timestamp.
     pub timestamp: Option<Timestamp>,
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
-/// What was found for each partition; `None` where no record fits.
+/// The result for each partition. `None` means that no record matches.
 pub type ListedOffsets = BTreeMap<TopicPartition, Result<Option<ListedOffset>, Error>>;
 
 impl Client {
-    /// Offsets of any partitions, each with its own outcome.
+    /// Looks up offsets and returns a result per partition.
     pub async fn list_offsets(
         &self,
         context: &CallContext,
@@ -84,8 +84,8 @@ impl Client {
         listed
     }
 
-    /// Asks once more, each partition by itself and with patience, where the first answer may have been one of the moment. That a
-    /// log is not open is none, and there may be many of them.
+    /// Retries partitions individually after a missing result or a transient error. Storage errors are not retried:
+    /// they persist and may affect many partitions.
     async fn list_again(
         &self,
         context: &CallContext,
@@ -96,7 +96,7 @@ impl Client {
         for (partition, spec) in specs {
             let again = match listed.get(partition) {
                 Some(Err(error)) if error.code() == ErrorCode::KafkaStorageError => false,
-                Some(Err(error)) => super::may_pass(error) || error.code() == ErrorCode::UnknownTopicId,
+                Some(Err(error)) => super::is_transient(error) || error.code() == ErrorCode::UnknownTopicId,
                 Some(Ok(_)) => false,
                 None => true,
             };
@@ -136,7 +136,7 @@ impl Client {
                 };
                 let found = found(row, &partition);
                 if let Err(error) = &found {
-                    self.doubt(&Target::LeaderOf(partition.clone()), error);
+                    self.invalidate_route(&Target::LeaderOf(partition.clone()), error);
                 }
                 listed.insert(partition, found);
             }
@@ -162,10 +162,10 @@ impl Client {
         .await
     }
 
-    /// The offset that `spec` means for one partition; `None` if no record fits.
+    /// Resolves `spec` for one partition. Returns `None` if no record matches.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION and so on, and those of [`Client::call`].
+    /// A broker error such as UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
     pub async fn list_offset(
         &self,
         context: &CallContext,
@@ -179,11 +179,11 @@ impl Client {
             .map(|listed| listed.offset))
     }
 
-    /// Deletes the records of a partition below `before`, or all there are, and returns the new start of its log.
+    /// Deletes a partition's records below `before`, or all records, and returns the new log start offset.
     ///
     /// # Errors
-    /// OFFSET_OUT_OF_RANGE if `before` lies above the high watermark, POLICY_VIOLATION if the topic is only compacted,
-    /// and those of [`Client::call`].
+    /// OFFSET_OUT_OF_RANGE if `before` is above the high watermark, POLICY_VIOLATION if the cleanup policy is only
+    /// `compact`, or an error from [`Client::call`].
     pub async fn delete_records(
         &self,
         context: &CallContext,

@@ -1,4 +1,4 @@
-//! Administration against a node that may refuse.
+//! Tests of admin operations against a node that injects errors.
 
 use std::collections::BTreeMap;
 

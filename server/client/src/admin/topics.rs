@@ -1,4 +1,4 @@
-//! Topics: list, look at, create, delete, give more partitions.
+//! Lists, describes, creates and deletes topics, and adds partitions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,25 +14,26 @@ use protocol::messages::create_topics_response::CreatableTopicResult;
 use protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use protocol::messages::metadata_request::MetadataRequestTopic;
 
-use super::{ConfigSource, answer_of, may_pass};
+use super::{ConfigSource, answer_of, is_transient};
 use crate::retry::Retry;
 use crate::routing::topic_from;
 use crate::{CallContext, Client, Error, Target, Topic};
 
 /// How long the controller may take for a change.
 const CHANGE_WAIT_MS: i32 = 30_000;
-/// How long a new topic may take to be seen by brokers before its creation is reported all the same.
+/// How long to wait for brokers to see a new topic. After that, the creation is reported as successful anyway.
 const VISIBLE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A topic to be created.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewTopic {
     pub name: TopicName,
-    /// `None`: as many as the cluster's default says.
+    /// `None` uses the cluster's default.
     pub partitions: Option<u32>,
-    /// `None`: the cluster's default.
+    /// `None` uses the cluster's default.
     pub replication_factor: Option<u16>,
-    /// The replicas of each partition, in place of both numbers; empty: the controller places them.
+    /// A manual replica assignment, which overrides the partition count and replication factor. If empty, the
+    /// controller assigns replicas.
     pub assignments: BTreeMap<PartitionIndex, Vec<BrokerId>>,
     pub configs: BTreeMap<String, String>,
 }
@@ -50,23 +51,23 @@ impl NewTopic {
     }
 }
 
-/// What a new topic got, as far as the broker tells.
+/// The properties of a new topic, as reported by the broker.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CreatedTopic {
     pub name: TopicName,
-    /// Zero if it was only checked whether the topic could be created.
+    /// Zero if the request was only validated.
     pub id: TopicId,
     pub partitions: Option<u32>,
     pub replication_factor: Option<u16>,
-    /// Every configuration in force: value and where it comes from.
+    /// The effective configuration values and their sources.
     pub configs: BTreeMap<String, (Option<String>, ConfigSource)>,
 }
 
 impl Client {
-    /// All topics that the principal may see, by name.
+    /// Lists the topics visible to the principal, sorted by name.
     ///
     /// # Errors
-    /// Those of [`Client::call`].
+    /// An error from [`Client::call`].
     pub async fn list_topics(&self, context: &CallContext) -> Result<Vec<Topic>, Error> {
         let response = self.ask_metadata(context, None, false).await?;
         let rows = response.topics.iter().filter_map(|row| {
@@ -78,26 +79,25 @@ impl Client {
         Ok(topics)
     }
 
-    /// A topic as it is now.
+    /// Fetches a topic's current metadata.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION if there is none, and those of [`Client::call`].
+    /// UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
     pub async fn describe_topic(&self, context: &CallContext, name: &TopicName) -> Result<Topic, Error> {
         let mut retry = Retry::within(self.options().call_wait_max);
         loop {
             match self.ask_topic(context, name, false).await {
-                Err(error) if may_pass(&error) && retry.pause().await => {}
+                Err(error) if is_transient(&error) && retry.pause().await => {}
                 done => return done.map(|topic| topic.as_ref().clone()),
             }
         }
     }
 
-    /// Creates a topic, or with `validate_only` says whether it could be created. It can be used at once: the call comes
-    /// back when its partitions have leaders.
+    /// Creates a topic and waits until its partitions have leaders. With `validate_only`, only validates the request.
     ///
     /// # Errors
-    /// TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG and so on, with the
-    /// controller's explanation; and those of [`Client::call`].
+    /// A controller error with its message, such as TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS,
+    /// INVALID_REPLICATION_FACTOR or INVALID_CONFIG, or an error from [`Client::call`].
     pub async fn create_topic(
         &self,
         context: &CallContext,
@@ -127,7 +127,7 @@ impl Client {
         Ok(created)
     }
 
-    /// Waits until the broker that answers knows of so many partitions, and of a leader for each.
+    /// Waits until the metadata shows at least `partitions_min` partitions, each with a leader.
     async fn await_leaders(&self, context: &CallContext, name: &TopicName, partitions_min: usize) {
         let mut retry = Retry::within(VISIBLE_WAIT_MAX);
         loop {
@@ -141,16 +141,16 @@ impl Client {
             }
             self.routing().forget_topic(name);
             if !retry.pause().await {
-                tracing::warn!(topic = %name, "created, but not all of its partitions have leaders yet");
+                tracing::warn!(topic = %name, "topic created, but some partitions have no leader yet");
                 return;
             }
         }
     }
 
-    /// Deletes a topic with all its records.
+    /// Deletes a topic and its records.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION, TOPIC_DELETION_DISABLED and so on, and those of [`Client::call`].
+    /// A broker error such as UNKNOWN_TOPIC_OR_PARTITION or TOPIC_DELETION_DISABLED, or an error from [`Client::call`].
     pub async fn delete_topic(&self, context: &CallContext, name: &TopicName) -> Result<(), Error> {
         let topic = DeleteTopicState {
             name: Some(Text::from(name.as_str())),
@@ -178,10 +178,10 @@ impl Client {
         deleted
     }
 
-    /// Gives a topic more partitions, `count` in all. Keys will hash to other partitions than before.
+    /// Increases a topic's partition count to `count`. This changes which partition a key maps to.
     ///
     /// # Errors
-    /// INVALID_PARTITIONS if it has as many already, and so on; and those of [`Client::call`].
+    /// A broker error, such as INVALID_PARTITIONS if `count` is not an increase, or an error from [`Client::call`].
     pub async fn create_partitions(
         &self,
         context: &CallContext,
@@ -218,10 +218,10 @@ impl Client {
         Ok(())
     }
 
-    /// Topics by name or id as Metadata takes them: for those who have an id only.
+    /// Looks up a topic by id.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_ID, and those of [`Client::call`].
+    /// UNKNOWN_TOPIC_ID, or an error from [`Client::call`].
     pub async fn topic_by_id(&self, context: &CallContext, id: TopicId) -> Result<Topic, Error> {
         let wanted = MetadataRequestTopic {
             topic_id: id,

@@ -1,7 +1,6 @@
-//! Connections to other nodes: for each address one that quick calls share, and some that belong to one slow call each.
+//! The connection pool. For each address, short requests share one connection and each long request gets its own.
 //!
-//! A connection that breaks is replaced by the next call that needs it; while an address refuses, attempts are spaced out
-//! by a pause that doubles.
+//! The next request that needs a broken connection replaces it. Failed connection attempts back off exponentially.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,11 +13,11 @@ use tokio::time::{Instant, sleep_until};
 
 use super::version_max;
 
-/// How many slow calls one address answers at a time; a further one waits for its turn.
+/// The maximum number of concurrent long requests per address. Further requests wait.
 const EXCLUSIVE_CALLS_MAX: usize = 256;
-/// How many connections are kept for the next slow call.
+/// The maximum number of idle connections kept for long requests.
 const EXCLUSIVE_IDLE_MAX: usize = 8;
-/// How many addresses are remembered before those without an open connection are dropped.
+/// The number of addresses at which entries without an open connection are evicted.
 const ADDRESSES_MAX: usize = 1024;
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -39,13 +38,13 @@ struct Slot {
     address: String,
     shared: tokio::sync::Mutex<Option<Arc<Peer>>>,
     idle: Mutex<Vec<Peer>>,
-    places: Semaphore,
-    pacing: Mutex<Pacing>,
+    permits: Semaphore,
+    pacing: Mutex<ReconnectBackoff>,
 }
 
-/// When the next attempt to connect may be made.
+/// The reconnect backoff state.
 #[derive(Default)]
-struct Pacing {
+struct ReconnectBackoff {
     failures: u32,
     not_before: Option<Instant>,
 }
@@ -88,12 +87,12 @@ impl Pool {
             }
             Lane::Exclusive => {
                 let slot = self.slot(address);
-                let _place = slot.places.acquire().await.expect("the semaphore is never closed");
+                let _permit = slot.permits.acquire().await.expect("the semaphore is never closed");
                 let peer = match slot.take_idle() {
                     Some(peer) => peer,
                     None => slot.open(&self.client_id).await?,
                 };
-                // A caller that stops waiting drops the connection with its unanswered request.
+                // Cancelling the call drops the connection with its pending request.
                 let response = call(&peer, request, wait).await?;
                 slot.keep(peer);
                 Ok(response)
@@ -113,7 +112,7 @@ impl Pool {
             address: address.to_owned(),
             shared: tokio::sync::Mutex::default(),
             idle: Mutex::default(),
-            places: Semaphore::new(EXCLUSIVE_CALLS_MAX),
+            permits: Semaphore::new(EXCLUSIVE_CALLS_MAX),
             pacing: Mutex::default(),
         });
         slots.insert(address.to_owned(), slot.clone());
@@ -127,7 +126,7 @@ impl Slot {
         shared.map_or(true, |peer| peer.as_ref().is_some_and(|peer| peer.is_open()))
     }
 
-    /// Lets the next call open another connection than one that has stopped to answer.
+    /// Discards an unresponsive shared connection, so that the next call opens a new one.
     async fn give_up(&self, silent: &Arc<Peer>) {
         let mut shared = self.shared.lock().await;
         if shared.as_ref().is_some_and(|peer| Arc::ptr_eq(peer, silent)) {
@@ -156,8 +155,8 @@ impl Slot {
         let opened = Peer::connect(&self.address, client_id).await;
         let mut pacing = self.pacing.lock().unwrap_or_else(PoisonError::into_inner);
         *pacing = match &opened {
-            Ok(_) => Pacing::default(),
-            Err(_) => Pacing {
+            Ok(_) => ReconnectBackoff::default(),
+            Err(_) => ReconnectBackoff {
                 not_before: Some(Instant::now() + pause_after(pacing.failures)),
                 failures: pacing.failures.saturating_add(1),
             },

@@ -1,4 +1,4 @@
-//! Where calls go, in which version, and what failures are called.
+//! Tests of request routing, version selection and error reporting.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -146,12 +146,12 @@ async fn an_answer_against_a_coordinator_makes_the_next_call_ask_again() {
     client.coordinator(&context, &group("g")).await.unwrap();
     assert_eq!(node.asked(ApiKey::FindCoordinator), 1);
     let error = Error::refused(ErrorCode::NotCoordinator.code(), None, "committing");
-    client.doubt(&Target::CoordinatorOf(group("g")), &error);
+    client.invalidate_route(&Target::CoordinatorOf(group("g")), &error);
     client.coordinator(&context, &group("g")).await.unwrap();
     assert_eq!(node.asked(ApiKey::FindCoordinator), 2);
 }
 
-/// The node behind a socket, until it is stopped.
+/// Serves the fake node on a socket until stopped.
 struct Served {
     address: String,
     stop: watch::Sender<bool>,

@@ -73,7 +73,7 @@ impl State {
         }
     }
 
-    /// A new member is given an id first and has to come again with it (KIP-394).
+    /// A new member first receives an id and must join again with it (KIP-394).
     fn join(&mut self, request: &JoinGroupRequest, refusal: Option<ErrorCode>) -> JoinGroupResponse {
         let group = self.groups.entry(request.group_id.to_string()).or_default();
         let refused = |error: ErrorCode, member_id: &Text| JoinGroupResponse {

@@ -1,4 +1,4 @@
-//! The records of a partition: appended as a broker does, with a strict look at sequences.
+//! The fake node's partition log. Appends check producer sequences strictly.
 
 use std::collections::BTreeMap;
 

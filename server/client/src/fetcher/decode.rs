@@ -1,4 +1,4 @@
-//! From the bytes of a fetch to records.
+//! Decodes the batches of a Fetch response into records.
 
 use std::collections::BTreeSet;
 
@@ -11,10 +11,10 @@ use super::fetch::PartitionAnswer;
 use super::{BATCH_DECOMPRESSED, FetchLimits, Isolation};
 use crate::Error;
 
-/// What one read may become; a batch that begins below that is still read whole.
+/// The limit on the decoded size of one read. The batch that crosses it is still decoded completely.
 const DECODED_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// What was read, and where to go on.
+/// Decoded records and the next offset to read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Decoded {
     pub(super) records: Vec<Record>,
@@ -22,7 +22,7 @@ pub(super) struct Decoded {
 }
 
 impl PartitionAnswer {
-    /// The records from `position` on, at most as many as the limits say.
+    /// Decodes the records from `position`, within `limits`.
     pub(super) fn decode(
         &self,
         partition: &TopicPartition,
@@ -34,7 +34,7 @@ impl PartitionAnswer {
         read.map_err(|damage| damage.of(partition))
     }
 
-    /// Reads the records from `position` on part by part.
+    /// Returns an incremental decoder that starts at `position`.
     pub(super) fn decoding(&self, position: Offset, isolation: Isolation) -> Decoding<'_> {
         let aborted: &[AbortedTransaction] = match isolation {
             Isolation::ReadCommitted => &self.aborted,
@@ -46,12 +46,12 @@ impl PartitionAnswer {
 
 /// A batch that cannot be read, at this offset or after it.
 #[derive(Debug)]
-pub(super) struct Damage {
+pub(super) struct CorruptBatch {
     offset: Offset,
     source: BatchError,
 }
 
-impl Damage {
+impl CorruptBatch {
     pub(super) fn of(self, partition: &TopicPartition) -> Error {
         Error::Batch {
             partition: partition.clone(),
@@ -61,7 +61,7 @@ impl Damage {
     }
 }
 
-/// What a record takes in memory: its bytes, and what holds them.
+/// The memory used by a record, including its structs.
 pub(super) fn record_bytes(record: &Record) -> usize {
     let length = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter();
@@ -69,8 +69,8 @@ pub(super) fn record_bytes(record: &Record) -> usize {
     size_of::<Record>() + length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }
 
-/// Reads batches until the bytes end, also where they end inside a batch: that one comes again with the next fetch.
-/// Damage ends the reading too, and is an error if nothing could be read before it.
+/// Decodes batches until the input ends. A truncated last batch is left for the next fetch. A corrupt batch also ends
+/// decoding, and is an error if nothing was decoded before it.
 pub(super) struct Decoding<'a> {
     bytes: &'a Bytes,
     batches: Batches<'a>,
@@ -90,18 +90,18 @@ impl<'a> Decoding<'a> {
         }
     }
 
-    /// Whether there is no further part.
+    /// Whether decoding has finished.
     pub(super) fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// Where reading goes on after the parts so far.
+    /// The next offset to read.
     pub(super) fn position(&self) -> Offset {
         self.position
     }
 
-    /// The next batches, until they have become so much. A part that ends at `records_max` is the last.
-    pub(super) fn part(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded, Damage> {
+    /// Decodes batches until a limit is reached. Reaching `records_max` finishes decoding.
+    pub(super) fn part(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded, CorruptBatch> {
         let position = self.position;
         let mut decoded = Decoded {
             records: Vec::new(),
@@ -119,7 +119,7 @@ impl<'a> Decoding<'a> {
                     self.is_over = true;
                     if decoded.next == position {
                         let offset = position;
-                        return Err(Damage { offset, source });
+                        return Err(CorruptBatch { offset, source });
                     }
                     break;
                 }
@@ -130,7 +130,7 @@ impl<'a> Decoding<'a> {
         Ok(decoded)
     }
 
-    /// One batch; false if it is not whole or not wanted whole, and where there is none.
+    /// Decodes one batch. Returns false if no complete batch remains or the record limit is reached inside it.
     fn batch(
         &mut self,
         position: Offset,
@@ -182,7 +182,7 @@ fn take_records(
     Ok(true)
 }
 
-/// Which batches belong to aborted transactions: from a transaction's first offset to its marker (KIP-98).
+/// Filters out aborted transactions, each from its first offset to its abort marker (KIP-98).
 struct AbortFilter<'a> {
     /// By ascending first offset.
     coming: Vec<&'a AbortedTransaction>,
@@ -236,7 +236,7 @@ mod tests {
         position: Offset,
         records_max: usize,
         aborted: &[AbortedTransaction],
-    ) -> Result<Decoded, Damage> {
+    ) -> Result<Decoded, CorruptBatch> {
         Decoding::new(bytes, position, aborted).part(records_max, DECODED_BYTES_MAX)
     }
 

@@ -1,4 +1,4 @@
-//! One Fetch request, for partitions that one broker leads, and what it says of each.
+//! Sends one Fetch request to a leader and splits the response by partition.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,25 +13,25 @@ use super::Isolation;
 use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Target, Topic};
 
-/// A consumer, not a replica.
+/// The replica id that identifies a consumer.
 const NO_REPLICA: i32 = -1;
 /// A fetch outside any session (KIP-227).
 const NO_SESSION_ID: i32 = 0;
 const NO_SESSION_EPOCH: i32 = -1;
 
-/// What is asked of a partition.
+/// The fetch parameters for one partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Wanted {
+pub(super) struct PartitionFetch {
     pub(super) partition: TopicPartition,
     pub(super) position: Offset,
     pub(super) bytes_max: usize,
 }
 
-/// What its leader says.
+/// The fetch result for one partition.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct PartitionAnswer {
     pub(super) records: Bytes,
-    /// The end of what a reader of the asked isolation can see.
+    /// The end offset visible at the reader's isolation level.
     pub(super) end: Offset,
     pub(super) log_start: Option<Offset>,
     pub(super) aborted: Vec<AbortedTransaction>,
@@ -45,12 +45,12 @@ pub(super) fn lacking(partition: &TopicPartition) -> Error {
 }
 
 impl Client {
-    /// Asks `target` for what is wanted. The answers stand in no particular order, and each has its own outcome.
+    /// Fetches the partitions from `target`. Returns one result per partition, in any order.
     pub(super) async fn fetch_from(
         &self,
         context: &CallContext,
         target: Target,
-        wanted: Vec<Wanted>,
+        wanted: Vec<PartitionFetch>,
         wait: Duration,
         bytes_max: usize,
         isolation: Isolation,
@@ -79,14 +79,14 @@ impl Client {
     }
 }
 
-/// In the order in which they are wanted: who answers may be full before the last.
-fn names(wanted: &[Wanted]) -> Vec<TopicName> {
+/// Returns the topic names in request order. The order matters because the response may fill up early.
+fn names(wanted: &[PartitionFetch]) -> Vec<TopicName> {
     let mut seen = BTreeSet::new();
     let names = wanted.iter().map(|wanted| &wanted.partition.topic);
     names.filter(|name| seen.insert(*name)).cloned().collect()
 }
 
-fn fetch_topic(topic: &Topic, wanted: &[Wanted]) -> FetchTopic {
+fn fetch_topic(topic: &Topic, wanted: &[PartitionFetch]) -> FetchTopic {
     let partitions = wanted.iter().filter(|wanted| wanted.partition.topic == topic.name);
     FetchTopic {
         topic: Text::from(topic.name.as_str()),
@@ -128,7 +128,7 @@ fn answers(
     answers
 }
 
-/// From version 13 on an answer names topics by id alone.
+/// From version 13, a response identifies topics only by id.
 fn is_of(row: &FetchableTopicResponse, topic: &Topic) -> bool {
     if row.topic_id.is_zero() {
         row.topic == topic.name.as_str()

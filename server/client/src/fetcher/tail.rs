@@ -1,12 +1,12 @@
-//! Reads several partitions on and on, one long poll for each leader at a time.
+//! Reads several partitions continuously, with one long poll per leader at a time.
 //!
 //! ```text
 //!   idle partitions ──► grouped by leader ──► Fetch ──► decode ──► bounded channel ──► reader
 //!         ▲                                                           │ full: nothing is fetched
 //!         └───────────────── next position ◄──────────────────────────┘
 //! ```
-//! A slow reader stops the fetching: at most [`CHUNKS_WAITING_MAX`] chunks of [`WAITING_BYTES_MAX`] in all wait for it, or
-//! one that is larger, and beside them one answer a leader is held.
+//! A slow reader pauses fetching. The channel holds at most [`CHUNKS_WAITING_MAX`] chunks with a total of
+//! [`WAITING_BYTES_MAX`], or one larger chunk. One response per leader is buffered in addition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,44 +18,45 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::decode::{Decoded, record_bytes};
-use super::fetch::{PartitionAnswer, Wanted};
+use super::fetch::{PartitionAnswer, PartitionFetch};
 use super::{Isolation, Start};
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Target};
 
-/// How many chunks may wait for the reader.
+/// The maximum number of queued chunks.
 const CHUNKS_WAITING_MAX: usize = 16;
-/// What the chunks that wait may take; one that is larger waits alone.
+/// The maximum total size of queued chunks. A larger chunk is queued alone.
 pub(super) const WAITING_BYTES_MAX: u32 = 256 * 1024;
-/// How much of that has to be free before more is fetched. An answer is read in parts of that size: whole batches.
+/// The free queue space required before the next fetch. Responses are decoded in parts of this size, rounded up to
+/// whole batches.
 const FETCH_ROOM_BYTES: u32 = WAITING_BYTES_MAX / 2;
 /// How many partitions one tail may read.
 const PARTITIONS_MAX: usize = 10_000;
-/// How long a partition rests after an error that may pass.
+/// The backoff for a partition after a transient error.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// What happens when the position of a partition is no longer, or not yet, in its log.
+/// The action taken when a read position is outside the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum OutOfRange {
     /// The tail ends with [`Error::OutOfRange`].
     #[default]
     Fails,
-    /// It goes on with the first record that is there (`auto.offset.reset=earliest`).
+    /// Continues at the log start offset (`auto.offset.reset=earliest`).
     ToEarliest,
-    /// It goes on with the next that comes (`auto.offset.reset=latest`).
+    /// Continues at the end of the log (`auto.offset.reset=latest`).
     ToLatest,
 }
 
-/// How a tail reads.
+/// Settings of a [`Tail`].
 #[derive(Clone, Debug)]
 pub struct TailOptions {
-    /// The most that one fetch brings from one partition.
+    /// The maximum bytes per partition in one fetch.
     pub partition_bytes_max: usize,
-    /// The most that one fetch brings in all.
+    /// The maximum total bytes in one fetch.
     pub bytes_max: usize,
-    /// The most records in one chunk.
+    /// The maximum number of records in one chunk.
     pub records_max: usize,
-    /// How long a leader may wait for a first record before it answers that there is none.
+    /// How long the leader waits for records before it sends an empty response.
     pub wait: Duration,
     pub isolation: Isolation,
     pub out_of_range: OutOfRange,
@@ -74,28 +75,28 @@ impl Default for TailOptions {
     }
 }
 
-/// What came from one partition. A chunk without records says that its end was reached.
+/// Records from one partition. An empty chunk signals the end of the partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Chunk {
     pub partition: TopicPartition,
     pub records: Vec<Record>,
-    /// Where the partition is read on.
+    /// The next offset to read.
     pub next: Offset,
-    /// The end of what readers of this isolation can see.
+    /// The end offset visible at the reader's isolation level.
     pub end: Offset,
 }
 
 impl Chunk {
-    /// What it takes in memory, about; never zero.
+    /// The approximate size in memory. Never zero.
     pub(super) fn size_bytes(&self) -> usize {
         size_of::<Chunk>() + self.records.iter().map(record_bytes).sum::<usize>()
     }
 }
 
-/// What the reader takes next, and its share of the room.
+/// A queued result and the permit for its queue space.
 type Waiting = (Result<Chunk, Error>, Option<OwnedSemaphorePermit>);
 
-/// An endless read. Dropping it ends it.
+/// A continuous read. It stops when dropped.
 pub struct Tail {
     chunks: mpsc::Receiver<Waiting>,
     task: JoinHandle<()>,
@@ -108,13 +109,13 @@ impl Drop for Tail {
 }
 
 impl Tail {
-    /// The next chunk; after an error there is none.
+    /// Returns the next chunk. An error ends the stream.
     pub async fn next(&mut self) -> Option<Result<Chunk, Error>> {
         let (chunk, _room) = self.chunks.recv().await?;
         Some(chunk)
     }
 
-    /// Ends the reading, and gives what waits.
+    /// Stops reading and returns the queued chunks.
     #[cfg(test)]
     pub(super) fn waiting(mut self) -> Vec<Chunk> {
         self.task.abort();
@@ -125,12 +126,11 @@ impl Tail {
 }
 
 impl Client {
-    /// Reads partitions from their starts on, for as long as the [`Tail`] lives. Errors that may pass are waited out;
-    /// any other is the tail's last word. A chunk is reported for each partition when it has records, and when its end
-    /// is reached for the first time or again.
+    /// Reads the partitions from `starts` until the [`Tail`] is dropped. Transient errors are retried, and any other
+    /// error ends the tail. A chunk is emitted when a partition has records and each time its end is reached.
     ///
     /// # Errors
-    /// If a start cannot be resolved to an offset.
+    /// If a start position cannot be resolved to an offset.
     pub async fn tail(
         &self,
         context: &CallContext,
@@ -139,7 +139,7 @@ impl Client {
     ) -> Result<Tail, Error> {
         if starts.len() > PARTITIONS_MAX {
             return Err(Error::Invalid(format!(
-                "{} partitions to be read, at most {PARTITIONS_MAX} are",
+                "cannot read {} partitions at once: the limit is {PARTITIONS_MAX}",
                 starts.len()
             )));
         }
@@ -149,7 +149,7 @@ impl Client {
             let offset = retrying(self.options().call_wait_max, resolve).await?;
             idle.insert(
                 partition,
-                Reading {
+                ReadState {
                     position: offset,
                     was_at_end: false,
                 },
@@ -173,39 +173,39 @@ impl Client {
     }
 }
 
-/// Where a partition is read.
+/// The read state of one partition.
 #[derive(Clone, Copy)]
-struct Reading {
+struct ReadState {
     position: Offset,
     was_at_end: bool,
 }
 
-type Batch = BTreeMap<TopicPartition, Reading>;
+type Batch = BTreeMap<TopicPartition, ReadState>;
 type Answers = Vec<(TopicPartition, Result<PartitionAnswer, Error>)>;
 
 struct Driver {
     client: Client,
     context: CallContext,
     options: TailOptions,
-    /// Partitions that no poll is out for.
+    /// Partitions without a fetch in flight.
     idle: Batch,
     polls: JoinSet<(Batch, Result<Answers, Error>)>,
-    /// Each poll begins with another partition, for an answer may be full before it comes to the last.
+    /// Rotates the first partition of each fetch, because a response may fill up before the last one.
     polls_sent: usize,
     chunks: mpsc::Sender<Waiting>,
-    /// What is left of [`WAITING_BYTES_MAX`].
+    /// The unused part of [`WAITING_BYTES_MAX`].
     room: Arc<Semaphore>,
 }
 
 impl Driver {
     async fn run(mut self) {
         if let Err(error) = self.read_on().await {
-            // A reader who has gone does not want to know.
+            // The reader may already be dropped.
             let _ = self.chunks.send((Err(error), None)).await;
         }
     }
 
-    /// Ends with an error for good, or when the reader has gone.
+    /// Runs until a fatal error occurs or the reader is dropped.
     async fn read_on(&mut self) -> Result<(), Error> {
         loop {
             self.wait_for_room().await;
@@ -222,7 +222,8 @@ impl Driver {
                 }
                 Err(error) if error.is_retriable() => {
                     for partition in batch.keys() {
-                        self.client.doubt(&Target::LeaderOf(partition.clone()), &error);
+                        self.client
+                            .invalidate_route(&Target::LeaderOf(partition.clone()), &error);
                     }
                     self.rest(batch);
                 }
@@ -231,7 +232,7 @@ impl Driver {
         }
     }
 
-    /// Waits until the reader has taken enough for more to be fetched.
+    /// Waits until the queue has space for another fetch.
     async fn wait_for_room(&self) {
         let room = self.room.acquire_many(FETCH_ROOM_BYTES).await;
         drop(room.expect("the semaphore is never closed"));
@@ -246,7 +247,7 @@ impl Driver {
                 Ok(leader) => {
                     by_leader.entry(leader).or_default().insert(partition, reading);
                 }
-                Err(error) if may_pass(&error) => {
+                Err(error) if is_transient(&error) => {
                     leaderless.insert(partition, reading);
                 }
                 Err(error) => return Err(error),
@@ -268,12 +269,12 @@ impl Driver {
         let first = self.polls_sent % batch.len().max(1);
         self.polls_sent = self.polls_sent.wrapping_add(1);
         self.polls.spawn(async move {
-            let wanted = batch.iter().map(|(partition, reading)| Wanted {
+            let wanted = batch.iter().map(|(partition, reading)| PartitionFetch {
                 partition: partition.clone(),
                 position: reading.position,
                 bytes_max: options.partition_bytes_max,
             });
-            let mut wanted: Vec<Wanted> = wanted.collect();
+            let mut wanted: Vec<PartitionFetch> = wanted.collect();
             wanted.rotate_left(first);
             let target = Target::Broker(leader);
             let polled = client.fetch_from(
@@ -289,7 +290,7 @@ impl Driver {
         });
     }
 
-    /// Lets partitions wait a little before they are polled again.
+    /// Delays the next fetch of these partitions.
     fn rest(&mut self, batch: Batch) {
         self.polls.spawn(async move {
             tokio::time::sleep(PAUSE).await;
@@ -297,8 +298,8 @@ impl Driver {
         });
     }
 
-    /// Gives what came to the reader; false if that one has gone. An error for good comes after what other partitions
-    /// brought with it.
+    /// Queues the results for the reader. Returns false if the reader was dropped. A fatal error is reported after the
+    /// records of the other partitions.
     async fn hand_out(&mut self, mut batch: Batch, answers: Answers) -> Result<bool, Error> {
         let mut resting = Batch::new();
         let mut failed = None;
@@ -310,7 +311,7 @@ impl Driver {
                 Ok(answer) => self.hand_out_one(partition, reading, &answer).await,
                 Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
                     self.reset(&partition, reading.position).await.map(|position| {
-                        let reading = Reading {
+                        let reading = ReadState {
                             position,
                             was_at_end: false,
                         };
@@ -319,7 +320,8 @@ impl Driver {
                     })
                 }
                 Err(error) if error.is_retriable() => {
-                    self.client.doubt(&Target::LeaderOf(partition.clone()), &error);
+                    self.client
+                        .invalidate_route(&Target::LeaderOf(partition.clone()), &error);
                     resting.insert(partition, reading);
                     Ok(true)
                 }
@@ -334,7 +336,7 @@ impl Driver {
         if let Some(error) = failed {
             return Err(error);
         }
-        // What the answer does not speak of is asked for again.
+        // Partitions missing from the response are fetched again.
         self.idle.extend(batch);
         if !resting.is_empty() {
             self.rest(resting);
@@ -342,11 +344,11 @@ impl Driver {
         Ok(!self.chunks.is_closed())
     }
 
-    /// Gives what came from one partition to the reader; false if that one has gone.
+    /// Queues the records of one partition. Returns false if the reader was dropped.
     async fn hand_out_one(
         &mut self,
         partition: TopicPartition,
-        reading: Reading,
+        reading: ReadState,
         answer: &PartitionAnswer,
     ) -> Result<bool, Error> {
         let mut reading = reading;
@@ -359,7 +361,7 @@ impl Driver {
             if has_news && !self.hand_out_part(&partition, part, answer.end).await {
                 return Ok(false);
             }
-            reading = Reading {
+            reading = ReadState {
                 position: decoding.position(),
                 was_at_end: is_at_end,
             };
@@ -368,7 +370,7 @@ impl Driver {
         Ok(true)
     }
 
-    /// Cuts records into chunks; false if the reader has gone.
+    /// Splits records into chunks and queues them. Returns false if the reader was dropped.
     async fn hand_out_part(&self, partition: &TopicPartition, part: Decoded, end: Offset) -> bool {
         let records_max = self.options.records_max.max(1);
         let Decoded {
@@ -394,7 +396,7 @@ impl Driver {
         }
     }
 
-    /// Lets a chunk wait for the reader as soon as there is room; false if that one has gone.
+    /// Queues a chunk once there is space. Returns false if the reader was dropped.
     async fn send(&self, chunk: Chunk) -> bool {
         let size_bytes = u32::try_from(chunk.size_bytes()).unwrap_or(u32::MAX);
         let room = self.room.clone();
@@ -418,14 +420,14 @@ impl Driver {
         let reset = retrying(self.client.options().call_wait_max, resolve).await?;
         tracing::info!(
             topic = %partition.topic, partition = %partition.partition, from = %position, to = %reset,
-            "position lies outside the log"
+            "offset out of range, resetting position"
         );
         Ok(reset)
     }
 }
 
-/// A topic that is gone stays gone for its readers; anything else may pass.
-fn may_pass(error: &Error) -> bool {
+/// Whether to retry. An unknown topic is fatal for readers.
+fn is_transient(error: &Error) -> bool {
     error.is_retriable()
         && !matches!(
             error.code(),

@@ -1,4 +1,4 @@
-//! Reading: where it begins, what it waits for, and how it goes on.
+//! Tests of start positions, waiting and continuous reading.
 
 use std::sync::Arc;
 

@@ -1,20 +1,20 @@
-//! Who reads what: Kafka's range and round-robin assignors, so that a group may mix this client with any other.
+//! The range and round-robin assignors. They match Kafka's, so this client can share a group with other clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{PartitionIndex, TopicName, TopicPartition};
 
-/// A way to share partitions out.
+/// A partition assignment strategy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Assignor {
-    /// Of each topic, consecutive partitions to each member; the first members get one more where it does not come out
-    /// even.
+    /// Assigns each member a contiguous range of each topic. The first members get one extra partition if the count
+    /// does not divide evenly.
     Range,
-    /// Partition by partition, member by member.
+    /// Assigns partitions to members in turn.
     RoundRobin,
 }
 
-/// What a member wants to read.
+/// A member's subscription.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Subscription {
     pub(super) member_id: String,
@@ -35,7 +35,7 @@ impl Subscription {
 pub(super) type Assignment = BTreeMap<String, BTreeSet<TopicPartition>>;
 
 impl Assignor {
-    /// The name that members agree on.
+    /// The protocol name sent in JoinGroup.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -50,7 +50,7 @@ impl Assignor {
             .find(|assignor| assignor.name() == name)
     }
 
-    /// Gives every partition of the topics to one member that wants it. Every member has an entry.
+    /// Assigns each partition to one subscribed member. The result has an entry for every member.
     pub(super) fn assign(self, members: &[Subscription], partitions: &BTreeMap<TopicName, i32>) -> Assignment {
         let mut members: Vec<&Subscription> = members.iter().collect();
         members.sort_by(|one, other| one.rank().cmp(&other.rank()));
@@ -92,7 +92,7 @@ fn assign_in_turn(members: &[&Subscription], partitions: &BTreeMap<TopicName, i3
             continue;
         }
         for index in 0..*count {
-            // Some member wants the topic, so this ends within one round.
+            // At least one member subscribes to the topic, so the loop ends within one round.
             while !members[turn % members.len()].topics.contains(topic) {
                 turn += 1;
             }

@@ -1,5 +1,5 @@
-//! The sign of life of a member, sent beside its reading: it ends when the group moves on, and when nobody has asked for
-//! records in too long a time.
+//! Sends a member's heartbeats in the background. The task ends when the generation ends or the poll interval is
+//! exceeded.
 
 use std::time::Duration;
 
@@ -15,18 +15,18 @@ use super::membership::Membership;
 use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Target};
 
-/// Why a generation is over for its member.
+/// The reason why a member's generation ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Pulse {
-    /// The group shares its partitions out anew; what was read can still be committed.
+pub(super) enum GenerationEnd {
+    /// The group is rebalancing. Offsets can still be committed.
     Rebalance,
-    /// The group has gone on without the member.
+    /// The member is no longer part of the group's generation.
     Expelled(ErrorCode),
 }
 
-/// The beating of one generation. Dropping it ends it.
+/// The heartbeat task of one generation. It stops when dropped.
 pub(super) struct Heartbeat {
-    over: mpsc::Receiver<Result<Pulse, Error>>,
+    over: mpsc::Receiver<Result<GenerationEnd, Error>>,
     asked: watch::Sender<Instant>,
     task: JoinHandle<()>,
 }
@@ -46,7 +46,7 @@ impl Heartbeat {
     ) -> Self {
         let (asked, last_asked) = watch::channel(Instant::now());
         let (sender, over) = mpsc::channel(1);
-        let beat = Beat {
+        let beat = HeartbeatTask {
             client: client.clone(),
             context: context.clone(),
             options: options.clone(),
@@ -55,28 +55,28 @@ impl Heartbeat {
         };
         let task = tokio::spawn(async move {
             let ended = beat.run().await;
-            // Nobody waits any more for a generation that was dropped.
+            // The receiver may already be dropped.
             let _ = sender.send(ended).await;
         });
         Heartbeat { over, asked, task }
     }
 
-    /// Somebody has asked for records.
+    /// Records that the application polled.
     pub(super) fn asked(&self) {
         self.asked.send_replace(Instant::now());
     }
 
     /// Waits for the end of the generation.
-    pub(super) async fn next(&mut self) -> Result<Pulse, Error> {
+    pub(super) async fn next(&mut self) -> Result<GenerationEnd, Error> {
         match self.over.recv().await {
             Some(ended) => ended,
-            // It has been told before: join again.
-            None => Ok(Pulse::Expelled(ErrorCode::IllegalGeneration)),
+            // The result was already returned. The member must rejoin.
+            None => Ok(GenerationEnd::Expelled(ErrorCode::IllegalGeneration)),
         }
     }
 }
 
-struct Beat {
+struct HeartbeatTask {
     client: Client,
     context: CallContext,
     options: GroupMemberOptions,
@@ -84,8 +84,8 @@ struct Beat {
     last_asked: watch::Receiver<Instant>,
 }
 
-impl Beat {
-    async fn run(self) -> Result<Pulse, Error> {
+impl HeartbeatTask {
+    async fn run(self) -> Result<GenerationEnd, Error> {
         let mut ticks = interval(self.options.heartbeat_interval.max(Duration::from_millis(1)));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticks.tick().await;
@@ -97,11 +97,11 @@ impl Beat {
             match self.beat().await {
                 Ok(()) => {}
                 Err(error) => match error.code() {
-                    ErrorCode::RebalanceInProgress => return Ok(Pulse::Rebalance),
+                    ErrorCode::RebalanceInProgress => return Ok(GenerationEnd::Rebalance),
                     code @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
-                        return Ok(Pulse::Expelled(code));
+                        return Ok(GenerationEnd::Expelled(code));
                     }
-                    // The session lasts for several beats, so one may fail.
+                    // A session spans several heartbeats, so one failure is tolerated.
                     _ if error.is_retriable() => {}
                     _ => return Err(error),
                 },
@@ -128,19 +128,19 @@ impl Beat {
             return Err(unexpected(ApiKey::Heartbeat));
         };
         Error::check(response.error_code, None, || {
-            format!("keeping a place in group {group}")
+            format!("sending a heartbeat to group {group}")
         })
-        .inspect_err(|error| self.client.doubt(&target, error))
+        .inspect_err(|error| self.client.invalidate_route(&target, error))
     }
 
-    async fn leave(&self) -> Result<Pulse, Error> {
+    async fn leave(&self) -> Result<GenerationEnd, Error> {
         let group = &self.options.group;
         let member_id = &self.membership.member_id;
-        tracing::warn!(group_id = %group, %member_id, "nobody has asked for records in too long a time: leaving");
+        tracing::warn!(group_id = %group, %member_id, "poll interval exceeded, leaving the group");
         let left = self.client.remove_group_member(&self.context, group, member_id).await;
         match left {
             Err(error) if error.code() != ErrorCode::UnknownMemberId => Err(error),
-            _ => Ok(Pulse::Expelled(ErrorCode::UnknownMemberId)),
+            _ => Ok(GenerationEnd::Expelled(ErrorCode::UnknownMemberId)),
         }
     }
 }

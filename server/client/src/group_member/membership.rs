@@ -1,4 +1,4 @@
-//! Joining: JoinGroup until there is a generation, then SyncGroup for what this member reads in it.
+//! Joins a group: JoinGroup obtains the generation, then SyncGroup obtains this member's assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::retry::retrying;
 use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Target};
 
-/// What all members that speak this protocol call it.
+/// The protocol type of consumer groups.
 const PROTOCOL_TYPE: &str = "consumer";
-/// How much longer than the others may take an answer may be on its way.
+/// The time allowed for a response beyond the rebalance timeout.
 const ANSWER_SLACK: Duration = Duration::from_secs(10);
 
-/// A member's place in one generation of its group.
+/// A member's id and assignment in one generation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Membership {
     pub(super) generation: i32,
@@ -44,7 +44,7 @@ impl Membership {
     }
 }
 
-/// Joins the group as `member_id`, or with an empty one as a new member, whose id is put there.
+/// Joins the group. An empty `member_id` joins as a new member and is set to the assigned id.
 pub(super) async fn join(
     client: &Client,
     context: &CallContext,
@@ -73,7 +73,7 @@ pub(super) async fn join(
     })
 }
 
-/// One JoinGroup. MEMBER_ID_REQUIRED is an answer; other errors are errors.
+/// Sends one JoinGroup request. MEMBER_ID_REQUIRED is returned as a normal response.
 async fn join_group(
     client: &Client,
     context: &CallContext,
@@ -107,12 +107,12 @@ async fn join_group(
     };
     if response.error_code != ErrorCode::MemberIdRequired.code() {
         Error::check(response.error_code, None, || format!("joining group {}", options.group))
-            .inspect_err(|error| client.doubt(&target, error))?;
+            .inspect_err(|error| client.invalidate_route(&target, error))?;
     }
     Ok(response)
 }
 
-/// As the leader of the group: who reads what.
+/// Computes the assignment as the group leader.
 async fn assign(
     client: &Client,
     context: &CallContext,
@@ -122,7 +122,7 @@ async fn assign(
     let chosen = joined.protocol_name.as_deref().unwrap_or_default();
     let assignor = Assignor::from_name(chosen).ok_or_else(|| {
         Error::Invalid(format!(
-            "group {} has agreed on the assignor {chosen:?}, which is not known here",
+            "group {} selected the unsupported assignor {chosen:?}",
             options.group
         ))
     })?;
@@ -142,7 +142,7 @@ async fn assign(
             Ok(topic) => {
                 partitions.insert(name.clone(), i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
             }
-            // A topic that does not exist yet has nothing to be shared out.
+            // A topic that does not exist yet has no partitions to assign.
             Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
             Err(error) => return Err(error),
         }
@@ -188,10 +188,10 @@ async fn sync_group(
         return Err(unexpected(ApiKey::SyncGroup));
     };
     Error::check(response.error_code, None, || format!("joining group {}", options.group))
-        .inspect_err(|error| client.doubt(&target, error))?;
+        .inspect_err(|error| client.invalidate_route(&target, error))?;
     wire::assigned_partitions(&response.assignment).ok_or_else(|| Error::MalformedAnswer {
         api_key: ApiKey::SyncGroup,
-        lacking: "an assignment that can be read".to_owned(),
+        lacking: "a valid assignment".to_owned(),
     })
 }
 

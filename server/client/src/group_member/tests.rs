@@ -1,4 +1,4 @@
-//! A member's life: joining, committing, making room, leaving.
+//! Tests of joining, committing, rebalancing and leaving.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ async fn assigned(member: &mut GroupMember) -> Vec<String> {
     }
 }
 
-/// The offsets of the next records, past any word of an end.
+/// Returns the offsets of the next records, skipping end-of-partition events.
 async fn read(member: &mut GroupMember) -> Vec<i64> {
     loop {
         match member.next().await.unwrap() {

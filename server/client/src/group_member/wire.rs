@@ -1,4 +1,5 @@
-//! What members tell each other through the coordinator: subscriptions and assignments, behind a version of their own.
+//! Encodes and decodes the version-prefixed subscriptions and assignments that members exchange through the
+//! coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use protocol::messages::consumer_protocol_assignment::{self, ConsumerProtocolAss
 use protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 use protocol::{EncodeError, Message, Reader, Text, Writer};
 
-/// What this member writes: topics alone. What others write may be newer.
+/// This client writes version 0, which lists only topics. Other members may write newer versions.
 const VERSION_WRITTEN: i16 = 0;
 
 pub(super) fn encode_subscription(topics: &BTreeSet<TopicName>) -> Result<Bytes, EncodeError> {
@@ -19,7 +20,7 @@ pub(super) fn encode_subscription(topics: &BTreeSet<TopicName>) -> Result<Bytes,
     encode(&subscription)
 }
 
-/// The topics of a subscription; `None` if the bytes are none.
+/// Decodes the topics of a subscription. Returns `None` for invalid bytes.
 pub(super) fn subscribed_topics(bytes: &Bytes) -> Option<BTreeSet<TopicName>> {
     let subscription: ConsumerProtocolSubscription = decode(bytes)?;
     Some(
@@ -52,7 +53,7 @@ pub(super) fn encode_assignment(partitions: &BTreeSet<TopicPartition>) -> Result
     encode(&assignment)
 }
 
-/// The partitions of an assignment; no bytes are no partitions, `None` if the bytes are no assignment.
+/// Decodes an assignment. Empty input means no partitions. Returns `None` for invalid bytes.
 pub(crate) fn assigned_partitions(bytes: &Bytes) -> Option<BTreeSet<TopicPartition>> {
     if bytes.is_empty() {
         return Some(BTreeSet::new());
@@ -77,7 +78,7 @@ fn encode<M: Message>(message: &M) -> Result<Bytes, EncodeError> {
     Ok(writer.into_bytes())
 }
 
-/// Reads a newer version than is known as the newest known one: later versions only add at the end.
+/// Decodes unknown newer versions as the latest known one, because later versions only append fields.
 fn decode<M: Message>(bytes: &Bytes) -> Option<M> {
     let (version, body) = bytes.split_first_chunk::<2>()?;
     let version = i16::from_be_bytes(*version);

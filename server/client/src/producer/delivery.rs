@@ -1,4 +1,4 @@
-//! Brings batches to their leaders: once each, in the order of the lane, and tells the fate of every record.
+//! Delivers each batch to its leader once, in queue order, and reports the outcome of every record.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +13,7 @@ use protocol::messages::produce_response::{PartitionProduceResponse, ProduceResp
 use protocol::{ApiKey, Request, Response, Text};
 use tokio::time::{Instant, timeout};
 
-use super::lane::{Lane, Pending, Place};
+use super::lane::{Lane, Pending, ProducerPosition};
 use super::{Acknowledged, Inner, RecordError};
 use crate::retry::Retry;
 use crate::routing::unexpected;
@@ -21,20 +21,20 @@ use crate::{CallContext, Client, Error, Target};
 
 /// All in-sync replicas have to have a batch before it is acknowledged.
 const ACKS_ALL: i16 = -1;
-/// How long a topic that was known may be unknown: a broker that has just become leader may not have heard of it yet.
+/// How long unknown-topic errors are retried for a known topic. A new leader may not have its metadata yet.
 const UNKNOWN_TOPIC_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// How long a leader that cannot write may go on like that: a full disk stays full, and who waits is better told.
+/// How long storage errors are retried. A full disk stays full, so the caller should get the error soon.
 const STORAGE_ERROR_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// A producer id and its epoch, as the cluster gave them out.
+/// A producer id and epoch from InitProducerId.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Identity {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
 }
 
-/// The identity in use; a new one is asked for when the last was given up.
+/// The current producer identity. A new one is requested after it is discarded.
 #[derive(Default)]
 pub(super) struct Identities {
     current: Mutex<Option<Identity>>,
@@ -78,7 +78,7 @@ async fn init_producer_id(client: &Client, context: &CallContext) -> Result<Iden
     let Response::InitProducerId(response) = response else {
         return Err(unexpected(ApiKey::InitProducerId));
     };
-    Error::check(response.error_code, None, || "asking for a producer id".to_owned())?;
+    Error::check(response.error_code, None, || "requesting a producer id".to_owned())?;
     match (
         ProducerId::from_wire(response.producer_id),
         ProducerEpoch::from_wire(response.producer_epoch),
@@ -97,24 +97,24 @@ struct Appended {
     append_time: Option<Timestamp>,
 }
 
-/// Why a batch is not in the log, or not known to be.
+/// The error for a batch that was not acknowledged.
 struct Failure {
     code: ErrorCode,
     message: Option<Arc<str>>,
     is_retriable: bool,
     outcome_open: bool,
-    /// Records that are to blame, by their place in the batch.
+    /// The records that caused the error, by index in the batch.
     records: BTreeMap<usize, Option<Arc<str>>>,
-    reach: Reach,
+    scope: FailureScope,
 }
 
-/// What fails with a batch.
+/// The records that fail together with a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Reach {
+enum FailureScope {
     Batch,
-    /// Also what its calls still have for the partition.
+    /// Also the remaining records of the same calls for this partition.
     Calls,
-    /// Also whatever waits for the partition.
+    /// Also all queued records for this partition.
     Lane,
 }
 
@@ -130,7 +130,7 @@ impl From<Error> for Failure {
             is_retriable: error.is_retriable(),
             outcome_open: error.leaves_outcome_open(),
             records: BTreeMap::new(),
-            reach: Reach::Batch,
+            scope: FailureScope::Batch,
         }
     }
 }
@@ -143,46 +143,46 @@ impl From<BatchError> for Failure {
             is_retriable: false,
             outcome_open: false,
             records: BTreeMap::new(),
-            reach: Reach::Batch,
+            scope: FailureScope::Batch,
         }
     }
 }
 
-/// Empties a lane; at most one task does at a time.
+/// Drains a lane. At most one task drains a lane at a time.
 pub(super) async fn drive(producer: Arc<Inner>, lane: Arc<Lane>) {
-    let mut place = lane.place.lock().await;
+    let mut position = lane.position.lock().await;
     while let Some(batch) = lane.take_batch(producer.options.batch_bytes_max) {
-        let batch = without_hopeless(&lane, batch);
+        let batch = retain_sendable(&lane, batch);
         if !batch.is_empty() {
-            deliver(&producer, &lane, &mut place, batch).await;
+            deliver(&producer, &lane, &mut position, batch).await;
         }
     }
 }
 
-/// What is still worth sending; the rest is refused.
-fn without_hopeless(lane: &Lane, batch: Vec<Pending>) -> Vec<Pending> {
-    let mut hopeful = Vec::with_capacity(batch.len());
+/// Fails expired or abandoned records and returns the rest.
+fn retain_sendable(lane: &Lane, batch: Vec<Pending>) -> Vec<Pending> {
+    let mut sendable = Vec::with_capacity(batch.len());
     for pending in batch {
-        match pending.collector.hopeless(lane.partition.partition) {
+        match pending.collector.abort_reason(lane.partition.partition) {
             Some(error) => pending.settle(Err(error)),
-            None => hopeful.push(pending),
+            None => sendable.push(pending),
         }
     }
-    hopeful
+    sendable
 }
 
-/// Delivers a batch, in parts where the leader finds it too large or some of its records invalid.
-async fn deliver(producer: &Inner, lane: &Lane, place: &mut Option<Place>, batch: Vec<Pending>) {
+/// Delivers a batch. Splits it if the leader reports that it is too large or has invalid records.
+async fn deliver(producer: &Inner, lane: &Lane, position: &mut Option<ProducerPosition>, batch: Vec<Pending>) {
     let mut parts = vec![batch];
     while let Some(mut part) = parts.pop() {
-        let failure = match append(producer, lane, place, &part).await {
+        let failure = match append(producer, lane, position, &part).await {
             Ok(appended) => {
                 acknowledge(lane, &appended, part);
                 continue;
             }
             Err(failure) => failure,
         };
-        if failure.reach != Reach::Batch {
+        if failure.scope != FailureScope::Batch {
             give_up(lane, &failure, part, parts.into_iter().flatten());
             return;
         }
@@ -208,7 +208,7 @@ async fn deliver(producer: &Inner, lane: &Lane, place: &mut Option<Place>, batch
     }
 }
 
-/// Refuses a batch, and what fails with it: the rest of it that was not sent, and what waits behind it.
+/// Fails a batch, its unsent parts and the affected queued records.
 fn give_up(lane: &Lane, failure: &Failure, sent: Vec<Pending>, not_sent: impl Iterator<Item = Pending>) {
     let partition = lane.partition.partition;
     let error = RecordError {
@@ -221,8 +221,8 @@ fn give_up(lane: &Lane, failure: &Failure, sent: Vec<Pending>, not_sent: impl It
         pending.collector.give_up(partition, &error);
         refuse(lane, failure, None, pending);
     }
-    let reaches_all = failure.reach == Reach::Lane;
-    let waiting = lane.take_waiting(|pending| reaches_all || pending.collector.hopeless(partition).is_some());
+    let reaches_all = failure.scope == FailureScope::Lane;
+    let waiting = lane.take_waiting(|pending| reaches_all || pending.collector.abort_reason(partition).is_some());
     for pending in not_sent.chain(waiting) {
         pending.collector.give_up(partition, &error);
         pending.settle(Err(error.clone()));
@@ -250,27 +250,27 @@ fn refuse(lane: &Lane, failure: &Failure, message: Option<Arc<str>>, pending: Pe
     pending.settle(Err(error));
 }
 
-/// Attempts to append a batch until that is done, refused for good, or takes too long.
+/// Retries a batch until it is appended, fails permanently or times out.
 async fn append(
     producer: &Inner,
     lane: &Lane,
-    place: &mut Option<Place>,
+    position: &mut Option<ProducerPosition>,
     batch: &[Pending],
 ) -> Result<Appended, Failure> {
     let start = Instant::now();
     let deadline = batch.iter().map(|pending| pending.collector.deadline).min();
     let mut retry = Retry::within(deadline.unwrap_or(start).saturating_duration_since(start));
     let mut storage_retry: Option<Retry> = None;
-    // The bytes of the batch, and the place in the sequence that stands in them.
-    let mut sealed: Option<(Place, Bytes)> = None;
+    // The encoded batch and the producer position written into it.
+    let mut sealed: Option<(ProducerPosition, Bytes)> = None;
     let mut outcome_open = false;
     loop {
-        let mut failure = match attempt(producer, lane, place, &mut sealed, batch, retry.remaining()).await {
+        let mut failure = match attempt(producer, lane, position, &mut sealed, batch, retry.remaining()).await {
             Ok(appended) => {
                 if let Some((at, _)) = sealed {
                     let count =
                         i32::try_from(batch.len()).expect("a batch holds fewer records than an int32 can count");
-                    *place = Some(Place {
+                    *position = Some(ProducerPosition {
                         next: at.next.plus(count),
                         ..at
                     });
@@ -287,7 +287,7 @@ async fn append(
         ) && start.elapsed() > UNKNOWN_TOPIC_WAIT_MAX;
         let again = (failure.is_retriable || (sequence_lost && !outcome_open)) && !unknown_for_long;
         if sequence_lost || (outcome_open && !again) {
-            give_up_identity(producer, place, sealed.take());
+            give_up_identity(producer, position, sealed.take());
         }
         let is_storage = failure.code == ErrorCode::KafkaStorageError;
         let paused = if is_storage {
@@ -298,32 +298,36 @@ async fn append(
         };
         if !paused {
             if outcome_open {
-                give_up_identity(producer, place, sealed.take());
+                give_up_identity(producer, position, sealed.take());
             }
             failure.outcome_open = outcome_open;
-            failure.reach = match () {
-                () if is_storage || unknown_for_long => Reach::Lane,
-                () if again => Reach::Calls,
-                () => Reach::Batch,
+            failure.scope = match () {
+                () if is_storage || unknown_for_long => FailureScope::Lane,
+                () if again => FailureScope::Calls,
+                () => FailureScope::Batch,
             };
             return Err(failure);
         }
         tracing::debug!(
             topic = %lane.partition.topic, partition = %lane.partition.partition, code = %failure.code,
-            "sending a batch again"
+            "retrying batch"
         );
     }
 }
 
-/// What is sent from now on must not continue a sequence in which something may be missing.
-fn give_up_identity(producer: &Inner, place: &mut Option<Place>, sealed: Option<(Place, Bytes)>) {
+/// Discards the producer id, so that later batches do not continue a sequence that may have a gap.
+fn give_up_identity(
+    producer: &Inner,
+    position: &mut Option<ProducerPosition>,
+    sealed: Option<(ProducerPosition, Bytes)>,
+) {
     if let Some((at, _)) = sealed {
         producer.identities.give_up(at.identity);
     }
-    *place = None;
+    *position = None;
 }
 
-/// The leader does not know the producer as it knows itself.
+/// Whether the leader's producer state differs from the client's.
 fn is_sequence_lost(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -334,12 +338,12 @@ fn is_sequence_lost(code: ErrorCode) -> bool {
     )
 }
 
-/// One attempt. Seals the batch if that has not been done.
+/// Makes one attempt. Encodes the batch if necessary.
 async fn attempt(
     producer: &Inner,
     lane: &Lane,
-    place: &Option<Place>,
-    sealed: &mut Option<(Place, Bytes)>,
+    position: &Option<ProducerPosition>,
+    sealed: &mut Option<(ProducerPosition, Bytes)>,
     batch: &[Pending],
     left: Duration,
 ) -> Result<Appended, Failure> {
@@ -354,17 +358,19 @@ async fn attempt(
         None => {
             let asked = timeout(left, producer.identities.current(client, context)).await;
             let identity = asked.map_err(|_| late("a producer id", left))??;
-            let at = place.filter(|place| place.identity == identity).unwrap_or(Place {
-                identity,
-                next: Sequence::ZERO,
-            });
+            let at = position
+                .filter(|position| position.identity == identity)
+                .unwrap_or(ProducerPosition {
+                    identity,
+                    next: Sequence::ZERO,
+                });
             let records = seal(batch, at, options.compression)?;
             *sealed = Some((at, records.clone()));
             records
         }
     };
     let topic = timeout(left, client.topic(context, &lane.partition.topic)).await;
-    let topic = topic.map_err(|_| late("the topic", left))??;
+    let topic = topic.map_err(|_| late("topic metadata", left))??;
     let wait = left.min(client.options().call_wait_max);
     let batch_bytes = records.len();
     let partition = PartitionProduceData {
@@ -404,7 +410,7 @@ async fn attempt(
         row.error_message.as_deref().or(too_large.as_deref()),
         format!("writing to {}", lane.partition),
     );
-    client.doubt(&target, &error);
+    client.invalidate_route(&target, &error);
     Err(refused(error, &row))
 }
 
@@ -417,18 +423,22 @@ fn size_limit_key(code: ErrorCode) -> Option<&'static str> {
     }
 }
 
-/// Nothing was sent: the time was over before.
+/// The failure for a timeout that expired before anything was sent.
 fn late(what: &str, waited: Duration) -> Failure {
     Failure {
         outcome_open: false,
         ..Failure::from(Error::Timeout {
-            what: format!("asking for {what}"),
+            what: format!("requesting {what}"),
             waited,
         })
     }
 }
 
-fn seal(batch: &[Pending], at: Place, compression: model::record_batch::Compression) -> Result<Bytes, BatchError> {
+fn seal(
+    batch: &[Pending],
+    at: ProducerPosition,
+    compression: model::record_batch::Compression,
+) -> Result<Bytes, BatchError> {
     let producer = BatchProducer {
         id: at.identity.id,
         epoch: at.identity.epoch,
@@ -473,7 +483,7 @@ fn only_row(lane: &Lane, response: ProduceResponse) -> Result<PartitionProduceRe
 fn appended(lane: &Lane, row: &PartitionProduceResponse) -> Result<Appended, Failure> {
     let lacking = || Error::MalformedAnswer {
         api_key: ApiKey::Produce,
-        lacking: format!("the offset of what was written to {}", lane.partition),
+        lacking: format!("the base offset of the batch written to {}", lane.partition),
     };
     Ok(Appended {
         base_offset: Offset::from_wire(row.base_offset).ok_or_else(lacking)?,
@@ -483,10 +493,10 @@ fn appended(lane: &Lane, row: &PartitionProduceResponse) -> Result<Appended, Fai
 
 fn refused(error: Error, row: &PartitionProduceResponse) -> Failure {
     let mut failure = Failure::from(error);
-    // The batch is whole here: it was damaged on its way.
+    // The local copy is intact, so the batch was corrupted in transit.
     failure.is_retriable |= failure.code == ErrorCode::CorruptMessage;
-    // A leader that loses its office while it waits for the followers has appended already; and a duplicate that is
-    // too old to be placed is in the log.
+    // A broker that loses leadership while waiting for followers has already appended the batch. A duplicate whose
+    // offset is no longer known is also in the log.
     failure.outcome_open |= matches!(
         failure.code,
         ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError | ErrorCode::DuplicateSequenceNumber

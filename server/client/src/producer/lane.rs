@@ -1,4 +1,4 @@
-//! The records of one partition on their way, and where their outcomes are gathered.
+//! The per-partition record queue (lane) and the collector of a call's outcomes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +13,7 @@ use super::{Outcome, ProduceRecord, RecordError};
 /// How many records one batch may have.
 const BATCH_RECORDS_MAX: usize = 100_000;
 
-/// A record that waits, and who waits for it. Its room in the buffer is free again when it is dropped.
+/// A queued record and its call's collector. Dropping it frees its buffer space.
 pub(super) struct Pending {
     pub(super) record: ProduceRecord,
     pub(super) timestamp: Timestamp,
@@ -29,16 +29,16 @@ impl Pending {
     }
 }
 
-/// The queue of one partition. Whoever finds it idle drives it until it is empty.
+/// The queue of one partition. The sender that finds it idle starts a task to drain it.
 pub(super) struct Lane {
     pub(super) partition: TopicPartition,
     queue: Mutex<Queue>,
-    /// Where the sequence stands under which identity; only the driver looks at it.
-    pub(super) place: tokio::sync::Mutex<Option<Place>>,
+    /// The producer identity and next sequence number. Only the draining task uses it.
+    pub(super) position: tokio::sync::Mutex<Option<ProducerPosition>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Place {
+pub(super) struct ProducerPosition {
     pub(super) identity: Identity,
     pub(super) next: Sequence,
 }
@@ -54,18 +54,18 @@ impl Lane {
         Lane {
             partition,
             queue: Mutex::default(),
-            place: tokio::sync::Mutex::default(),
+            position: tokio::sync::Mutex::default(),
         }
     }
 
-    /// Adds a record; true if the caller has to see to it that the lane is driven.
+    /// Queues a record. Returns true if the caller must start the draining task.
     pub(super) fn push(&self, pending: Pending) -> bool {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         queue.waiting.push_back(pending);
         !std::mem::replace(&mut queue.is_driven, true)
     }
 
-    /// What makes the next batch; `None`, and the lane is idle, if nothing waits.
+    /// Takes the next batch. If the queue is empty, marks the lane idle and returns `None`.
     pub(super) fn take_batch(&self, bytes_max: usize) -> Option<Vec<Pending>> {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let mut bytes = 0;
@@ -84,7 +84,7 @@ impl Lane {
         Some(queue.waiting.drain(..count).collect())
     }
 
-    /// Takes what waits and is meant out of the queue; the lane stays driven.
+    /// Removes and returns the matching records without marking the lane idle.
     pub(super) fn take_waiting(&self, is_meant: impl Fn(&Pending) -> bool) -> Vec<Pending> {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = std::mem::take(&mut queue.waiting);
@@ -96,7 +96,7 @@ impl Lane {
 
 /// Gathers the outcomes of one call.
 pub(super) struct Collector {
-    /// When the last attempt for any of its records ends.
+    /// The delivery deadline for all records of the call.
     pub(super) deadline: Instant,
     state: Mutex<Collected>,
     complete: Notify,
@@ -105,7 +105,7 @@ pub(super) struct Collector {
 struct Collected {
     outcomes: Vec<Option<Outcome>>,
     open: usize,
-    /// Partitions that were given up: what the call still has for them would come without what stands before it.
+    /// Abandoned partitions. Sending the call's remaining records to them would leave a gap.
     given_up: BTreeMap<PartitionIndex, RecordError>,
 }
 
@@ -133,20 +133,20 @@ impl Collector {
         }
     }
 
-    /// From now on the call's records for a partition are not sent, and have this error.
+    /// Fails the call's remaining records for a partition with `error`.
     pub(super) fn give_up(&self, partition: PartitionIndex, error: &RecordError) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.given_up.entry(partition).or_insert_with(|| error.clone());
     }
 
-    /// Why a record for a partition that is not sent yet need not be.
-    pub(super) fn hopeless(&self, partition: PartitionIndex) -> Option<RecordError> {
+    /// Returns the error for an unsent record if its partition was abandoned or the deadline has passed.
+    pub(super) fn abort_reason(&self, partition: PartitionIndex) -> Option<RecordError> {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let given_up = state.given_up.get(&partition).cloned();
         given_up.or_else(|| (self.deadline <= Instant::now()).then(|| RecordError::not_sent_in_time(partition)))
     }
 
-    /// All outcomes; there is one waiter, the call itself.
+    /// Waits for all outcomes. The send call is the only waiter.
     pub(super) async fn outcomes(&self) -> Vec<Outcome> {
         loop {
             {

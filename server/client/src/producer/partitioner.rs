@@ -1,16 +1,16 @@
-//! Which partition a record goes to: by its key's hash as Java's producer has it, or, without a key, one partition for
-//! a while and then the next (KIP-480, KIP-794).
+//! Selects a record's partition. Keys are hashed as in the Java producer. Records without a key use sticky partitioning
+//! (KIP-480, KIP-794).
 
 use model::PartitionIndex;
 
 use crate::Topic;
 
-/// How much goes to one partition before it is the next one's turn.
+/// The bytes sent to one partition before switching to the next.
 const STICKY_BYTES: usize = 16 * 1024;
 const SEED: u32 = 0x9747_b28c;
 const MULTIPLIER: u32 = 0x5bd1_e995;
 
-/// The partition for a key among `count`; `None` if there is none to choose from.
+/// Maps a key to one of `count` partitions. Returns `None` if `count` is zero.
 #[must_use]
 pub fn for_key(key: &[u8], count: i32) -> Option<PartitionIndex> {
     let hash = i32::try_from(murmur2(key) & 0x7fff_ffff).expect("the sign bit is cleared");
@@ -41,7 +41,7 @@ pub fn murmur2(data: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// Where records without a key go at present.
+/// The current partition for records without a key.
 #[derive(Debug, Default)]
 pub(super) struct Sticky {
     turn: usize,
@@ -49,7 +49,7 @@ pub(super) struct Sticky {
 }
 
 impl Sticky {
-    /// The partition for a record of `size_bytes`, one with a leader if any has one.
+    /// Selects the partition for a record of `size_bytes`, preferring partitions with a leader.
     pub(super) fn next(&mut self, topic: &Topic, size_bytes: usize) -> Option<PartitionIndex> {
         if self.bytes >= STICKY_BYTES {
             self.turn = self.turn.wrapping_add(1);

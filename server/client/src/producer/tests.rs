@@ -1,4 +1,4 @@
-//! Each record once and in order, whatever happens on the way.
+//! Tests that each record is written once and in order despite failures.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,7 +76,7 @@ async fn a_refusal_that_may_pass_is_waited_out() {
     assert_eq!(node.values(0), ["a"]);
 }
 
-/// Of small batches that wait in their lane one behind the other.
+/// Options that make several small batches queue in one lane.
 fn small_batches() -> ProducerOptions {
     ProducerOptions {
         batch_bytes_max: 1,
@@ -117,7 +117,8 @@ async fn what_a_call_brings_after_a_failure_is_not_written_without_what_failed()
             ..small_batches()
         },
     );
-    // As often as the first record is sent. The second finds room only then, and would be written.
+    // One fault per attempt of the first record. The second record gets buffer space only afterwards, and would
+    // succeed.
     let refusals = std::iter::repeat_n(Fault::Refuse(ErrorCode::KafkaStorageError), 7);
     node.fail_next(ApiKey::Produce, refusals);
     let outcomes = send(&producer, &["a", "b", "c"]).await;

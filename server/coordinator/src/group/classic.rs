@@ -1,16 +1,16 @@
-//! The classic group protocol (KIP-62, KIP-345, KIP-394): members join, the coordinator chooses a protocol and a leader,
-//! the leader assigns, all sync.
+//! The classic group protocol (KIP-62, KIP-345, KIP-394). Members join, the coordinator selects a protocol and a
+//! leader, the leader computes the assignment, and all members sync.
 //!
 //! ```text
-//!            join               all joined or time up          assignment committed
+//!            join               all joined or timeout          assignment committed
 //!   Empty ─────────▶ Preparing ───────────────────▶ Completing ─────────────────────▶ Stable
 //!     ▲                │  ▲ ▲                           │                              │
 //!     └────────────────┘  │ └─── join, leave, expiry ───┘                              │
-//!      nobody is left     └────────── join with changes, leave, expiry ────────────────┘
+//!      no members left    └────────── join with changes, leave, expiry ────────────────┘
 //! ```
 //!
-//! [`Classic`] is one group together with what a request or timer may touch while it is decided on; each request and
-//! decision is a file that adds to it.
+//! [`Classic`] combines one group with the shard state that a request or timer can change. Each submodule adds the
+//! methods for one request or decision.
 
 pub(super) mod group;
 mod heartbeat;
@@ -36,14 +36,14 @@ use super::config::GroupConfig;
 use super::records::GroupRecord;
 use super::request::GroupResponse;
 use super::shard::TimerKey;
-use super::writes::{Answer, Then, Writes};
+use super::writes::{AfterWrite, Answer, Writes};
 use crate::shard::{Effect, Now, Token, WriteId};
 use crate::timers::Timers;
 
 pub(super) use self::join::Join;
 pub(super) use self::sync::{check as sync_check, refusal as sync_refusal};
 
-/// One group, and what a turn on it may touch.
+/// One group and the shard state that a request or timer can change.
 pub(super) struct Classic<'a> {
     pub(super) group_id: &'a Text,
     pub(super) group: &'a mut ClassicGroup,
@@ -54,12 +54,12 @@ pub(super) struct Classic<'a> {
     pub(super) effects: &'a mut Vec<Effect<GroupResponse>>,
 }
 
-/// The answer to a join that waited when the partition went to another broker.
+/// The response to a pending join when the partition moves to another broker.
 pub(super) fn join_refusal(error: ErrorCode, version: i16) -> JoinGroupResponse {
     join::refusal(Text::new(), error, version)
 }
 
-/// The answer to members who leave a group that is not there.
+/// The LeaveGroup response for an unknown group.
 pub(super) fn leave_refusal(request: &LeaveGroupRequest, version: i16) -> LeaveGroupResponse {
     let unknown = leave::leaving(request, version)
         .into_iter()
@@ -68,7 +68,7 @@ pub(super) fn leave_refusal(request: &LeaveGroupRequest, version: i16) -> LeaveG
 }
 
 impl Classic<'_> {
-    /// A loaded group is greater than it may be now: all have to join again, and some will not be let in.
+    /// Rebalances a loaded group that exceeds the current size limit. Excess members are rejected when they rejoin.
     #[must_use]
     pub(super) fn begin_rebalance(&mut self) -> Option<GroupRecord> {
         self.prepare_rebalance()
@@ -79,7 +79,7 @@ impl Classic<'_> {
         self.effects.push(Effect::Respond { token, response });
     }
 
-    fn append(&mut self, record: GroupRecord, answer: Option<Answer>, then: Then) -> WriteId {
+    fn append(&mut self, record: GroupRecord, answer: Option<Answer>, then: AfterWrite) -> WriteId {
         self.writes.append(vec![record], answer, then, self.effects)
     }
 
@@ -91,7 +91,7 @@ impl Classic<'_> {
         TimerKey::Session(self.group_id.clone(), member_id.clone())
     }
 
-    /// The member was heard of: its session starts anew.
+    /// Restarts the member's session timer.
     pub(super) fn renew_session(&mut self, member_id: &MemberId) {
         if let Some(member) = self.group.members.get(member_id) {
             let wait = member.session_timeout();
@@ -99,7 +99,7 @@ impl Classic<'_> {
         }
     }
 
-    /// Takes a member out of the group, or gives up its pending id. What it waits for is answered with `error`.
+    /// Removes a member or a pending member id. Its pending requests fail with `error`.
     fn remove_member(&mut self, member_id: &MemberId, error: ErrorCode) {
         self.timers.cancel(&self.session_key(member_id));
         if let Some(mut member) = self.group.remove(member_id) {

@@ -1,4 +1,4 @@
-//! What an operator can set, and the bounds that nobody can.
+//! Settings and fixed limits of the group coordinator.
 
 use std::time::Duration;
 
@@ -35,31 +35,30 @@ impl Default for GroupConfig {
     }
 }
 
-/// How long a member that has just joined may wait for the rebalance to end before it is taken for lost. It has no member
-/// id yet to send heartbeats with, so its session timeout cannot be asked of it.
+/// How long a new member may wait for its first rebalance before it is removed. It cannot send heartbeats yet, so the
+/// session timeout does not apply.
 pub(crate) const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// The least wait before a rebalance in which nobody has joined is tried again.
+/// The minimum delay before retrying a rebalance that no member joined.
 pub(crate) const REBALANCE_RETRY_WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// Names and metadata that a member may bring for all its protocols together. A group's record must fit a batch, so
-/// anything greater could not be stored.
+/// The maximum total size of a member's protocol names and metadata. The group's record must fit in one batch.
 pub(crate) const MEMBER_PROTOCOLS_BYTES_MAX: usize = 1024 * 1024;
 
 /// How many protocols a member may offer.
 pub(crate) const MEMBER_PROTOCOLS_MAX: usize = 100;
 
-/// How many member ids of a group may be handed out and not yet used.
+/// The maximum number of pending member ids per group.
 pub(crate) const PENDING_MEMBERS_MAX: usize = 10_000;
 
-/// How many groups a partition holds; a join or commit that needs one more is refused.
+/// The maximum number of groups per partition. A join or commit that exceeds it fails.
 pub(crate) const GROUPS_MAX: usize = 1_000_000;
 
-/// How many writes may wait for their commit before requests that would write are refused.
+/// The number of uncommitted writes at which further writing requests are rejected.
 pub(crate) const WRITES_IN_FLIGHT_MAX: usize = 10_000;
 
-/// How many tombstones a write of the coordinator's own accord (expired offsets, deleted topics) holds.
+/// The maximum number of tombstones in one write for expired offsets or deleted topics.
 pub(crate) const TOMBSTONES_PER_WRITE_MAX: usize = 1_000;
 
-/// The longest client or instance id that a member id can be made of: with the UUID it must fit a text of the wire.
+/// The maximum length of a client or instance id. With the UUID appended, the member id must fit in a protocol string.
 pub(crate) const MEMBER_ID_PREFIX_BYTES_MAX: usize = i16::MAX as usize - 37;

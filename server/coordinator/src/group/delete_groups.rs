@@ -1,4 +1,4 @@
-//! DeleteGroups, versions 0–3: groups without members go, with all their offsets.
+//! DeleteGroups, versions 0–3: deletes empty groups and their offsets.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use protocol::messages::delete_groups_response::{DeletableGroupResult, DeleteGro
 use super::classic::group::{ClassicGroup, GroupState};
 use super::records::GroupRecord;
 use super::shard::{Effects, GroupShard, TimerKey};
-use super::writes::Then;
+use super::writes::AfterWrite;
 use crate::shard::Token;
 
 impl GroupShard {
@@ -31,7 +31,7 @@ impl GroupShard {
                 ..DeletableGroupResult::default()
             });
         }
-        self.answer_when_committed(token, response.into(), records, Then::Delete { groups }, effects);
+        self.answer_when_committed(token, response.into(), records, AfterWrite::Delete { groups }, effects);
     }
 
     fn check_delete(&self, group_id: &str) -> Result<(), ErrorCode> {
@@ -64,7 +64,7 @@ impl GroupShard {
         offsets.chain([group]).collect()
     }
 
-    /// The group is gone from now on, so that a member that joins before the tombstone is committed founds a new one.
+    /// Removes the group immediately, so that a join before the tombstone commits creates a new group.
     pub(super) fn take_group(&mut self, group_id: &Text) -> Option<(Text, ClassicGroup)> {
         let mut group = self.groups.remove(group_id)?;
         for member_id in std::mem::take(&mut group.pending_members) {

@@ -1,7 +1,7 @@
-//! DescribeGroups, versions 0–6: groups with their members.
+//! DescribeGroups, versions 0–6: returns groups and their members.
 //!
-//! What members subscribe to and were assigned is told only of a stable group. A group that does not exist is in state
-//! Dead; from version 6 on it is an error as well (KIP-1043).
+//! Subscriptions and assignments are returned only for stable groups. An unknown group has the state Dead. From version
+//! 6, it also has an error code (KIP-1043).
 
 use model::ErrorCode;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
@@ -10,7 +10,7 @@ use protocol::messages::describe_groups_response::{DescribeGroupsResponse, Descr
 use super::classic::group::{ClassicGroup, GroupState};
 use super::shard::GroupShard;
 
-/// From here on a group that does not exist is an error.
+/// The first version that returns an error for an unknown group.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 6;
 
 impl GroupShard {

@@ -1,9 +1,9 @@
-//! What a client of a coordinator is told when the coordinator's own append fails.
+//! Maps a failed append of the coordinator to the error returned to the client.
 
 use model::ErrorCode;
 
-/// The partition's errors concern the coordinator's broker, not the client's topics: what a retry may cure becomes
-/// COORDINATOR_NOT_AVAILABLE, what a search for the new coordinator may cure becomes NOT_COORDINATOR.
+/// Append errors concern the coordinator's partition, not the client's topics. Transient errors become
+/// COORDINATOR_NOT_AVAILABLE. Errors that require a new coordinator lookup become NOT_COORDINATOR.
 pub(super) fn append_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition

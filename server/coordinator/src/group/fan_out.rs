@@ -1,4 +1,4 @@
-//! Requests that name many groups concern many partitions: they are split on the way in, and the answers joined.
+//! Splits a request for several groups by coordinator partition and merges the responses.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +11,13 @@ use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRe
 use super::request::{GroupRequest, GroupResponse};
 use crate::routing::partition_for;
 
-/// From here on OffsetFetch names several groups.
+/// The first OffsetFetch version that supports several groups.
 const OFFSET_FETCH_GROUPS_VERSION: i16 = 8;
 
 /// Which partitions of `__consumer_offsets` a request has to reach.
 #[derive(Debug, PartialEq)]
 pub enum Targets {
-    /// Each of these, with its part of the request. None if the request names no group.
+    /// The part of the request for each partition. Empty if the request names no group.
     Some(BTreeMap<PartitionIndex, GroupRequest>),
     /// Every partition that this broker coordinates.
     AllLocal(GroupRequest),
@@ -85,7 +85,7 @@ fn by_partition<Group, Request: Into<GroupRequest>>(
     Targets::Some(parts.collect())
 }
 
-/// The answers to the parts of one request as one. Of a list that could not be had whole, the first error is told.
+/// Merges the partial responses to one request. ListGroups keeps the first error.
 #[must_use]
 pub fn merge(answers: impl IntoIterator<Item = GroupResponse>) -> Option<GroupResponse> {
     answers.into_iter().reduce(|whole, part| match (whole, part) {

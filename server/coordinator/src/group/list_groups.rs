@@ -1,5 +1,5 @@
-//! ListGroups, versions 0–5: all groups of the partition, or those in some states (from 4 on) or of some types (from 5
-//! on). Filters do not tell upper from lower case.
+//! ListGroups, versions 0–5: lists the partition's groups. Version 4 adds a state filter and version 5 a type filter.
+//! Filters are case-insensitive.
 
 use protocol::Text;
 use protocol::messages::list_groups_request::ListGroupsRequest;

@@ -1,8 +1,8 @@
-//! OffsetCommit, versions 2–10: how far the members have read.
+//! OffsetCommit, versions 2–10: stores a group's offsets.
 //!
-//! A member commits with its id and generation. A consumer outside group management and the admin client commit with
-//! generation −1 and no member id, to a group without members, which need not exist before. In version 10 topics go by
-//! id. Up to version 4 the client can ask for a retention time of its own.
+//! A member commits with its id and generation. Standalone consumers and admin clients use generation −1 and no member
+//! id, which requires an empty or new group. Up to version 4, the client can set a retention time. Version 10
+//! identifies topics by id.
 
 use std::time::Duration;
 
@@ -19,15 +19,15 @@ use super::config::GROUPS_MAX;
 use super::records::{CommittedOffset, GroupRecord};
 use super::request::GroupCall;
 use super::shard::{Effects, GroupShard, respond};
-use super::writes::Then;
+use super::writes::AfterWrite;
 use crate::shard::{Now, Token};
 
-/// From here on topics have ids and no names.
+/// The first version that identifies topics by id.
 const TOPIC_ID_VERSION: i16 = 10;
-/// From here on a group that does not exist is told apart from a wrong generation.
+/// The first version that distinguishes an unknown group from a wrong generation.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 
-/// The answer that gives every partition the same error.
+/// Builds a response with the same error for every partition.
 pub(super) fn refusal(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| OffsetCommitResponseTopic {
         name: topic.name.clone(),
@@ -54,7 +54,7 @@ fn outcome(partition: &OffsetCommitRequestPartition, error: ErrorCode) -> Offset
 }
 
 impl GroupShard {
-    /// The answer waits until the offsets are committed.
+    /// Responds after the offsets are committed.
     pub(super) fn offset_commit(
         &mut self,
         request: &OffsetCommitRequest,
@@ -69,7 +69,7 @@ impl GroupShard {
         }
         self.renew_committing_member(request, now, effects);
         let (records, response) = self.commit_records(request, call, now.wall);
-        self.answer_when_committed(token, response.into(), records, Then::Nothing, effects);
+        self.answer_when_committed(token, response.into(), records, AfterWrite::Nothing, effects);
     }
 
     fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
@@ -84,7 +84,7 @@ impl GroupShard {
         }
     }
 
-    /// To commit is a sign of life, unless the member has yet to fetch its assignment.
+    /// A commit renews the session, unless the group is waiting for its assignment.
     fn renew_committing_member(&mut self, request: &OffsetCommitRequest, now: Now, effects: &mut Effects) {
         if let Some(mut group) = self.classic(&request.group_id, now, effects)
             && matches!(group.group.state(), GroupState::Stable | GroupState::PreparingRebalance)
@@ -171,7 +171,7 @@ fn check_committer(group: &ClassicGroup, request: &OffsetCommitRequest) -> Resul
         return Err(ErrorCode::IllegalGeneration);
     }
     match group.state() {
-        // The member knows the generation, and will learn in a moment whether the partition is still its own.
+        // The member has joined the generation, but does not know yet whether it still owns the partition.
         GroupState::CompletingRebalance => Err(ErrorCode::RebalanceInProgress),
         _ => Ok(()),
     }

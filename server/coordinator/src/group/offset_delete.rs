@@ -1,4 +1,4 @@
-//! OffsetDelete, version 0: an operator takes back a group's offsets in topics that it no longer reads (KIP-496).
+//! OffsetDelete, version 0: deletes a group's offsets for topics that it no longer subscribes to (KIP-496).
 
 use model::ErrorCode;
 use protocol::messages::offset_delete_request::OffsetDeleteRequest;
@@ -10,7 +10,7 @@ use super::classic::group::GroupState;
 use super::records::GroupRecord;
 use super::request::GroupCall;
 use super::shard::{Effects, GroupShard, respond};
-use super::writes::Then;
+use super::writes::AfterWrite;
 use crate::shard::Token;
 
 impl GroupShard {
@@ -34,10 +34,10 @@ impl GroupShard {
             return;
         }
         let (records, response) = self.offset_tombstones(request, call);
-        self.answer_when_committed(token, response.into(), records, Then::Nothing, effects);
+        self.answer_when_committed(token, response.into(), records, AfterWrite::Nothing, effects);
     }
 
-    /// Of a group with members only consumers' topics are known, so of any other no offset can be given up.
+    /// Subscriptions are known only for consumers, so other groups must be empty.
     fn check_offset_delete(&self, group_id: &str) -> Result<(), ErrorCode> {
         if group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);

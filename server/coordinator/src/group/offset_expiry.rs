@@ -1,8 +1,11 @@
-//! Offsets that nobody has needed for `offsets.retention.minutes` are deleted, and groups that have none left (KIP-211).
+//! Deletes offsets that were unused for `offsets.retention.minutes`, and empty groups without offsets (KIP-211).
 //!
-//! When the time begins depends on the group: without members, when the last one left; with consumers, which must not
-//! read the topic any more, at the commit; without ever having had members, at the commit. Other groups with members
-//! keep all offsets.
+//! The retention period starts:
+//! - For an empty group, when the last member left.
+//! - For an active consumer group, at the commit. Only offsets of unsubscribed topics expire.
+//! - For a group that never had members, at the commit.
+//!
+//! Other groups with members keep all offsets.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +17,10 @@ use super::config::TOMBSTONES_PER_WRITE_MAX;
 use super::offset_commit::plus;
 use super::records::{CommittedOffset, GroupRecord};
 use super::shard::{Effects, GroupShard, TimerKey};
-use super::writes::Then;
+use super::writes::AfterWrite;
 use crate::shard::Now;
 
-/// From when on the retention of a group's offsets counts.
+/// The start of the retention period for a group's offsets.
 #[derive(Clone, Copy)]
 enum Expiry {
     Never,
@@ -47,22 +50,22 @@ impl GroupShard {
         let pending = self.writes.pending_offsets();
         let none = BTreeSet::new();
         let mut expired = Vec::new();
-        let mut deserted = Vec::new();
+        let mut unused = Vec::new();
         for (group_id, group) in &self.groups {
             let (offsets, all) =
                 self.expired_offsets(group_id, group, pending.get(group_id).unwrap_or(&none), now.wall);
             expired.extend(offsets);
-            if all && group.is_deserted() && group.is_stored() {
-                deserted.push(group_id.clone());
+            if all && group.is_unused() && group.is_stored() {
+                unused.push(group_id.clone());
             }
         }
-        // Groups whose last offset expires follow their offsets in the log.
+        // Group tombstones follow the offset tombstones in the log.
         self.append_tombstones(expired, effects);
-        self.delete_deserted(&deserted, effects);
+        self.delete_unused(&unused, effects);
         self.schedule_offset_expiry(now);
     }
 
-    /// The tombstones of a group's expired offsets, and whether they are all that it has.
+    /// Returns the tombstones for a group's expired offsets, and whether all its offsets expired.
     fn expired_offsets(
         &self,
         group_id: &Text,
@@ -105,16 +108,16 @@ impl GroupShard {
         plus(since, self.config.offsets_retention) <= now
     }
 
-    /// Writes of the coordinator's own accord, none of them too great for a batch.
+    /// Appends tombstones in writes that are small enough for one batch.
     pub(super) fn append_tombstones(&mut self, mut records: Vec<GroupRecord>, effects: &mut Effects) {
         while !records.is_empty() {
             let rest = records.split_off(records.len().min(TOMBSTONES_PER_WRITE_MAX));
-            self.append(records, None, Then::Nothing, effects);
+            self.append(records, None, AfterWrite::Nothing, effects);
             records = rest;
         }
     }
 
-    fn delete_deserted(&mut self, group_ids: &[Text], effects: &mut Effects) {
+    fn delete_unused(&mut self, group_ids: &[Text], effects: &mut Effects) {
         for chunk in group_ids.chunks(TOMBSTONES_PER_WRITE_MAX) {
             let records = chunk.iter().map(|group_id| GroupRecord::Group {
                 group_id: group_id.clone(),
@@ -122,7 +125,7 @@ impl GroupShard {
             });
             let records = records.collect();
             let groups = chunk.iter().filter_map(|group_id| self.take_group(group_id)).collect();
-            self.append(records, None, Then::Delete { groups }, effects);
+            self.append(records, None, AfterWrite::Delete { groups }, effects);
         }
     }
 }

@@ -1,9 +1,13 @@
-//! OffsetFetch, versions 1–10: how far groups have read.
+//! OffsetFetch, versions 1–10: returns committed offsets.
 //!
-//! Only committed offsets are told. What was never committed is offset −1 without an error, also of a group that does
-//! not exist. Version notes: up to 7 one group, named at the top; from 8 on many. A missing list of topics asks for all
-//! (from 2 on). In 10 topics go by id, and an offset that was committed under another id is none: the topic has been
-//! deleted and created again. Version 1 has no error of the group, so each partition carries it.
+//! A partition without a committed offset returns −1 and no error, even if the group does not exist.
+//!
+//! Version notes:
+//! - Version 1 has no group-level error, so each partition carries it.
+//! - From version 2, a null topic list requests all topics.
+//! - From version 8, a request can name several groups.
+//! - Version 10 identifies topics by id. An offset committed under another id is ignored, because the topic was
+//!   recreated.
 
 use model::{ErrorCode, LeaderEpoch, Uuid};
 use protocol::Text;
@@ -17,14 +21,14 @@ use super::records::CommittedOffset;
 use super::request::GroupCall;
 use super::shard::GroupShard;
 
-/// From here on a request can name several groups.
+/// The first OffsetFetch version that supports several groups.
 const GROUPS_VERSION: i16 = 8;
-/// From here on topics have ids and no names.
+/// The first version that identifies topics by id.
 const TOPIC_ID_VERSION: i16 = 10;
-/// From here on the answer has an error of its own.
+/// The first version with a group-level error code.
 const GROUP_ERROR_VERSION: i16 = 2;
 
-/// The answer that refuses all groups of the request.
+/// Builds a response with the same error for every group.
 pub(super) fn refusal(request: &OffsetFetchRequest, version: i16, error: ErrorCode) -> OffsetFetchResponse {
     let groups = groups(request, version).into_iter().map(|group| {
         let in_partitions = version < GROUP_ERROR_VERSION;
@@ -33,7 +37,7 @@ pub(super) fn refusal(request: &OffsetFetchRequest, version: i16, error: ErrorCo
             partitions: topic
                 .partition_indexes
                 .iter()
-                .map(|index| told(*index, None, error))
+                .map(|index| partition_response(*index, None, error))
                 .collect(),
             name: topic.name,
             ..OffsetFetchResponseTopics::default()
@@ -48,7 +52,7 @@ pub(super) fn refusal(request: &OffsetFetchRequest, version: i16, error: ErrorCo
     response(groups.collect(), version)
 }
 
-/// The request's groups, whatever the version.
+/// Returns the requested groups for any request version.
 fn groups(request: &OffsetFetchRequest, version: i16) -> Vec<OffsetFetchRequestGroup> {
     if version >= GROUPS_VERSION {
         return request.groups.clone();
@@ -68,7 +72,7 @@ fn groups(request: &OffsetFetchRequest, version: i16) -> Vec<OffsetFetchRequestG
     }]
 }
 
-/// The answer in the form of the version.
+/// Builds the response in the layout of `version`.
 fn response(groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFetchResponse {
     if version >= GROUPS_VERSION {
         return OffsetFetchResponse {
@@ -100,8 +104,12 @@ fn in_one_group(partition: OffsetFetchResponsePartitions) -> OffsetFetchResponse
     }
 }
 
-/// What a group is told of a partition.
-fn told(partition_index: i32, offset: Option<&CommittedOffset>, error: ErrorCode) -> OffsetFetchResponsePartitions {
+/// Builds the response entry for one partition.
+fn partition_response(
+    partition_index: i32,
+    offset: Option<&CommittedOffset>,
+    error: ErrorCode,
+) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         partition_index,
         committed_offset: offset.map_or(-1, |offset| offset.offset),
@@ -155,11 +163,11 @@ impl GroupShard {
         };
         let partitions = topic.partition_indexes.iter().map(|index| {
             let Some(name) = &name else {
-                return told(*index, None, ErrorCode::UnknownTopicId);
+                return partition_response(*index, None, ErrorCode::UnknownTopicId);
             };
             let offset = self.offsets.get(group_id, name, *index);
             let valid = |offset: &&CommittedOffset| !are_other_topics(offset.topic_id, topic_id.unwrap_or_default());
-            told(*index, offset.filter(valid), ErrorCode::None)
+            partition_response(*index, offset.filter(valid), ErrorCode::None)
         });
         OffsetFetchResponseTopics {
             partitions: partitions.collect(),
@@ -169,7 +177,7 @@ impl GroupShard {
         }
     }
 
-    /// All that the group has committed, but for topics that are gone.
+    /// Returns all committed offsets of the group, except those of deleted topics.
     fn fetch_all(&self, group_id: &Text, call: &GroupCall<'_>) -> Vec<OffsetFetchResponseTopics> {
         let by_id = call.version >= TOPIC_ID_VERSION;
         let topics = self.offsets.topics(group_id).filter_map(|(name, partitions)| {
@@ -181,7 +189,7 @@ impl GroupShard {
             let partitions = partitions.iter().filter(|(_, offset)| valid(offset));
             Some(OffsetFetchResponseTopics {
                 partitions: partitions
-                    .map(|(index, offset)| told(*index, Some(offset), ErrorCode::None))
+                    .map(|(index, offset)| partition_response(*index, Some(offset), ErrorCode::None))
                     .collect(),
                 name: if by_id { Text::new() } else { name.clone() },
                 topic_id: topic_id.filter(|_| by_id).unwrap_or_default(),

@@ -9,7 +9,7 @@ use super::records::CommittedOffset;
 type ByPartition = BTreeMap<i32, CommittedOffset>;
 type ByTopic = BTreeMap<Text, ByPartition>;
 
-/// No map in it is empty: a group or topic is there if and only if an offset is.
+/// Inner maps are never empty: a group or topic is present only while it has an offset.
 #[derive(Debug, Default)]
 pub(super) struct Offsets {
     groups: BTreeMap<Text, ByTopic>,
@@ -45,7 +45,7 @@ impl Offsets {
         self.groups.get(group_id).into_iter().flatten()
     }
 
-    /// All offsets of one topic, whatever the group.
+    /// The groups and partitions that have an offset for the topic.
     pub(super) fn of_topic(&self, topic: &str) -> impl Iterator<Item = (&Text, i32)> {
         self.groups.iter().flat_map(move |(group_id, topics)| {
             let partitions = topics.get(topic).into_iter().flat_map(BTreeMap::keys);

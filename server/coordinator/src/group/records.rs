@@ -1,6 +1,6 @@
-//! The records of `__consumer_offsets` that concern classic groups and offsets, in Kafka 4.4.0's bytes.
+//! The `__consumer_offsets` records for classic groups and offsets, in the format of Kafka 4.4.0.
 //!
-//! A key is its type as int16 and the key's fields; a value is its version as int16 and the value's fields:
+//! A key begins with its type, and a value with its version, both as int16:
 //!
 //! ```text
 //!   type 1  OffsetCommit   group, topic, partition → offset, leader epoch, metadata, commit time, topic id
@@ -8,8 +8,8 @@
 //!   type 2  GroupMetadata  group → protocol, generation, leader, members with subscriptions and assignments
 //! ```
 //!
-//! Offsets are written in version 4, which carries the topic id (in version 1 if the client set a retention time, since
-//! no other has the time of expiry), groups in version 3, which Kafka from 2.3 on reads.
+//! Offsets are written in version 4, which includes the topic id. If the client set a retention time, version 1 is
+//! used, because only it has an expiry time. Groups are written in version 3, which Kafka 2.3 and later can read.
 
 use bytes::Bytes;
 use model::{LeaderEpoch, Timestamp, Uuid};
@@ -23,7 +23,7 @@ use protocol::{DecodeError, EncodeError, Message, Text};
 use super::classic::member::MemberId;
 use crate::shard::{Record, ReplayError};
 
-/// The greatest type of key that is read here; those above belong to other kinds of groups.
+/// The highest key type decoded here. Higher types belong to other kinds of groups.
 const GROUP_METADATA: i16 = 2;
 
 const OFFSET_VERSION: i16 = 4;
@@ -33,44 +33,44 @@ const GROUP_VERSION: i16 = 3;
 /// A record that a shard writes and replays.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupRecord {
-    /// No value deletes the offset.
+    /// A `None` value deletes the offset.
     Offset {
         group_id: Text,
         topic: Text,
         partition: i32,
         value: Option<CommittedOffset>,
     },
-    /// No value deletes the group.
+    /// A `None` value deletes the group.
     Group {
         group_id: Text,
         value: Option<GroupSnapshot>,
     },
 }
 
-/// How far a group has read a partition.
+/// A group's committed offset for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
-    /// The next offset to read, as the client gave it: Kafka does not check that it is one.
+    /// The next offset to read. As in Kafka, the client's value is not validated.
     pub offset: i64,
     /// The leader epoch of the last record that was read, if the client knew it.
     pub leader_epoch: Option<LeaderEpoch>,
     pub metadata: Text,
     pub commit_timestamp: Timestamp,
-    /// When the offset expires whatever the group does; only clients before 2.1 could ask for that.
+    /// An explicit expiry time. Only clients before Kafka 2.1 can set it.
     pub expire_timestamp: Option<Timestamp>,
     /// [`Uuid::ZERO`] if it was not known.
     pub topic_id: Uuid,
 }
 
-/// A group as a rebalance left it.
+/// The state of a group after a rebalance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSnapshot {
-    /// `None` for a group that was only ever committed to.
+    /// `None` for a group that only stores offsets.
     pub protocol_type: Option<Text>,
     pub generation: i32,
     pub protocol_name: Option<Text>,
     pub leader: Option<MemberId>,
-    /// When the group came into the state it was in.
+    /// The time of the last state change.
     pub state_since: Option<Timestamp>,
     pub members: Vec<MemberSnapshot>,
 }
@@ -81,17 +81,17 @@ pub struct MemberSnapshot {
     pub group_instance_id: Option<Text>,
     pub client_id: Text,
     pub client_host: Text,
-    /// Negative in records that have none: the session timeout counts.
+    /// Negative if the record has none. The session timeout then applies.
     pub rebalance_timeout_ms: i32,
     pub session_timeout_ms: i32,
-    /// What the member gave with the protocol that was chosen.
+    /// The member's metadata for the selected protocol.
     pub subscription: Bytes,
     pub assignment: Bytes,
 }
 
 impl GroupRecord {
     /// # Errors
-    /// If a text or byte field is longer than the format can say.
+    /// If a string or byte field exceeds the format's length limit.
     pub fn encode(&self) -> Result<Record, EncodeError> {
         let (key, value) = match self {
             GroupRecord::Offset {
@@ -243,7 +243,7 @@ impl MemberSnapshot {
         }
     }
 
-    /// Subscription and assignment are copied, so that a kept member does not keep the batch it was read from.
+    /// Copies the subscription and assignment, so that the member does not keep the whole batch in memory.
     fn from_wire(wire: MemberMetadata) -> Self {
         MemberSnapshot {
             member_id: wire.member_id.into(),

@@ -1,4 +1,4 @@
-//! The requests that a shard answers, as Kafka's messages, and what it must know beside them.
+//! The request and response types of a group shard, and the context of a request.
 
 use std::net::IpAddr;
 
@@ -35,7 +35,7 @@ macro_rules! group_requests {
         #[derive(Clone, Debug, PartialEq)]
         pub enum GroupRequest { $($name($request)),* }
 
-        /// The answer to the request of the same name.
+        /// A response from the group coordinator.
         #[derive(Clone, Debug, PartialEq)]
         pub enum GroupResponse { $($name($response)),* }
 
@@ -85,18 +85,17 @@ group_requests! {
     DeleteGroups(DeleteGroupsRequest, DeleteGroupsResponse),
 }
 
-/// The cluster's topics at the moment of a call. Topics that the caller may not see are the shell's to hide: it takes
-/// them out of the request before.
+/// A view of the cluster's current topics. The broker must first remove unauthorized topics from the request.
 pub trait TopicLookup {
     /// `None` if there is no topic of that name.
     fn id(&self, name: &str) -> Option<Uuid>;
     /// `None` if there is no topic of that id.
     fn name(&self, id: Uuid) -> Option<String>;
-    /// Whether the topic has the partition; false for a topic that is not there, and for any number that none can have.
+    /// Whether the partition exists. False for an unknown topic or an invalid index.
     fn has_partition(&self, name: &str, partition: i32) -> bool;
 }
 
-/// A request with what the decision on it needs.
+/// A request with its context.
 #[derive(Clone, Copy)]
 pub struct GroupCall<'a> {
     pub request: &'a GroupRequest,
@@ -111,7 +110,7 @@ pub struct GroupCall<'a> {
 }
 
 impl GroupCall<'_> {
-    /// Whether the answer may need records, so that the call is refused when too many writes wait.
+    /// Whether the request may write records. Such requests are rejected when too many writes are pending.
     pub(super) fn may_write(&self) -> bool {
         match self.request {
             GroupRequest::JoinGroup(_)
@@ -128,8 +127,8 @@ impl GroupCall<'_> {
     }
 }
 
-/// The answer that refuses the whole request: what a shell sends while a partition is loading or led elsewhere. While it
-/// is loading nobody knows better than the member that it is one, so its heartbeat is taken.
+/// Builds the error response that the broker sends while a partition is loading or led elsewhere. Heartbeats succeed
+/// during loading, because membership cannot be checked yet.
 #[must_use]
 pub fn refusal(request: &GroupRequest, version: i16, error: ErrorCode) -> GroupResponse {
     let error_code = error.code();
@@ -200,7 +199,7 @@ pub fn refusal(request: &GroupRequest, version: i16, error: ErrorCode) -> GroupR
     }
 }
 
-/// Turns the answer that a write was to give into the answer that its failure gives.
+/// Converts the prepared response of a failed write to an error response.
 pub(super) fn fail(response: GroupResponse, error: ErrorCode) -> GroupResponse {
     let error_code = error.code();
     match response {

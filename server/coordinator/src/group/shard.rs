@@ -14,20 +14,20 @@ use super::error_map::append_error;
 use super::offsets::Offsets;
 use super::records::{GroupRecord, GroupSnapshot};
 use super::request::{GroupCall, GroupRequest, GroupResponse, fail, refusal};
-use super::writes::{Answer, Then, Write, Writes};
+use super::writes::{AfterWrite, Answer, Write, Writes};
 use crate::shard::{Effect, Now, Record, ReplayError, Replayed, Shard, Token, WriteId};
 use crate::timers::Timers;
 
-/// What a deadline is for.
+/// Identifies a timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum TimerKey {
-    /// A member must be heard of, or use the id that it was given.
+    /// The session timeout of a member or a pending member id.
     Session(Text, MemberId),
-    /// The members of a group must have joined.
+    /// The deadline for a group's members to join.
     Join(Text),
-    /// The members of a group must have asked for their assignments.
+    /// The deadline for a group's members to sync.
     Sync(Text),
-    /// Expired offsets are looked for.
+    /// The next check for expired offsets.
     OffsetExpiry,
 }
 
@@ -55,12 +55,12 @@ impl GroupShard {
         }
     }
 
-    /// Operators can change the settings at any time; timers that run are not touched.
+    /// Replaces the settings. Running timers keep their deadlines.
     pub fn reconfigure(&mut self, config: GroupConfig) {
         self.config = config;
     }
 
-    /// A group with what a turn on it may touch.
+    /// Borrows a group with the shard state that a request or timer can change.
     pub(super) fn classic<'a>(
         &'a mut self,
         group_id: &'a Text,
@@ -82,19 +82,19 @@ impl GroupShard {
         &mut self,
         records: Vec<GroupRecord>,
         answer: Option<Answer>,
-        then: Then,
+        then: AfterWrite,
         effects: &mut Effects,
     ) -> WriteId {
         self.writes.append(records, answer, then, effects)
     }
 
-    /// The caller is answered when the records are committed, or at once if there are none.
+    /// Responds when the records are committed, or immediately if there are none.
     pub(super) fn answer_when_committed(
         &mut self,
         token: Token,
         response: GroupResponse,
         records: Vec<GroupRecord>,
-        then: Then,
+        then: AfterWrite,
         effects: &mut Effects,
     ) {
         if records.is_empty() {
@@ -104,17 +104,17 @@ impl GroupShard {
         }
     }
 
-    /// A decision without a caller: a group lost its last member by time.
+    /// Appends a record that no request waits for, such as when the last member times out.
     fn append_own(&mut self, record: Option<GroupRecord>, effects: &mut Effects) {
         if let Some(record) = record {
-            self.append(vec![record], None, Then::Nothing, effects);
+            self.append(vec![record], None, AfterWrite::Nothing, effects);
         }
     }
 
     fn join(&mut self, join: &Join<'_>, group_id: &Text, token: Token, now: Now, effects: &mut Effects) {
         let is_new = !self.groups.contains_key(group_id);
         let checked = match join.check(&self.config) {
-            // Only a member without an id can be the first of a group.
+            // Only a member without an id can create a group.
             Ok(()) if is_new && join.has_member_id() => Err(ErrorCode::UnknownMemberId),
             Ok(()) if is_new && self.groups.len() >= GROUPS_MAX => Err(ErrorCode::CoordinatorNotAvailable),
             checked => checked,
@@ -135,8 +135,8 @@ impl GroupShard {
         }
     }
 
-    /// A group exists from its first record on, which says that it is empty. A group that its first join did not enter is
-    /// forgotten.
+    /// Writes a new group's first record, which describes an empty group. Discards the group if its first join was
+    /// rejected.
     fn store_new_group(&mut self, group_id: &Text, effects: &mut Effects) {
         let Some(group) = self.groups.get(group_id) else {
             return;
@@ -156,7 +156,7 @@ impl GroupShard {
                 members: Vec::new(),
             }),
         };
-        let then = Then::Create {
+        let then = AfterWrite::Create {
             group_id: group_id.clone(),
         };
         let write = self.append(vec![record], None, then, effects);
@@ -220,13 +220,13 @@ impl GroupShard {
         let record = match &key {
             TimerKey::Session(group_id, member_id) => self
                 .classic(group_id, now, effects)
-                .and_then(|mut group| group.session_is_over(member_id)),
+                .and_then(|mut group| group.on_session_timeout(member_id)),
             TimerKey::Join(group_id) => self
                 .classic(group_id, now, effects)
-                .and_then(|mut group| group.join_time_is_up()),
+                .and_then(|mut group| group.on_join_timeout()),
             TimerKey::Sync(group_id) => self
                 .classic(group_id, now, effects)
-                .and_then(|mut group| group.sync_time_is_up()),
+                .and_then(|mut group| group.on_sync_timeout()),
             TimerKey::OffsetExpiry => {
                 self.expire_offsets(now, effects);
                 None
@@ -235,8 +235,8 @@ impl GroupShard {
         self.append_own(record, effects);
     }
 
-    /// Applies a committed record. While the partition is being loaded (`live` is false) a group's record is the group;
-    /// live, the group has moved on by itself.
+    /// Applies a committed record. A group record replaces the group only during loading (`live` is false). Afterwards,
+    /// the state in memory is already newer.
     fn apply(&mut self, record: GroupRecord, live: bool) {
         match record {
             GroupRecord::Offset {
@@ -265,7 +265,7 @@ impl GroupShard {
                 }
             }
             GroupRecord::Group { group_id, value: None } => {
-                // A group that a decision to delete took away may exist anew: its first record comes later in the log.
+                // The group may have been recreated since the deletion. Its first record then follows later in the log.
                 if self.groups.get(&group_id).is_some_and(ClassicGroup::is_stored) {
                     self.groups.remove(&group_id);
                 }
@@ -278,18 +278,18 @@ impl GroupShard {
             self.apply(record, true);
         }
         match write.then {
-            Then::Nothing | Then::Delete { .. } => {}
-            Then::Create { group_id } => {
+            AfterWrite::Nothing | AfterWrite::Delete { .. } => {}
+            AfterWrite::Create { group_id } => {
                 if let Some(group) = self.group_created_by(write.id, &group_id) {
                     group.creation = None;
                 }
             }
-            Then::Assign { group_id, assignments } => {
+            AfterWrite::Assign { group_id, assignments } => {
                 if let Some(mut group) = self.classic(&group_id, now, effects) {
                     group.assignment_committed(write.id, &assignments);
                 }
             }
-            Then::Rejoin(rejoin) => {
+            AfterWrite::Rejoin(rejoin) => {
                 if let Some(mut group) = self.classic(&rejoin.group_id, now, effects) {
                     group.static_rejoin_committed(&rejoin);
                 }
@@ -302,24 +302,24 @@ impl GroupShard {
 
     fn write_failed(&mut self, write: Write, error: ErrorCode, now: Now, effects: &mut Effects) {
         match write.then {
-            Then::Nothing => {}
-            Then::Create { group_id } => {
+            AfterWrite::Nothing => {}
+            AfterWrite::Create { group_id } => {
                 if self.group_created_by(write.id, &group_id).is_some() {
                     self.forget_group(group_id, append_error(error), now, effects);
                 }
             }
-            Then::Assign { group_id, .. } => {
+            AfterWrite::Assign { group_id, .. } => {
                 let record = self
                     .classic(&group_id, now, effects)
                     .and_then(|mut group| group.assignment_failed(write.id, error));
                 self.append_own(record, effects);
             }
-            Then::Rejoin(rejoin) => {
+            AfterWrite::Rejoin(rejoin) => {
                 if let Some(mut group) = self.classic(&rejoin.group_id, now, effects) {
                     group.static_rejoin_failed(&rejoin, error);
                 }
             }
-            Then::Delete { groups } => {
+            AfterWrite::Delete { groups } => {
                 for (group_id, group) in groups {
                     self.groups.entry(group_id).or_insert(group);
                 }
@@ -330,13 +330,13 @@ impl GroupShard {
         }
     }
 
-    /// The group, if it is still the one that the write was the first of.
+    /// Returns the group if `write` is still its pending first write.
     fn group_created_by(&mut self, write: WriteId, group_id: &Text) -> Option<&mut ClassicGroup> {
         let group = self.groups.get_mut(group_id)?;
         (group.creation == Some(write)).then_some(group)
     }
 
-    /// The group's first record is not in the log. What was committed to it meanwhile is.
+    /// Discards a group whose first write failed. Offsets committed in the meantime are kept.
     fn forget_group(&mut self, group_id: Text, error: ErrorCode, now: Now, effects: &mut Effects) {
         if let Some(mut group) = self.classic(&group_id, now, effects) {
             group.dissolve(error);
@@ -347,15 +347,15 @@ impl GroupShard {
         }
     }
 
-    /// A group with offsets exists, unless its tombstone is on its way: who joins until that is committed founds a new
-    /// group, which the tombstone must not take for the old one.
+    /// Ensures that a group with offsets exists, unless its tombstone is pending. A join must then create a new group,
+    /// which the tombstone does not delete.
     fn keep_committed_group(&mut self, group_id: &Text) {
         if !self.groups.contains_key(group_id) && !self.writes.will_delete(group_id) {
             self.groups.insert(group_id.clone(), ClassicGroup::committed_to());
         }
     }
 
-    /// Undoes what could not even be written down.
+    /// Rolls back the writes that could not be encoded.
     fn settle(&mut self, now: Now, effects: &mut Effects) {
         while let Some(write) = self.writes.take_unencodable() {
             self.append_failed(write, ErrorCode::UnknownServerError, now, effects);
@@ -473,8 +473,8 @@ pub(super) fn respond(effects: &mut Effects, token: Token, response: impl Into<G
 }
 
 impl ClassicGroup {
-    /// Nobody is in the group or about to be.
-    pub(super) fn is_deserted(&self) -> bool {
+    /// Whether the group has no members and no pending member ids.
+    pub(super) fn is_unused(&self) -> bool {
         self.state() == GroupState::Empty && self.pending_members.is_empty()
     }
 }

@@ -1,5 +1,4 @@
-//! A topic is deleted: what groups have committed to it is deleted too, so that a later topic of the same name does not
-//! begin at a stranger's offset.
+//! Deletes the committed offsets of a deleted topic, so that a new topic with the same name does not inherit them.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +8,7 @@ use super::records::GroupRecord;
 use super::shard::{Effects, GroupShard};
 
 impl GroupShard {
-    /// Called by the shell when the cluster's metadata says that topics are gone.
+    /// Called by the broker when topics are deleted from the cluster metadata.
     pub fn topics_deleted<'a>(&mut self, topics: impl IntoIterator<Item = &'a str>, effects: &mut Effects) {
         let pending = self.writes.pending_offsets();
         let mut records = Vec::new();

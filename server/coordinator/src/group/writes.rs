@@ -1,4 +1,4 @@
-//! Records that were handed to the shell and are not committed yet, and what is to happen when they are.
+//! Tracks uncommitted writes and the actions that follow their commit or failure.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,46 +13,46 @@ use super::records::GroupRecord;
 use super::request::GroupResponse;
 use crate::shard::{Effect, Token, WriteId};
 
-/// What a commit brings about beside the replay of the records, or a failure takes back.
+/// The additional action when a write commits or fails.
 #[derive(Debug)]
-pub(super) enum Then {
+pub(super) enum AfterWrite {
     Nothing,
-    /// The group becomes visible; on failure it is gone.
+    /// Makes the group visible. On failure, removes it.
     Create {
         group_id: Text,
     },
-    /// The members get their assignments and the group is stable; on failure they are told and rejoin.
+    /// Sends the assignments and makes the group stable. On failure, the members get an error and rejoin.
     Assign {
         group_id: Text,
         assignments: BTreeMap<MemberId, Bytes>,
     },
-    /// The static member is told its new id; on failure it has its old one again.
+    /// Sends the static member its new id. On failure, restores the old id.
     Rejoin(Box<StaticRejoin>),
-    /// On failure the groups are back.
+    /// On failure, restores the groups.
     Delete {
         groups: Vec<(Text, ClassicGroup)>,
     },
 }
 
-/// An answer that waits for a write.
+/// A response that waits for a write.
 pub(super) type Answer = (Token, GroupResponse);
 
 #[derive(Debug)]
 pub(super) struct Write {
     pub(super) id: WriteId,
-    /// The offset behind the last record, once it is in the log.
+    /// The offset after the last record, once appended.
     end: Option<Offset>,
     pub(super) records: Vec<GroupRecord>,
     pub(super) answer: Option<Answer>,
-    pub(super) then: Then,
+    pub(super) then: AfterWrite,
 }
 
-/// In the order of the log.
+/// The uncommitted writes, in log order.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     issued: u64,
     in_flight: VecDeque<Write>,
-    /// Writes that never left: each is undone before the turn ends.
+    /// Writes that could not be encoded. They are rolled back before the current call returns.
     unencodable: Vec<WriteId>,
 }
 
@@ -61,13 +61,12 @@ impl Writes {
         self.in_flight.len()
     }
 
-    /// Asks the shell to append `records`. Records that the format cannot hold are a failed write
-    /// ([`Writes::take_unencodable`]).
+    /// Requests an append of `records`. An encoding error fails the write ([`Writes::take_unencodable`]).
     pub(super) fn append(
         &mut self,
         records: Vec<GroupRecord>,
         answer: Option<Answer>,
-        then: Then,
+        then: AfterWrite,
         effects: &mut Vec<Effect<GroupResponse>>,
     ) -> WriteId {
         self.issued += 1;
@@ -102,7 +101,7 @@ impl Writes {
         self.in_flight.remove(at)
     }
 
-    /// The oldest write, if it lies wholly below the high watermark.
+    /// Takes the oldest write if it is entirely below the high watermark.
     pub(super) fn next_committed(&mut self, high_watermark: Offset) -> Option<Write> {
         let end = self.in_flight.front()?.end?;
         if end > high_watermark {
@@ -115,14 +114,14 @@ impl Writes {
         std::mem::take(&mut self.in_flight)
     }
 
-    /// Whether a tombstone of the group is under way.
+    /// Whether a tombstone for the group is pending.
     pub(super) fn will_delete(&self, group_id: &str) -> bool {
         let tombstone = |record: &GroupRecord| matches!(record, GroupRecord::Group { group_id: of, value: None } if **of == *group_id);
         self.in_flight.iter().flat_map(|write| &write.records).any(tombstone)
     }
 
-    /// Partitions whose offsets will be written by commits that are under way, by group. To delete one takes a tombstone
-    /// behind that commit; to expire one would lose it.
+    /// The partitions with pending offset commits, by group. Deletion must write tombstones for them too, and expiry
+    /// must skip them.
     pub(super) fn pending_offsets(&self) -> BTreeMap<Text, BTreeSet<(Text, i32)>> {
         let mut pending: BTreeMap<Text, BTreeSet<(Text, i32)>> = BTreeMap::new();
         for record in self.in_flight.iter().flat_map(|write| &write.records) {

@@ -1,4 +1,4 @@
-//! Simulated consumers that join, assign and heartbeat as Kafka's clients do, through whole lives of groups.
+//! Tests of group lifecycles with simulated consumers that behave like Kafka's clients.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ impl Consumers {
             .collect()
     }
 
-    /// Live consumers send heartbeats and do as they are told, for `seconds`.
+    /// Runs live consumers for `seconds`. They send heartbeats and react to the responses.
     fn run(&mut self, world: &mut World, seconds: u64) {
         for _ in 0..seconds {
             self.turn(world);

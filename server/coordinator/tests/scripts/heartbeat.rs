@@ -1,4 +1,4 @@
-//! Heartbeat, and what comes of its absence.
+//! Tests of Heartbeat and session expiry.
 
 use model::ErrorCode;
 

@@ -1,4 +1,4 @@
-//! JoinGroup: who is let in, and when the answer comes.
+//! Tests of JoinGroup admission and response timing.
 
 use coordinator::group::GroupConfig;
 use model::ErrorCode;

@@ -1,4 +1,4 @@
-//! LeaveGroup: one member or many, by themselves or removed by an operator.
+//! Tests of LeaveGroup for single members, batches and removal by an operator.
 
 use coordinator::group::GroupResponse;
 use model::ErrorCode;

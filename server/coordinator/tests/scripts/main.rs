@@ -1,4 +1,4 @@
-//! Scripts of requests, times, commits and failures, and what a shard makes of them.
+//! Scripted tests that drive a shard with requests, clock ticks, commits and failures.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

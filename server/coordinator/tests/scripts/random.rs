@@ -1,4 +1,4 @@
-//! Random members, times, failures and fail-overs; what must hold whatever happens.
+//! Checks invariants under random member actions, delays, failures and failovers.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ enum Step {
     Heartbeat(usize),
     Leave(usize),
     Commit(usize),
-    /// The process forgets all, as after a crash.
+    /// The process loses its state, as after a crash.
     Restart(usize),
     /// A commit from outside group management.
     SimpleCommit,
@@ -59,17 +59,17 @@ fn step() -> impl Strategy<Value = Step> {
 struct Process {
     member_id: String,
     member: Option<Member>,
-    /// A request of its own that it waits for; it sends no other of that kind.
+    /// The pending request. The process sends no other of that kind meanwhile.
     asked: Option<Token>,
 }
 
-/// The processes, and what they may hold the coordinator to.
+/// The client processes and the guarantees that they have received.
 struct Run {
     world: World,
     processes: Vec<Process>,
-    /// The greatest generation that any member was told since the last loss of unstored state.
+    /// The highest generation returned since unstored state was last lost.
     generation: i32,
-    /// Who leads, by generation, since then.
+    /// The leader of each generation in the same period.
     leaders: BTreeMap<i32, String>,
     /// The greatest offset that was acknowledged.
     acknowledged: i64,
@@ -79,7 +79,7 @@ struct Run {
 
 impl Run {
     fn new() -> Self {
-        // A group that nobody has committed to goes when expired offsets are looked for, and its generations begin anew.
+        // Offset expiry deletes a group without offsets, and its generations restart.
         let mut world = World::with(GroupConfig {
             offsets_retention_check_interval: std::time::Duration::from_secs(24 * 60 * 60),
             ..GroupConfig::default()
@@ -168,7 +168,7 @@ impl Run {
             }
             Step::Fails => {
                 self.world.fail_all(ErrorCode::NotEnoughReplicas);
-                // A group whose first record or deletion was among the failures begins anew or is back.
+                // A failed first write resets the group, and a failed deletion restores it.
                 self.generation = 0;
                 self.leaders.clear();
             }
@@ -190,7 +190,7 @@ impl Run {
         self.check();
     }
 
-    /// An offset goes with its group, also one that is still on its way.
+    /// Deleting a group deletes its offsets, including pending commits.
     fn delete(&mut self) {
         if self.world.state("g") == "Empty" {
             self.acknowledged = -1;
@@ -206,7 +206,7 @@ impl Run {
         );
     }
 
-    /// Generations that were told and not stored are told again by the next coordinator.
+    /// The next coordinator reuses generations that were returned but not stored.
     fn fail_over(&mut self) {
         self.world.fail_over();
         self.generation = 0;
@@ -228,7 +228,7 @@ impl Run {
         }
     }
 
-    /// The processes take in the answers that have come.
+    /// Delivers the available responses to the processes.
     fn hear(&mut self) {
         for at in 0..PROCESSES {
             let Some(token) = self.processes[at].asked else {
@@ -292,7 +292,7 @@ impl Run {
         );
         let group = self.world.described("g");
         if group.group_state == "Dead" {
-            // The next group of that name is another.
+            // A later group with this name is a new group.
             self.generation = 0;
             self.leaders.clear();
         }
@@ -311,7 +311,7 @@ impl Run {
         assert_eq!(instances.len(), statics, "an instance has one member");
     }
 
-    /// When all goes well again, all that wait are answered and a group of all processes becomes stable.
+    /// Checks that, once failures stop, all pending requests complete and all processes form a stable group.
     fn heal(&mut self) {
         self.world.commits = true;
         self.world.append_all();

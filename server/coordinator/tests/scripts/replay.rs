@@ -1,4 +1,4 @@
-//! What a coordinator that takes over knows, also when Kafka wrote the log.
+//! Tests of log replay after a failover, including logs written by Kafka.
 
 use coordinator::group::records::GroupRecord;
 use coordinator::group::{GroupConfig, GroupResponse};

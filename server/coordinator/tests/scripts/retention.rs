@@ -1,4 +1,4 @@
-//! Offsets and groups that nobody needs any more go.
+//! Tests of offset and group expiry.
 
 use model::ErrorCode;
 use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};

@@ -1,4 +1,4 @@
-//! Static members (KIP-345): a restart keeps the place in the group.
+//! Tests that static members keep their membership across a restart (KIP-345).
 
 use model::ErrorCode;
 use protocol::messages::join_group_request::JoinGroupRequest;

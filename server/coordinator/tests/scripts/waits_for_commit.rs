@@ -1,4 +1,4 @@
-//! Nothing is promised before it is committed, and what cannot be stored is taken back.
+//! Tests that responses wait for the commit and that failed writes are rolled back.
 
 use coordinator::Shard;
 use coordinator::group::GroupConfig;

@@ -1,4 +1,4 @@
-//! A shard with its shell: a log, a clock, callers who wait, and simulated members.
+//! The test harness: a shard with a simulated log, clock, pending requests and members.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRe
 use protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use protocol::messages::sync_group_response::SyncGroupResponse;
 
-/// The wall clock when the monotonic one stands at 0.
+/// The wall-clock time at monotonic time 0.
 pub(crate) const EPOCH: i64 = 1_700_000_000_000;
 
 /// The topics of the cluster: name and id.
@@ -49,7 +49,7 @@ pub(crate) struct World {
     pub(crate) shard: GroupShard,
     pub(crate) topics: Topics,
     pub(crate) log: Vec<Record>,
-    /// Appends that the shell has taken and the log has not.
+    /// Requested appends that are not yet in the log.
     pub(crate) appends: VecDeque<(WriteId, Vec<Record>)>,
     /// Whether appends reach the log and are committed as soon as they come.
     pub(crate) commits: bool,
@@ -123,14 +123,14 @@ impl World {
         }
     }
 
-    /// What is in the log is committed.
+    /// Commits the records that are in the log.
     pub(crate) fn commit_written(&mut self) {
         let (now, mut effects) = (self.now(), Vec::new());
         self.shard.committed(self.end(), now, &mut effects);
         self.carry_out(effects);
     }
 
-    /// Carries out effects that a test has called forth by itself.
+    /// Executes effects from a test's direct call to the shard.
     pub(crate) fn take(&mut self, effects: Vec<Effect<GroupResponse>>) {
         self.carry_out(effects);
     }
@@ -167,7 +167,7 @@ impl World {
         self.carry_out(effects);
     }
 
-    /// Time passes, and every deadline on the way is met in its time.
+    /// Advances the clock and fires each timer at its deadline.
     pub(crate) fn pass(&mut self, millis: u64) {
         let end = self.now_ms + millis;
         while let Some(next) = self.shard.next_deadline() {
@@ -187,7 +187,7 @@ impl World {
         self.carry_out(effects);
     }
 
-    /// Sets the clock without meeting any deadline; for records with given times.
+    /// Sets the clock without firing timers, for records with fixed timestamps.
     pub(crate) fn set_clock(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
     }
@@ -325,7 +325,7 @@ impl World {
     }
 }
 
-/// What a member knows of itself.
+/// A member's client-side state.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Member {
     pub(crate) group: String,

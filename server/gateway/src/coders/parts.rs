@@ -1,39 +1,39 @@
-//! One batch of items as calls that a plugin can bear, and the search for the item that it breaks at.
+//! Splits a batch into bounded plugin calls and isolates items that cause a trap.
 
 use std::ops::Range;
 
 use plugin::serde::check_items;
 use plugin::{Trap, TrapKind};
 
-/// Most items of one call: a call has ten milliseconds.
+/// Maximum items per call. A call has a 10 ms deadline.
 const CALL_ITEMS_MAX: usize = 1024;
-/// Most bytes of one call; a single item may have more.
+/// Maximum bytes per call. A single item may exceed it.
 const CALL_BYTES_MAX: usize = 256 * 1024;
-/// How many calls of one batch may trap; past it, what is left is not tried.
+/// Maximum traps per batch. After that, the remaining items are skipped.
 const TRAPS_MAX: usize = 64;
 
-/// Why an item is not served.
+/// The reason an item failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum ItemError {
-    #[error("the plugin refuses it: {0}")]
+    #[error("rejected by the plugin: {0}")]
     Refused(String),
-    #[error("the plugin breaks at it: {0}")]
+    #[error("the plugin trapped: {0}")]
     Trapped(String),
-    #[error("the plugin has broken {TRAPS_MAX} times in this batch")]
+    #[error("skipped because the plugin trapped {TRAPS_MAX} times in this batch")]
     NotTried,
 }
 
-/// Calls for all items, whose sizes are given, and puts the answers in their order.
+/// Calls the plugin for all items and returns the results in order. `sizes` holds the size of each item.
 pub(super) fn in_parts<T>(
     sizes: &[usize],
     mut call: impl FnMut(Range<usize>) -> Result<Vec<Result<T, String>>, Trap>,
 ) -> Vec<Result<T, ItemError>> {
     let mut answers = Vec::with_capacity(sizes.len());
-    // The next part is the last one here.
+    // A stack: the next part is at the end.
     let mut waiting = cut(sizes);
     waiting.reverse();
     let mut traps = 0;
-    // The deadline says little on a busy machine: an item that is alone has a second chance.
+    // A busy machine can cause a timeout, so an isolated item is retried once.
     let mut has_second_chance = true;
     while let Some(part) = waiting.pop() {
         if traps == TRAPS_MAX {

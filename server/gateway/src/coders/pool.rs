@@ -1,4 +1,4 @@
-//! Instances of one plugin for one topic and role, kept between requests.
+//! A pool of plugin instances for one topic and role, reused across requests.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,17 +13,17 @@ use plugin::{
 };
 use tokio::sync::Semaphore;
 
-/// How many instances of one topic and role there are; more requests wait for one.
+/// Maximum instances per topic and role. Further requests wait.
 const INSTANCES_MAX: usize = 4;
 
-/// What instances are made of.
+/// The module and configuration of a pool's instances.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Binding {
     pub(super) digest: Digest,
     pub(super) config: Arc<BTreeMap<String, String>>,
 }
 
-/// A kind of instance that modules make.
+/// A plugin kind that a module can instantiate.
 pub(super) trait Instance: Send + 'static {
     fn make(module: &dyn Module, settings: InstanceSettings) -> Result<Box<Self>, ModuleError>;
 }
@@ -43,7 +43,7 @@ impl Instance for dyn Partitioner {
 pub(super) struct Pool<T: ?Sized> {
     topic: TopicName,
     binding: Binding,
-    /// Those that nobody uses at the moment.
+    /// Instances not in use.
     idle: Mutex<Vec<Box<T>>>,
     room: Arc<Semaphore>,
     logs: Arc<Logs>,
@@ -66,7 +66,7 @@ impl<T: ?Sized + Instance> Pool<T> {
         &self.binding
     }
 
-    /// A place in it is held by who calls [`Pool::with`].
+    /// Callers of [`Pool::with`] hold a permit from this semaphore.
     pub(super) fn room(&self) -> Arc<Semaphore> {
         self.room.clone()
     }
@@ -75,7 +75,7 @@ impl<T: ?Sized + Instance> Pool<T> {
         self.measurements.series()
     }
 
-    /// Works with an instance. Waits for the disk, and may compile.
+    /// Runs `work` with an instance. Blocks on disk I/O and may compile the module.
     pub(super) fn with<R>(
         &self,
         plugins: &dyn RunningPlugins,

@@ -1,6 +1,6 @@
-//! The topics that deployments are kept in and those that a processor needs, created where they are lacking.
+//! Creates missing topics for modules, deployments and processors.
 //!
-//! Who creates the same topic at the same time is no matter: that it is there is all that is wanted.
+//! Concurrent creation of the same topic is not an error.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use plugin::{Deployment, ProcessorName};
 use super::Writer;
 use crate::problem::Problem;
 
-/// What a batch of a topic of modules or deployments may have: a piece of a module, and what is around it.
-const KEPT_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
-/// What a batch of a changelog may have: a task's largest commit is below 1 MiB, and there is what is around it.
+/// Maximum batch size in the modules and deployments topics. It fits a module chunk plus overhead.
+const INTERNAL_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
+/// Maximum batch size in a changelog. It fits the largest commit (under 1 MiB) plus overhead.
 const CHANGELOG_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
-/// A few records tell whose a changelog is.
+/// A few records are enough to recognize a changelog.
 const FIRST_RECORDS: FetchLimits = FetchLimits {
     records_max: 10,
     bytes_max: CHANGELOG_MESSAGE_BYTES_MAX,
@@ -27,11 +27,11 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
 };
 const CLEANUP_KEY: &str = "cleanup.policy";
 const COMPACTED: &str = "compact";
-/// How many copies the cluster wants of topics that it keeps for itself.
+/// The key that sets the replication factor of internal topics.
 const REPLICATION_KEY: &str = "offsets.topic.replication.factor";
 
-/// Creates a topic of modules or deployments unless it is there.
-pub(super) async fn ensure_kept(writer: &Writer<'_>, name: &TopicName) -> Result<(), Problem> {
+/// Creates the modules or deployments topic if it is missing.
+pub(super) async fn ensure_internal_topic(writer: &Writer<'_>, name: &TopicName) -> Result<(), Problem> {
     let known = writer.gateway.client.topic(writer.context, name).await;
     match known {
         Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
@@ -40,11 +40,11 @@ pub(super) async fn ensure_kept(writer: &Writer<'_>, name: &TopicName) -> Result
     let mut topic = NewTopic::named(name.clone());
     topic.partitions = Some(1);
     topic.replication_factor = Some(internal_replication(writer).await);
-    topic.configs = compacted(KEPT_MESSAGE_BYTES_MAX);
+    topic.configs = compacted(INTERNAL_MESSAGE_BYTES_MAX);
     create(writer, &topic).await
 }
 
-/// The brokers' own answer; 1 where none is to be had.
+/// The brokers' replication factor for internal topics, or 1 if it is unavailable.
 async fn internal_replication(writer: &Writer<'_>) -> u16 {
     let client = &writer.gateway.client;
     let cluster = client.describe_cluster(writer.context).await;
@@ -59,12 +59,13 @@ async fn internal_replication(writer: &Writer<'_>) -> u16 {
     factor.next().and_then(|entry| entry.value?.parse().ok()).unwrap_or(1)
 }
 
-/// Sees to it that a processor has the topics it needs.
+/// Ensures that a processor's topics exist.
 ///
-/// `is_first`: nothing is deployed under the name so far, so a topic of the changelog's name may be anybody's.
+/// `is_first` means that no processor has this name yet, so an existing topic with the changelog's name may hold
+/// unrelated data.
 ///
 /// # Errors
-/// If its input does not exist, or one of the others cannot be had or is not what it should be.
+/// If the input topic does not exist, or another topic cannot be created or is unsuitable.
 pub(crate) async fn prepare_topics(
     writer: &Writer<'_>,
     name: &ProcessorName,
@@ -72,7 +73,7 @@ pub(crate) async fn prepare_topics(
     is_first: bool,
 ) -> Result<(), Problem> {
     let input = find(writer, &deployment.input).await?.ok_or_else(|| {
-        let detail = format!("`input`: there is no topic {}", deployment.input);
+        let detail = format!("`input`: topic {} does not exist", deployment.input);
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic", detail).of_field("input")
     })?;
     let new = |name: TopicName, configs| NewTopic {
@@ -89,15 +90,15 @@ pub(crate) async fn prepare_topics(
         check_changelog(writer, name, &there, is_first).await?;
     }
     ensure_partitions(writer, &changelog).await?;
-    ensure_partitions(writer, &new(name.dead_letter_topic(), kept())).await?;
+    ensure_partitions(writer, &new(name.dead_letter_topic(), unlimited_retention())).await?;
     if find(writer, &deployment.output).await?.is_none() {
-        create(writer, &new(deployment.output.clone(), kept())).await?;
+        create(writer, &new(deployment.output.clone(), unlimited_retention())).await?;
     }
     Ok(())
 }
 
-/// A topic of this name that is there can take the state only if it is compacted, and before the first deployment only if
-/// what it holds is a state that was kept: anything else is somebody's records, which would go with the processor.
+/// Checks that an existing topic can be the changelog. It must be compacted. On the first deployment it must also hold
+/// only processor state, because deleting the processor deletes the topic.
 async fn check_changelog(
     writer: &Writer<'_>,
     name: &ProcessorName,
@@ -112,7 +113,7 @@ async fn check_changelog(
     let policy = policy.and_then(|entry| entry.value).unwrap_or_default();
     if policy != COMPACTED {
         let detail = format!(
-            "topic {} is there with {CLEANUP_KEY}={policy}: the state of {name} can be kept in it only with \
+            "topic {} already exists with {CLEANUP_KEY}={policy}; the changelog of processor {name} requires \
              {CLEANUP_KEY}={COMPACTED}",
             there.name
         );
@@ -132,8 +133,8 @@ async fn check_changelog(
         let is_state = |key: Option<&[u8]>| key.is_some_and(|key| writer.gateway.plugins.is_changelog_key(key));
         if found.records.iter().any(|record| !is_state(record.key.as_deref())) {
             let detail = format!(
-                "topic {} is there and holds records that are no processor's state: deploy under another name, or delete \
-                 the topic first",
+                "topic {} already exists and contains records that are not processor state; deploy under another \
+                 name, or delete the topic first",
                 there.name
             );
             return Err(Problem::new(StatusCode::CONFLICT, "changelog_exists", detail));
@@ -142,7 +143,7 @@ async fn check_changelog(
     Ok(())
 }
 
-/// A task of each partition of the input has a partition of this topic.
+/// Ensures that the topic has a partition for each input partition.
 async fn ensure_partitions(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Problem> {
     let Some(there) = find(writer, &topic.name).await? else {
         return create(writer, topic).await;
@@ -156,7 +157,7 @@ async fn ensure_partitions(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
         .create_partitions(writer.context, &topic.name, wanted, false)
         .await;
     match grown {
-        // Somebody else has given it as many.
+        // Another request has already added the partitions.
         Err(error) if error.code() == ErrorCode::InvalidPartitions => Ok(()),
         grown => grown.map_err(Problem::from),
     }
@@ -177,7 +178,7 @@ async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Problem> {
     }
 }
 
-/// Takes a processor's state away.
+/// Deletes a processor's changelog topic.
 pub(crate) async fn delete_changelog(writer: &Writer<'_>, name: &ProcessorName) -> Result<(), Problem> {
     let deleted = writer
         .gateway
@@ -190,9 +191,9 @@ pub(crate) async fn delete_changelog(writer: &Writer<'_>, name: &ProcessorName) 
     }
 }
 
-/// Results carry the time of their windows and dead letters that of their rows, which may lie far back: the time until
-/// they are deleted is not the default one, it is for whoever deploys to set.
-fn kept() -> BTreeMap<String, String> {
+/// Turns off time-based retention. Results and dead letters carry event timestamps, which may be old enough to expire
+/// at once. The user chooses the retention.
+fn unlimited_retention() -> BTreeMap<String, String> {
     [("retention.ms".to_owned(), "-1".to_owned())].into()
 }
 

@@ -1,4 +1,4 @@
-//! Topics that come and go: CreateTopics, DeleteTopics, CreatePartitions, DescribeConfigs, DescribeCluster.
+//! Admin APIs of the fake node: CreateTopics, DeleteTopics, CreatePartitions, DescribeConfigs and DescribeCluster.
 
 use model::ErrorCode;
 use protocol::Text;
@@ -16,12 +16,12 @@ use protocol::messages::describe_configs_response::{
 
 use super::{FakeNode, Log, NODE_ID};
 
-/// How many copies the node wants of the cluster's own topics.
+/// The replication factor of internal topics.
 pub(crate) const INTERNAL_REPLICATION: i16 = 1;
 
 const RESOURCE_TOPIC: i8 = 2;
 
-/// A topic that was created, as it was asked for.
+/// The requested settings of a created topic.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Created {
     pub(crate) name: String,
@@ -109,8 +109,7 @@ impl FakeNode {
         }
     }
 
-    /// Whatever is asked for: how many copies there are of the cluster's own topics.
-    /// Of a topic what it was created with; of a broker what it wants of topics.
+    /// Returns a topic's initial configuration, or a broker's replication factor for internal topics.
     pub(super) fn describe_configs(&self, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
         let created = self.created();
         let rows = request.resources.iter().map(|wanted| {

@@ -1,7 +1,7 @@
-//! Processors and what plugins measure, in Prometheus' text form.
+//! Processor and plugin metrics in the Prometheus text format.
 //!
-//! A plugin chooses its names and labels freely. So they are values of labels here, or names of labels that are made fit
-//! and marked, and never names of metrics: whatever a plugin writes, the page stays one that can be read.
+//! Names chosen by a plugin appear only as label values or as sanitized, prefixed label names. A plugin therefore
+//! cannot make the output invalid.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -14,39 +14,39 @@ use super::{as_f64, describe, escaped, line};
 use crate::coders::{Coders, Measured};
 use crate::routes::{TaskState, lag};
 
-/// For how many processors there are series.
+/// Maximum processors exported.
 const PROCESSORS_MAX: usize = 1000;
-/// How many series of all plugins are shown.
+/// Maximum series exported across all plugins.
 const MEASUREMENTS_MAX: usize = 5000;
-/// Before the names of a plugin's own labels.
+/// Prefix for label names chosen by a plugin.
 const OWN_LABEL: &str = "label_";
 
-/// A family of one number a processor.
+/// A metric family with one value per processor.
 type Family = (&'static str, &'static str, &'static str, fn(&ProcessorStatus) -> i64);
 
 const FAMILIES: [Family; 8] = [
     (
         "millstream_processor_lag_records",
         "gauge",
-        "Offsets of the input between the tasks of this node and its end.",
+        "Input lag in offsets, summed over the tasks on this node.",
         |status| status.tasks.iter().filter_map(lag).sum(),
     ),
     (
         "millstream_processor_processed_total",
         "counter",
-        "Rows behind the positions of the tasks of this node.",
+        "Input rows processed by the tasks on this node.",
         |status| sum(status, |task| task.processed),
     ),
     (
         "millstream_processor_late_total",
         "counter",
-        "How often a window refused a row because it had closed.",
+        "Late rows, counted once for each closed window that a row missed.",
         |status| sum(status, |task| task.late),
     ),
     (
         "millstream_processor_rejected_total",
         "counter",
-        "Rows and results that went to the dead letters.",
+        "Rows and results sent to the dead-letter topic.",
         |status| sum(status, |task| task.rejected),
     ),
     (
@@ -70,7 +70,7 @@ const FAMILIES: [Family; 8] = [
     (
         "millstream_processor_traps_total",
         "counter",
-        "Calls that broke off since the tasks started.",
+        "Module calls that trapped since the tasks started.",
         |status| sum(status, |task| task.traps),
     ),
 ];
@@ -80,7 +80,7 @@ fn sum(status: &ProcessorStatus, of: fn(&plugin::running::TaskStatus) -> u64) ->
     i64::try_from(sum).unwrap_or(i64::MAX)
 }
 
-/// All of it.
+/// Writes all processor and plugin metrics.
 pub(crate) fn write(text: &mut String, plugins: &dyn RunningPlugins, coders: &Coders) {
     let deployed = plugins.processors();
     let names = deployed.iter().take(PROCESSORS_MAX).map(|deployed| &deployed.name);
@@ -120,7 +120,7 @@ fn write_statuses(text: &mut String, statuses: &[ProcessorStatus]) {
         }
     }
     let name = "millstream_processor_tasks";
-    describe(text, name, "gauge", "Tasks on this node by what they are doing.");
+    describe(text, name, "gauge", "Tasks on this node by state.");
     for status in statuses {
         let processor = escaped(status.deployed.name.as_str());
         let mut counts: BTreeMap<TaskState, i64> = BTreeMap::new();
@@ -134,7 +134,7 @@ fn write_statuses(text: &mut String, statuses: &[ProcessorStatus]) {
     }
 }
 
-/// The lines of each family stand together.
+/// Groups lines by metric family.
 #[derive(Default)]
 struct Families {
     counts: String,
@@ -150,7 +150,7 @@ fn write_measured(text: &mut String, measured: &[(String, Vec<(SeriesName, Measu
         .flat_map(|(owner, series)| series.iter().map(move |series| (owner, series)));
     for (owner, ((name, own), measurement)) in series.take(MEASUREMENTS_MAX) {
         let labels = labels(owner, name, own);
-        // Two labels may have become one name; a series that then is another's double would spoil the page.
+        // Sanitizing can make two series identical, and a duplicate would make the output invalid.
         let kind = match measurement {
             Measurement::Count(_) => 'c',
             Measurement::Gauge(_) => 'g',
@@ -181,19 +181,19 @@ fn write_measured(text: &mut String, measured: &[(String, Vec<(SeriesName, Measu
         (
             "millstream_plugin_count_total",
             "counter",
-            "What plugins count.",
+            "Counters reported by plugins.",
             families.counts,
         ),
         (
             "millstream_plugin_gauge",
             "gauge",
-            "What plugins measure.",
+            "Gauges reported by plugins.",
             families.gauges,
         ),
         (
             "millstream_plugin_summary",
             "summary",
-            "What plugins observe.",
+            "Summaries reported by plugins.",
             families.summaries,
         ),
     ] {
@@ -219,7 +219,7 @@ fn labels(owner: &str, name: &str, own: &[(String, String)]) -> String {
     labels
 }
 
-/// As Prometheus writes numbers that are none.
+/// Formats a number with Prometheus' spelling of infinity.
 fn number(value: f64) -> String {
     if value == f64::INFINITY {
         "+Inf".to_owned()

@@ -13,15 +13,15 @@ use crate::problem::{Document, Problem};
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Cluster {
     id: String,
-    /// The broker that takes requests to the controller.
+    /// The id of the broker that accepts requests for the controller.
     #[schema(required)]
     controller: Option<i32>,
     brokers: Vec<Broker>,
-    /// The release of the node that answers.
+    /// The Millstream version of this node.
     version: String,
 }
 
-/// A broker, and where it listens.
+/// A broker and its address.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Broker {
     id: i32,
@@ -31,7 +31,7 @@ pub(crate) struct Broker {
     rack: Option<String>,
 }
 
-/// The cluster and its brokers
+/// Describe the cluster
 #[utoipa::path(
     get,
     path = "/api/v1/cluster",
@@ -39,7 +39,7 @@ pub(crate) struct Broker {
     operation_id = "describe_cluster",
     responses(
         (status = 200, description = "The cluster", body = Cluster),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn describe(

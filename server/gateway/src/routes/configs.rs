@@ -15,16 +15,16 @@ use crate::bodies::SmallBody;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
-/// A key of the configuration and the value in force.
+/// A configuration key and its effective value.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Config {
     name: String,
-    /// Null if there is none, or it is secret.
+    /// Null if the value is unset or sensitive.
     #[schema(required)]
     value: Option<String>,
-    /// Where the value comes from, as in `DYNAMIC_TOPIC_CONFIG` or `DEFAULT_CONFIG`.
+    /// The source of the value, such as `DYNAMIC_TOPIC_CONFIG` or `DEFAULT_CONFIG`.
     source: &'static str,
-    /// As in `LONG`.
+    /// The value type, such as `LONG`.
     #[serde(rename = "type")]
     kind: &'static str,
     read_only: bool,
@@ -39,17 +39,17 @@ pub(crate) struct Configs {
     configs: Vec<Config>,
 }
 
-/// Changes to a topic's configuration, all made or none.
+/// Changes to a topic's configuration, applied atomically.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AlterConfigs<'a> {
-    /// New values by key; null takes the topic's own value away. Other keys stay as they are.
+    /// New values by key. Null removes the topic's override. Other keys are unchanged.
     #[serde(borrow)]
     #[schema(value_type = BTreeMap<String, serde_json::Value>)]
     configs: BTreeMap<String, &'a RawValue>,
 }
 
-/// A topic's configuration
+/// Get a topic's configuration
 #[utoipa::path(
     get,
     path = "/api/v1/topics/{topic}/configs",
@@ -57,8 +57,8 @@ pub(crate) struct AlterConfigs<'a> {
     operation_id = "describe_topic_configs",
     params(("topic" = String, Path, description = "The topic's name")),
     responses(
-        (status = 200, description = "Every key with the value in force", body = Configs),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "All keys with their effective values", body = Configs),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn describe(
@@ -89,8 +89,8 @@ pub(crate) async fn describe(
     params(("topic" = String, Path, description = "The topic's name")),
     request_body = AlterConfigs<'_>,
     responses(
-        (status = 204, description = "The changes are made"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 204, description = "The changes were applied"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn alter(
@@ -143,15 +143,15 @@ fn kind_name(kind: ConfigType) -> &'static str {
     }
 }
 
-/// A value as Kafka takes it: a string without its quotes, a number or truth value as it is written; `None` for null.
+/// Converts a JSON string, number or boolean to a Kafka configuration value. Returns `None` for null.
 pub(super) fn config_text(name: &str, value: &RawValue) -> Result<Option<String>, Problem> {
     let text = value.get();
     match text.as_bytes().first() {
         Some(b'"') => serde_json::from_str(text)
             .map(Some)
-            .map_err(|error| Problem::invalid(format!("the value of {name} is no text: {error}"))),
+            .map_err(|error| Problem::invalid(format!("the value of {name} is not a valid string: {error}"))),
         Some(b'{' | b'[') => Err(Problem::invalid(format!(
-            "the value of {name} has to be a string, a number or a truth value"
+            "the value of {name} must be a string, a number or a boolean"
         ))),
         _ if text == "null" => Ok(None),
         _ => Ok(Some(text.to_owned())),

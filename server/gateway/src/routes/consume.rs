@@ -1,4 +1,4 @@
-//! `GET /api/v1/topics/{topic}/records`: one answer with some records, or a stream of events.
+//! `GET /api/v1/topics/{topic}/records`: returns a page of records or an event stream.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use super::parameters::{Caller, NamedTopic, Parameters};
 use super::produce::Header;
 use super::stream;
 use crate::decoded::show_part;
-use crate::format::{Format, Shown};
+use crate::format::{Format, Rendered};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::read::{Cursor, From, Reader};
@@ -34,66 +34,67 @@ const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ConsumeParameters {
-    /// The partition to read; without it, all, merged by time.
+    /// The partition to read. By default, all partitions are read and merged by timestamp.
     #[param(minimum = 0)]
     partition: Option<i32>,
-    /// Where to begin: `earliest` (if nothing is said), `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+    /// The start position: `earliest` (default), `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
     /// or an RFC 3339 time.
     #[param(pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<String>,
-    /// How many records to bring at most. Not for streams.
+    /// Maximum number of records to return. Not allowed for event streams.
     #[param(minimum = 1, maximum = 10_000, default = 100)]
     limit: Option<usize>,
-    /// How many milliseconds to wait for a first record if there is none. Not for streams.
+    /// Milliseconds to wait if no record is available. Not allowed for event streams.
     #[param(minimum = 0, maximum = 30_000, default = 0)]
     wait: Option<u64>,
-    /// `next` of an answer, or the id of an event: reads on from there, in place of `from`.
+    /// Continue from the `next` value of a response or from an event id. Cannot be combined with `from`.
     cursor: Option<String>,
-    /// How to write keys; `text` if nothing is said. A key serde of the topic decodes what is read as `json` or with
-    /// nothing said.
+    /// The format of returned keys (default `text`). If the topic has a key serde, it decodes keys when this is `json`
+    /// or omitted.
     key_format: Option<Format>,
-    /// How to write values; `json` if nothing is said. A value serde of the topic decodes what is read so.
+    /// The format of returned values (default `json`). If the topic has a value serde, it decodes values when the
+    /// format is `json`.
     value_format: Option<Format>,
 }
 
-/// Some records, and where to read on.
+/// A page of records.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Records {
     records: Vec<ReadRecord>,
-    /// The cursor to read on with, also if there were no records.
+    /// The cursor for the next request. Present even if the page is empty.
     next: String,
 }
 
-/// A record as it is stored.
+/// A stored record.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ReadRecord {
     partition: i32,
     offset: i64,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     timestamp: i64,
-    /// In the key format.
+    /// The key in `key_format`.
     #[schema(value_type = serde_json::Value, required)]
     key: Option<Box<RawValue>>,
-    /// Why the key cannot be shown in its format; `key` is then null.
+    /// The reason the key could not be decoded. If present, `key` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_error: Option<String>,
-    /// The key's bytes, if it cannot be shown in its format: as they are stored, or as a serde gives them.
+    /// The key in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_base64: Option<String>,
-    /// In the value format. JSON is the text as it is stored, every digit of it. Null is a tombstone, unless
-    /// `value_error` is there.
+    /// The value in `value_format`. JSON is returned exactly as stored. Null is a tombstone unless `value_error` is
+    /// present.
     #[schema(value_type = serde_json::Value, required)]
     value: Option<Box<RawValue>>,
-    /// Why the value cannot be shown in its format; `value` is then null.
+    /// The reason the value could not be decoded. If present, `value` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_error: Option<String>,
-    /// The value's bytes, if it cannot be shown in its format: as they are stored, or as a serde gives them.
+    /// The value in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
     headers: Vec<Header>,
 }
 
-/// How a reader wants keys and values, where it says so.
+/// The requested key and value formats.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Formats {
     key: Option<Format>,
@@ -101,7 +102,7 @@ pub(super) struct Formats {
 }
 
 impl Formats {
-    /// Records of a topic as its readers see them; all of them go through the topic's plugins at once.
+    /// Renders records, passing them through the topic's serdes as one batch.
     pub(super) async fn show(
         self,
         gateway: &Gateway,
@@ -120,7 +121,7 @@ impl Formats {
 }
 
 impl ReadRecord {
-    fn new(partition: PartitionIndex, record: &Record, key: Shown, value: Shown) -> Self {
+    fn new(partition: PartitionIndex, record: &Record, key: Rendered, value: Rendered) -> Self {
         ReadRecord {
             partition: partition.get(),
             offset: record.offset.get(),
@@ -138,9 +139,9 @@ impl ReadRecord {
 
 /// Read records
 ///
-/// With `accept: text/event-stream`, records come as events named `record` for as long as the reader stays, each with an
-/// id that a reader who comes again sends as `Last-Event-ID`. Events named `ping` say that there is nothing new, and an
-/// event named `error`, whose data is a problem, is the last.
+/// With `accept: text/event-stream`, records are streamed as `record` events until the client disconnects. To resume,
+/// send the last event id as `Last-Event-ID`. A `ping` event means there are no new records. An `error` event contains
+/// a problem document and ends the stream.
 #[utoipa::path(
     get,
     path = "/api/v1/topics/{topic}/records",
@@ -149,18 +150,18 @@ impl ReadRecord {
     params(
         ("topic" = String, Path, description = "The topic's name"),
         ConsumeParameters,
-        ("last-event-id" = Option<String>, Header, description = "The id of the last event that was seen; for streams"),
+        ("last-event-id" = Option<String>, Header, description = "The id of the last event received, to resume an event stream"),
     ),
     responses(
         (status = 200, description = "Records", content(
             (Records = "application/json"),
             (String = "text/event-stream"),
         )),
-        (status = 410, description = "The offset lies below the log, which begins at `log_start`", body = Document,
+        (status = 410, description = "The offset is before the start of the log; see `log_start`", body = Document,
             content_type = "application/problem+json"),
-        (status = 416, description = "The offset lies past the log, which ends at `log_end`", body = Document,
+        (status = 416, description = "The offset is past the end of the log; see `log_end`", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn consume(
@@ -179,7 +180,7 @@ pub(crate) async fn consume(
         .map(|index| PartitionIndex::from_wire(index).ok_or(index))
     {
         Some(Ok(partition)) => Some(partition),
-        Some(Err(_)) => return Err(Problem::invalid("`partition` is from 0 on")),
+        Some(Err(_)) => return Err(Problem::invalid("`partition` must not be negative")),
         None => None,
     };
     let reader = Reader {
@@ -189,7 +190,9 @@ pub(crate) async fn consume(
     };
     if wants_stream(&headers) {
         if wanted.limit.is_some() || wanted.wait.is_some() {
-            return Err(Problem::invalid("`limit` and `wait` do not go with a stream"));
+            return Err(Problem::invalid(
+                "`limit` and `wait` cannot be used with an event stream",
+            ));
         }
         let from = match last_event_id(&headers) {
             Some(id) => last_event(id.to_str().ok())?,
@@ -228,31 +231,31 @@ fn last_event(id: Option<&str>) -> Result<From, Problem> {
     let cursor = id.and_then(Cursor::parse);
     cursor
         .map(From::Cursor)
-        .ok_or_else(|| Problem::invalid("`Last-Event-ID` is not the id of an event of this stream"))
+        .ok_or_else(|| Problem::invalid("`Last-Event-ID` is not a valid event id for this stream"))
 }
 
 impl ConsumeParameters {
     fn from(&self) -> Result<From, Problem> {
         let [from, cursor] = [&self.from, &self.cursor].map(|text| text.as_deref().filter(|text| !text.is_empty()));
         match (from, cursor) {
-            (Some(_), Some(_)) => Err(Problem::invalid("`from` and `cursor` do not go together")),
+            (Some(_), Some(_)) => Err(Problem::invalid("`from` and `cursor` cannot be used together")),
             (None, None) => Ok(From::Earliest),
             (Some(from), None) => From::parse(from).ok_or_else(|| Problem::invalid(format!("`from`: {FromError}"))),
             (None, Some(cursor)) => Cursor::parse(cursor)
                 .map(From::Cursor)
-                .ok_or_else(|| Problem::invalid("`cursor` is not the `next` of an answer")),
+                .ok_or_else(|| Problem::invalid("invalid `cursor`; use the `next` value of a previous response")),
         }
     }
 
     fn bounds(&self) -> Result<(usize, Duration), Problem> {
         let limit = self.limit.unwrap_or(LIMIT_DEFAULT);
         if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(Problem::invalid(format!("`limit` is from 1 to {LIMIT_MAX}")));
+            return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
         }
         let wait = Duration::from_millis(self.wait.unwrap_or(0));
         if wait > WAIT_MAX {
             let max = WAIT_MAX.as_millis();
-            return Err(Problem::invalid(format!("`wait` is {max} milliseconds at most")));
+            return Err(Problem::invalid(format!("`wait` must be at most {max} milliseconds")));
         }
         Ok((limit, wait))
     }

@@ -1,4 +1,4 @@
-//! The OpenAPI document, and a page that shows it. The page asks nobody else for anything.
+//! Serves the OpenAPI document and the API reference page. The page loads no external resources.
 
 use axum::extract::State;
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
@@ -9,13 +9,13 @@ use crate::gateway::Gateway;
 use crate::openapi::openapi_text;
 use crate::problem::{Document, Problem};
 
-/// Only this door's own files, and no frames around the page.
+/// Allows only same-origin resources and forbids framing.
 const CONTENT_SECURITY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
     img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 type Headers<const COUNT: usize> = [(HeaderName, &'static str); COUNT];
 
-/// This document
+/// Get the OpenAPI document
 #[utoipa::path(
     get,
     path = "/openapi.json",
@@ -28,7 +28,7 @@ pub(crate) async fn document(State(_): State<Gateway>) -> (Headers<2>, String) {
     (headers, openapi_text())
 }
 
-/// A page that shows this document
+/// Get the API reference page
 #[utoipa::path(
     get,
     path = "/docs",
@@ -45,7 +45,7 @@ pub(crate) async fn page() -> (Headers<3>, &'static str) {
     (headers, include_str!("../docs/page.html"))
 }
 
-/// What the page is made of
+/// Get an asset of the API reference page
 #[utoipa::path(
     get,
     path = "/docs/{file}",
@@ -54,7 +54,7 @@ pub(crate) async fn page() -> (Headers<3>, &'static str) {
     params(("file" = String, Path, description = "`page.js` or `page.css`")),
     responses(
         (status = 200, description = "The file", content((String = "text/javascript"), (String = "text/css"))),
-        (status = 404, description = "There is no such file", body = Document, content_type = "application/problem+json"),
+        (status = 404, description = "The file does not exist", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn asset(Named(file): Named) -> Result<(Headers<2>, &'static str), Problem> {

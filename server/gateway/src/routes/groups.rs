@@ -15,43 +15,43 @@ use super::parameters::{Caller, NamedGroup};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
-/// All groups, by name.
+/// All groups, sorted by name.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Groups {
     groups: Vec<GroupSummary>,
 }
 
-/// A group in a list.
+/// Summary of a group.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct GroupSummary {
     group: String,
-    /// As in `Stable`, `Empty`.
+    /// The group state, such as `Stable` or `Empty`.
     state: String,
-    /// As in `classic`, `consumer`; empty where the broker does not say.
+    /// The group type, such as `classic` or `consumer`. Empty if the broker does not report it.
     kind: String,
     /// `consumer` for consumers; empty if the group only has offsets.
     protocol_type: String,
     coordinator: i32,
 }
 
-/// A group, its members, and how far it has come.
+/// A group with its members, offsets and lag.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Group {
     group: String,
     state: String,
     protocol_type: String,
-    /// As in `range`.
+    /// The partition assignor, such as `range`.
     assignor: String,
     #[schema(required)]
     coordinator: Option<i32>,
     members: Vec<Member>,
-    /// The partitions that the group has offsets for, or is reading.
+    /// The partitions that have committed offsets or are assigned to a member.
     offsets: Vec<GroupOffset>,
-    /// The sum over all partitions whose lag is known.
+    /// Total lag of all partitions whose lag is known.
     lag: i64,
 }
 
-/// A member and what it reads.
+/// A group member and its assignment.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Member {
     id: String,
@@ -63,14 +63,14 @@ pub(crate) struct Member {
     assignments: Vec<Assignment>,
 }
 
-/// The partitions of one topic that a member reads.
+/// The partitions of one topic that are assigned to a member.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Assignment {
     topic: String,
     partitions: Vec<i32>,
 }
 
-/// How far a group has come in a partition.
+/// A group's progress in one partition.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct GroupOffset {
     topic: String,
@@ -78,13 +78,13 @@ pub(crate) struct GroupOffset {
     /// The offset of the next record to be read; null if none is committed.
     #[schema(required)]
     committed: Option<i64>,
-    /// The end of the partition; null if it cannot be found out.
+    /// The partition's end offset, or null if unavailable.
     #[schema(required)]
     end: Option<i64>,
-    /// How many offsets lie between the two.
+    /// The end offset minus the committed offset.
     #[schema(required)]
     lag: Option<i64>,
-    /// The member that reads it.
+    /// The id of the member that the partition is assigned to.
     #[schema(required)]
     member: Option<String>,
     metadata: String,
@@ -97,8 +97,8 @@ pub(crate) struct GroupOffset {
     tag = "groups",
     operation_id = "list_groups",
     responses(
-        (status = 200, description = "Groups by name", body = Groups),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "The groups, sorted by name", body = Groups),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller) -> Result<Json<Groups>, Problem> {
@@ -115,7 +115,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
     }))
 }
 
-/// A group's members, offsets and lag
+/// Describe a group's members, offsets and lag
 #[utoipa::path(
     get,
     path = "/api/v1/groups/{group}",
@@ -124,7 +124,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
     params(("group" = String, Path, description = "The group's name")),
     responses(
         (status = 200, description = "The group", body = Group),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn describe(
@@ -176,7 +176,7 @@ pub(crate) async fn describe(
     }))
 }
 
-/// Which member reads a partition.
+/// Maps each assigned partition to its member.
 fn readers(group: &GroupDescription) -> BTreeMap<&TopicPartition, &str> {
     let members = group.members.iter();
     members
@@ -213,7 +213,7 @@ fn members(group: &GroupDescription) -> Vec<Member> {
     members.collect()
 }
 
-/// Delete a group that has no members, with its offsets
+/// Delete an empty group and its offsets
 #[utoipa::path(
     delete,
     path = "/api/v1/groups/{group}",
@@ -221,8 +221,8 @@ fn members(group: &GroupDescription) -> Vec<Member> {
     operation_id = "delete_group",
     params(("group" = String, Path, description = "The group's name")),
     responses(
-        (status = 204, description = "The group is deleted"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 204, description = "The group was deleted"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn delete(

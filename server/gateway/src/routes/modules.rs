@@ -1,7 +1,7 @@
-//! Modules: upload, list, look at, delete.
+//! Routes to upload, list, describe and delete modules.
 //!
-//! A module is written as pieces and then the record that says it is whole. Until that record is there, there is no such
-//! module, and who uploads it again writes it from the beginning.
+//! A module is written as chunks followed by a completion record. It exists only once that record is written. A
+//! repeated upload of an incomplete module starts from the beginning.
 
 use axum::Json;
 use axum::extract::State;
@@ -15,43 +15,43 @@ use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedModule};
 use crate::bodies::ModuleBody;
-use crate::deployments::{Kept, Writer, blocking};
+use crate::deployments::{InternalTopic, Writer, blocking};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
-/// What is known of a module.
+/// An uploaded WebAssembly module.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Module {
-    /// By this it is named: the SHA-256 of its bytes in lower-case hex.
+    /// The module's identifier: the SHA-256 of its bytes in lowercase hex.
     #[schema(min_length = 64, max_length = 64)]
     sha256: String,
-    /// In bytes.
+    /// Size in bytes.
     size: u64,
-    /// The kind of plugin it is: `partitioner`, `serde`, `validator`, `window-aggregator`, `keyed-aggregator` or
+    /// The plugin kind: `partitioner`, `serde`, `validator`, `window-aggregator`, `keyed-aggregator` or
     /// `migrating-aggregator`.
     world: &'static str,
-    /// The module's own words.
+    /// The name that the module declares.
     name: String,
     version: String,
     doc: String,
-    /// What can be set in `config`.
+    /// The parameters that can be set in `config`.
     parameters: Vec<ModuleParameter>,
 }
 
-/// A setting that a module understands.
+/// A configuration parameter of a module.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ModuleParameter {
     name: String,
     doc: String,
-    /// What holds if nothing is set.
+    /// The value used if the parameter is not set.
     #[serde(skip_serializing_if = "Option::is_none")]
     default: Option<String>,
     required: bool,
-    /// Whether answers leave its value out.
+    /// Whether the value is omitted from responses.
     secret: bool,
 }
 
-/// All modules, by digest.
+/// All modules, sorted by digest.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Modules {
     modules: Vec<Module>,
@@ -87,19 +87,19 @@ type Uploaded = (StatusCode, [(HeaderName, String); 1], Json<Module>);
 
 /// Upload a module
 ///
-/// The body is a WebAssembly component. It is looked at, compiled and asked to describe itself before it is taken; what
-/// is wrong with it is told by `code`. A module that is there already is not written again.
+/// The body is a WebAssembly component. The node validates it, compiles it and reads its descriptor before storing it.
+/// If it is rejected, `code` gives the reason. Uploading an existing module changes nothing.
 #[utoipa::path(
     post,
     path = "/api/v1/modules",
     tag = "modules",
     operation_id = "upload_module",
-    request_body(content = Vec<u8>, content_type = "application/wasm", description = "The component, of 64 MiB at most"),
+    request_body(content = Vec<u8>, content_type = "application/wasm", description = "The component, at most 64 MiB"),
     responses(
-        (status = 200, description = "It was there", body = Module),
-        (status = 201, description = "It can be used", body = Module),
-        (status = 422, description = "It cannot be run", body = Document, content_type = "application/problem+json"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "The module already exists", body = Module),
+        (status = 201, description = "The module was stored and is ready to use", body = Module),
+        (status = 422, description = "The module is invalid", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn upload(
@@ -112,7 +112,7 @@ pub(crate) async fn upload(
     let info = module.info();
     let writer = Writer::new(&gateway, &context);
     let _turn = gateway.changes.modules.lock().await;
-    writer.catch_up(Kept::Modules).await?;
+    writer.catch_up(InternalTopic::Modules).await?;
     let status = if gateway.plugins.module(&info.digest).is_some() {
         StatusCode::OK
     } else {
@@ -135,9 +135,9 @@ async fn write_module(writer: &Writer<'_>, digest: Digest, module: &Bytes) -> Re
         size_bytes: module.len() as u64,
         pieces: u32::try_from(pieces.len()).expect("a module has no more pieces than bytes"),
     };
-    writer.write(Kept::Modules, pieces).await?;
+    writer.write(InternalTopic::Modules, pieces).await?;
     let whole = (PluginsKey::Module(digest).encode(), Some(encode_value(&record)));
-    writer.write(Kept::Modules, vec![whole]).await
+    writer.write(InternalTopic::Modules, vec![whole]).await
 }
 
 /// List modules
@@ -147,8 +147,8 @@ async fn write_module(writer: &Writer<'_>, digest: Digest, module: &Bytes) -> Re
     tag = "modules",
     operation_id = "list_modules",
     responses(
-        (status = 200, description = "Every module", body = Modules),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "All modules", body = Modules),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Modules> {
@@ -158,7 +158,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Modules> {
     })
 }
 
-/// A module
+/// Describe a module
 #[utoipa::path(
     get,
     path = "/api/v1/modules/{sha256}",
@@ -167,7 +167,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Modules> {
     params(("sha256" = String, Path, description = "The SHA-256 of the module's bytes")),
     responses(
         (status = 200, description = "The module", body = Module),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn describe(
@@ -180,7 +180,7 @@ pub(crate) async fn describe(
 
 /// Delete a module
 ///
-/// Not while a processor or a topic uses it.
+/// Fails if a processor or topic uses the module.
 #[utoipa::path(
     delete,
     path = "/api/v1/modules/{sha256}",
@@ -188,10 +188,10 @@ pub(crate) async fn describe(
     operation_id = "delete_module",
     params(("sha256" = String, Path, description = "The SHA-256 of the module's bytes")),
     responses(
-        (status = 204, description = "It is deleted"),
-        (status = 409, description = "It is used, by what `detail` says", body = Document,
+        (status = 204, description = "The module was deleted"),
+        (status = 409, description = "The module is in use; `detail` lists the processors and topics", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn delete(
@@ -202,24 +202,24 @@ pub(crate) async fn delete(
     let writer = Writer::new(&gateway, &context);
     let _module_turn = gateway.changes.modules.lock().await;
     let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(Kept::Modules).await?;
-    writer.catch_up(Kept::Deployments).await?;
+    writer.catch_up(InternalTopic::Modules).await?;
+    writer.catch_up(InternalTopic::Deployments).await?;
     let info = gateway.plugins.module(&digest).ok_or_else(|| unknown(&digest))?;
     let users = gateway.plugins.users(&digest);
     if !users.is_empty() {
         let detail = format!("module {digest} is used by {}", users.join(", "));
         return Err(Problem::new(StatusCode::CONFLICT, "module_in_use", detail));
     }
-    // The record of the whole goes first: without it there is no module, however many pieces are left.
+    // Delete the completion record first. Without it, leftover chunks are not a module.
     let pieces = info.size_bytes.div_ceil(PIECE_BYTES_MAX as u64);
     let pieces = u32::try_from(pieces).unwrap_or(u32::MAX);
     let mut tombstones = vec![(PluginsKey::Module(digest).encode(), None)];
     tombstones.extend((0..pieces).map(|piece| (PluginsKey::Piece(digest, piece).encode(), None)));
-    writer.write(Kept::Modules, tombstones).await?;
+    writer.write(InternalTopic::Modules, tombstones).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 fn unknown(digest: &Digest) -> Problem {
-    let detail = format!("there is no module {digest}");
+    let detail = format!("module {digest} does not exist");
     Problem::new(StatusCode::NOT_FOUND, "unknown_module", detail)
 }

@@ -13,34 +13,34 @@ use crate::problem::{Document, Problem};
 
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// How the node is.
+/// The health of the node.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Health {
     /// `live` or `ready`.
     status: &'static str,
 }
 
-/// Whether the process runs
+/// Check liveness
 #[utoipa::path(
     get,
     path = "/health/live",
     tag = "operations",
     operation_id = "health_live",
-    responses((status = 200, description = "It runs", body = Health))
+    responses((status = 200, description = "The process is running", body = Health))
 )]
 pub(crate) async fn live() -> Json<Health> {
     Json(Health { status: "live" })
 }
 
-/// Whether the node serves
+/// Check readiness
 #[utoipa::path(
     get,
     path = "/health/ready",
     tag = "operations",
     operation_id = "health_ready",
     responses(
-        (status = 200, description = "It serves", body = Health),
-        (status = 503, description = "It does not serve yet, or no longer", body = Document,
+        (status = 200, description = "The node is ready for requests", body = Health),
+        (status = 503, description = "The node is starting or stopping", body = Document,
             content_type = "application/problem+json"),
     )
 )]
@@ -85,7 +85,7 @@ pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health
     ready(gateway).await
 }
 
-/// Metrics in Prometheus' text form
+/// Get metrics in the Prometheus text format
 #[utoipa::path(
     get,
     path = "/metrics",

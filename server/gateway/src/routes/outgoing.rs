@@ -1,7 +1,7 @@
-//! Records on their way from a request to the log, through the plugins of their topic.
+//! Applies a topic's plugins to records before they are produced.
 //!
-//! A serde encodes keys or values, then the partitioner chooses for those that name no partition: it sees what will be
-//! stored. Each step takes all records at once, and one that a plugin does not serve fails alone.
+//! Serdes encode keys and values first. The partitioner then sees the encoded records that have no explicit partition.
+//! Each step handles the whole batch, and a failed record does not affect the others.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -16,14 +16,14 @@ use crate::format::Format;
 use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem};
 
-/// A record as it is so far, or why it will not be written.
+/// A record being prepared, or its error.
 type Drafted = Result<ProduceRecord, RecordProblem>;
 
 pub(super) struct Outgoing<'a> {
     gateway: &'a Gateway,
     context: &'a CallContext,
     topic: &'a TopicName,
-    /// How keys are read from the request; JSON if a serde takes them.
+    /// The format of keys in the request. It is JSON if a serde encodes them.
     pub(super) key_format: Format,
     pub(super) value_format: Format,
     serdes: Vec<(Part, Bound)>,
@@ -60,7 +60,7 @@ impl<'a> Outgoing<'a> {
         }
     }
 
-    /// Makes of the records what is to be stored, and where.
+    /// Encodes the records and assigns their partitions.
     pub(super) async fn finish(&self, records: &mut [Drafted]) -> Result<(), Problem> {
         for (part, bound) in &self.serdes {
             self.encode(*part, bound, records).await?;
@@ -93,7 +93,7 @@ impl<'a> Outgoing<'a> {
         for (place, answer) in places.into_iter().zip(encoded) {
             match (&mut records[place], answer) {
                 (Ok(record), Ok(bytes)) => *half(record, part) = Some(bytes),
-                (record, Err(error)) => *record = Err(RecordProblem::unserved(what, &error)),
+                (record, Err(error)) => *record = Err(RecordProblem::from_plugin_error(what, &error)),
                 (Err(_), Ok(_)) => {}
             }
         }
@@ -126,7 +126,7 @@ impl<'a> Outgoing<'a> {
             match (&mut records[place], answer) {
                 (Ok(record), Ok(partition)) => record.partition = partition,
                 (record, Err(error)) => {
-                    *record = Err(RecordProblem::unserved("no partition can be chosen", &error));
+                    *record = Err(RecordProblem::from_plugin_error("cannot choose a partition", &error));
                 }
                 (Err(_), Ok(_)) => {}
             }

@@ -1,4 +1,4 @@
-//! What handlers take from a request beside its body, with problems in place of the framework's refusals.
+//! Extractors for the path, query and caller. They report errors as problem documents.
 
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::StatusCode;
@@ -9,10 +9,10 @@ use plugin::{Digest, ProcessorName};
 use serde::de::DeserializeOwned;
 
 use crate::gateway::Gateway;
-use crate::guard::Ends;
+use crate::guard::ConnectionAddresses;
 use crate::problem::Problem;
 
-/// The query, all of whose parameters are known.
+/// Query parameters. Unknown parameters are rejected.
 pub(crate) struct Parameters<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequestParts<Gateway> for Parameters<T> {
@@ -24,7 +24,7 @@ impl<T: DeserializeOwned> FromRequestParts<Gateway> for Parameters<T> {
     }
 }
 
-/// The one part of the path that is not fixed.
+/// The single path parameter.
 pub(crate) struct Named(pub(crate) String);
 
 impl FromRequestParts<Gateway> for Named {
@@ -90,11 +90,12 @@ impl FromRequestParts<Gateway> for NamedGroup {
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let Named(name) = Named::from_request_parts(parts, gateway).await?;
         let id = GroupId::new(&name);
-        id.map(NamedGroup).ok_or_else(|| Problem::invalid("a group has a name"))
+        id.map(NamedGroup)
+            .ok_or_else(|| Problem::invalid("the group name must not be empty"))
     }
 }
 
-/// On whose behalf the handler calls the cluster.
+/// The client on whose behalf the handler calls the cluster.
 pub(crate) struct Caller(pub(crate) CallContext);
 
 impl FromRequestParts<Gateway> for Caller {
@@ -102,7 +103,7 @@ impl FromRequestParts<Gateway> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, _: &Gateway) -> Result<Self, Self::Rejection> {
         let mut context = CallContext::anonymous();
-        if let Some(ends) = parts.extensions.get::<Ends>() {
+        if let Some(ends) = parts.extensions.get::<ConnectionAddresses>() {
             context.client_address = ends.remote;
         }
         Ok(Caller(context))

@@ -1,12 +1,13 @@
-//! `GET /api/v1/processors/{name}/logs`: what a processor's module has logged on this node, as one answer or as events.
+//! `GET /api/v1/processors/{name}/logs`: returns a processor's log on this node as a page or an event stream.
 //!
 //! ```text
-//!   id: 42                   what is read on from after this event
-//!   event: log               or ping (nothing came for a while), or error (with a problem; the last one)
+//!   id: 42                   the sequence to resume from
+//!   event: log               or ping (idle), or error (a problem document; ends the stream)
 //!   data: {"sequence":41,…}
 //! ```
-//! Entries are counted anew when the program starts, so one who asks from beyond the newest is taken to have come from
-//! before, and is given all there are.
+//!
+//! Sequence numbers reset when the node restarts. A position past the newest entry is assumed to predate a restart, so
+//! reading starts from the oldest entry.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -28,48 +29,49 @@ use utoipa::{IntoParams, ToSchema};
 use super::consume::{last_event_id, wants_stream};
 use super::parameters::{NamedProcessor, Parameters};
 use super::processors::unknown;
-use super::stream::{Open, event_headers, write_event};
+use super::stream::{StreamPermit, event_headers, write_event};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::server::stopped;
 
 const LIMIT_DEFAULT: usize = 200;
 const LIMIT_MAX: usize = KEPT_ENTRIES_MAX;
-/// How often it is looked for new entries.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// How long nothing may come before a ping says that the stream lives.
+/// Interval between checks for new entries.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Idle time after which a ping is sent.
 const PING_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct LogParameters {
-    /// The sequence to begin with, as `next` of an answer; without it, one answer has the newest entries and a stream all.
+    /// The first sequence number to return, usually `next` from a previous response. By default, a JSON response
+    /// returns the newest entries and an event stream returns all entries.
     #[param(minimum = 0)]
     from: Option<u64>,
-    /// How many entries to bring at most. Not for streams.
+    /// Maximum number of entries to return. Not allowed for event streams.
     #[param(minimum = 1, maximum = 2000, default = 200)]
     limit: Option<usize>,
 }
 
-/// Entries, the oldest first.
+/// Log entries, oldest first.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LogEntries {
     entries: Vec<ProcessorLogEntry>,
-    /// How many entries were never kept because too much was logged at once.
+    /// The number of entries dropped by the rate limit.
     left_out: u64,
-    /// `from` of the entries that follow.
+    /// The `from` value for the next request.
     next: u64,
 }
 
 /// An entry of a processor's log.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorLogEntry {
-    /// Counts the processor's entries on this node, those that were left out too.
+    /// The entry's sequence number for this processor on this node. Dropped entries leave gaps.
     sequence: u64,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     time: i64,
-    /// Of the task that logged it.
+    /// The partition of the task that logged the entry.
     partition: i32,
     level: LogLevel,
     message: String,
@@ -86,7 +88,7 @@ pub(crate) enum LogLevel {
     Error,
 }
 
-/// What is said beside the message.
+/// A structured field of a log entry.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LogField {
     name: String,
@@ -113,11 +115,10 @@ impl ProcessorLogEntry {
     }
 }
 
-/// What a processor's module has logged
+/// Get a processor's logs
 ///
-/// On the node that is asked, which keeps the newest entries in memory. With `accept: text/event-stream`, entries come as
-/// events named `log` for as long as the reader stays, each with an id that a reader who comes again sends as
-/// `Last-Event-ID`.
+/// Returns entries from this node, which keeps the newest ones in memory. With `accept: text/event-stream`, entries are
+/// streamed as `log` events until the client disconnects. To resume, send the last event id as `Last-Event-ID`.
 #[utoipa::path(
     get,
     path = "/api/v1/processors/{name}/logs",
@@ -126,14 +127,14 @@ impl ProcessorLogEntry {
     params(
         ("name" = String, Path, description = "The processor's name"),
         LogParameters,
-        ("last-event-id" = Option<String>, Header, description = "The id of the last event that was seen; for streams"),
+        ("last-event-id" = Option<String>, Header, description = "The id of the last event received, to resume an event stream"),
     ),
     responses(
         (status = 200, description = "Entries", content(
             (LogEntries = "application/json"),
             (String = "text/event-stream"),
         )),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn logs(
@@ -145,7 +146,7 @@ pub(crate) async fn logs(
     let logs = gateway.plugins.logs(&name).ok_or_else(|| unknown(&name))?;
     if wants_stream(&headers) {
         if wanted.limit.is_some() {
-            return Err(Problem::invalid("`limit` does not go with a stream"));
+            return Err(Problem::invalid("`limit` cannot be used with an event stream"));
         }
         let next = match last_event_id(&headers) {
             Some(id) => last_event(id.to_str().ok())?,
@@ -155,7 +156,7 @@ pub(crate) async fn logs(
     }
     let limit = wanted.limit.unwrap_or(LIMIT_DEFAULT);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid(format!("`limit` is from 1 to {LIMIT_MAX}")));
+        return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
     }
     let entries = match wanted.from {
         None => logs.entries(0, limit),
@@ -176,7 +177,7 @@ pub(crate) async fn logs(
     Ok(Json(answer).into_response())
 }
 
-/// Where `from` is now: at the beginning if it lies past the newest entry.
+/// Returns `from`, or 0 if it is past the newest entry.
 fn beginning(logs: &Logs, from: u64) -> u64 {
     let newest = logs.entries(0, 1).pop();
     let end = newest.map_or(0, |newest| newest.sequence + 1);
@@ -185,12 +186,12 @@ fn beginning(logs: &Logs, from: u64) -> u64 {
 
 fn last_event(id: Option<&str>) -> Result<u64, Problem> {
     id.and_then(|id| id.parse().ok())
-        .ok_or_else(|| Problem::invalid("`Last-Event-ID` is not the id of an event of this stream"))
+        .ok_or_else(|| Problem::invalid("`Last-Event-ID` is not a valid event id for this stream"))
 }
 
 fn open(gateway: Gateway, name: ProcessorName, next: u64) -> Result<Response, Problem> {
     let stream = Stream {
-        _open: Open::new(gateway.clone())?,
+        _open: StreamPermit::new(gateway.clone())?,
         stop: gateway.stop.clone(),
         gateway,
         name,
@@ -206,7 +207,7 @@ fn open(gateway: Gateway, name: ProcessorName, next: u64) -> Result<Response, Pr
 }
 
 struct Stream {
-    _open: Open,
+    _open: StreamPermit,
     stop: watch::Receiver<bool>,
     gateway: Gateway,
     name: ProcessorName,
@@ -216,7 +217,7 @@ struct Stream {
 }
 
 impl Stream {
-    /// Some whole events; `None` when the stream is over.
+    /// Returns one or more complete events, or `None` at the end of the stream.
     async fn next_piece(&mut self) -> Option<Bytes> {
         if self.is_over {
             return None;
@@ -245,7 +246,7 @@ impl Stream {
             tokio::select! {
                 biased;
                 () = stopped(&mut self.stop) => return None,
-                () = sleep(LOOK_EVERY) => {}
+                () = sleep(POLL_INTERVAL) => {}
             }
         }
         self.next_ping = Instant::now() + PING_AFTER;

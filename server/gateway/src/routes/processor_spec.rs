@@ -1,4 +1,4 @@
-//! What a processor is asked to be, read field by field.
+//! Parses and validates the body of a deploy request.
 
 use plugin::Digest;
 use plugin::deployment::{Deployment, EmitSpec, From, WindowKind, WindowSpec};
@@ -12,31 +12,31 @@ use crate::problem::Problem;
 /// By default, an event time may be ahead of the wall clock by the grace period plus this.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// A processor to be deployed.
+/// The specification of a processor.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ProcessorSpec<'a> {
-    /// The SHA-256 of a module that aggregates windows.
+    /// The SHA-256 of a window aggregator module.
     #[serde(borrow, default)]
     #[schema(value_type = String, required)]
     module: Option<&'a RawValue>,
-    /// The topic that is read.
+    /// The input topic.
     #[serde(borrow, default)]
     #[schema(value_type = String, required)]
     input: Option<&'a RawValue>,
-    /// Where a new processor begins to read: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+    /// Start position of a new processor: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
     /// or an RFC 3339 time.
     #[serde(borrow, default)]
     #[schema(value_type = String, required, pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<&'a RawValue>,
-    /// The topic of the results; created with as many partitions as the input, unless it is there.
+    /// The output topic. If missing, it is created with as many partitions as the input topic.
     #[serde(borrow, default)]
     #[schema(value_type = String, required)]
     output: Option<&'a RawValue>,
     #[serde(borrow, default)]
     #[schema(value_type = ProcessorWindow, required)]
     window: Option<&'a RawValue>,
-    /// `update`: a result after each row; `final`: one when the window has closed.
+    /// `update` emits a result after each row. `final` emits one result when the window closes.
     #[serde(borrow, default)]
     #[schema(value_type = Emit, required)]
     emit: Option<&'a RawValue>,
@@ -46,7 +46,7 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default, deserialize_with = "keep_null")]
     #[schema(value_type = Option<i64>, minimum = 0)]
     max_future_ms: Option<&'a RawValue>,
-    /// What the module is set to, by the names of its parameters.
+    /// Values for the module's parameters, by name.
     #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<&'a RawValue>,
@@ -65,23 +65,23 @@ struct WindowFields<'a> {
     grace_ms: Option<&'a RawValue>,
 }
 
-/// How event time is cut into windows.
+/// The definition of event-time windows.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorWindow {
     #[serde(rename = "type")]
     kind: WindowType,
     #[schema(minimum = 1)]
     size_ms: i64,
-    /// How far apart the starts of windows are; for hopping windows.
+    /// The interval between window starts. Required for hopping windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     advance_ms: Option<i64>,
-    /// How long after its end a window still takes rows.
+    /// The grace period: how long a window accepts rows after its end.
     #[schema(minimum = 0)]
     grace_ms: i64,
 }
 
-/// `tumbling`: end to end; `hopping`: overlapping.
+/// `tumbling` windows are adjacent. `hopping` windows can overlap.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum WindowType {
@@ -89,7 +89,7 @@ pub(crate) enum WindowType {
     Hopping,
 }
 
-/// When windows give results.
+/// Controls when windows emit results.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Emit {
@@ -98,7 +98,7 @@ pub(crate) enum Emit {
 }
 
 impl ProcessorSpec<'_> {
-    /// The deployment, as a first version that runs.
+    /// Builds the deployment as version 1, not paused.
     pub(super) fn read(&self) -> Result<Deployment, Problem> {
         let module: String = required("module", self.module)?;
         let module: Digest = parsed("module", module.parse())?;
@@ -110,9 +110,9 @@ impl ProcessorSpec<'_> {
         let from: String = required("from", self.from)?;
         let from: From = parsed("from", from.parse())?;
         let output = topic("output", self.output)?;
-        // Serde would take the members of a list in their order.
+        // Serde would accept an array and assign the fields by position.
         if self.window.is_some_and(|window| window.get().starts_with('[')) {
-            return Err(Problem::field("window", "it is an object"));
+            return Err(Problem::field("window", "must be an object"));
         }
         let window: WindowFields<'_> = required("window", self.window)?;
         let window = window.read()?;
@@ -131,11 +131,11 @@ impl ProcessorSpec<'_> {
         if deployment.output.as_str().starts_with("__") {
             return Err(Problem::field(
                 "output",
-                "topics that begin with __ are the cluster's own",
+                "topic names that start with __ are reserved for internal topics",
             ));
         }
         if deployment.output == deployment.input {
-            return Err(Problem::field("output", "it is the input, too"));
+            return Err(Problem::field("output", "must differ from the input topic"));
         }
         Ok(deployment)
     }
@@ -166,7 +166,7 @@ fn emit(written: Option<&RawValue>) -> Result<EmitSpec, Problem> {
     match text.as_str() {
         "update" => Ok(EmitSpec::Update),
         "final" => Ok(EmitSpec::Final),
-        _ => Err(Problem::field("emit", "it is update or final")),
+        _ => Err(Problem::field("emit", "must be update or final")),
     }
 }
 
@@ -176,32 +176,35 @@ impl WindowFields<'_> {
         let kind = match kind.as_str() {
             "tumbling" => WindowKind::Tumbling,
             "hopping" => WindowKind::Hopping,
-            _ => return Err(Problem::field("window.type", "it is tumbling or hopping")),
+            _ => return Err(Problem::field("window.type", "must be tumbling or hopping")),
         };
         let size_ms: i64 = required("window.size_ms", self.size_ms)?;
         if size_ms < 1 {
-            return Err(Problem::field("window.size_ms", "it is 1 at least"));
+            return Err(Problem::field("window.size_ms", "must be at least 1"));
         }
         let advance_ms: Option<i64> = optional("window.advance_ms", self.advance_ms)?;
         let advance_ms = match (kind, advance_ms) {
             (WindowKind::Tumbling, Some(advance)) if advance != size_ms => {
                 return Err(Problem::field(
                     "window.advance_ms",
-                    "tumbling windows advance by their size",
+                    "must be omitted or equal to the window size for tumbling windows",
                 ));
             }
             (WindowKind::Tumbling, _) => None,
             (WindowKind::Hopping, None) => {
-                return Err(Problem::field("window.advance_ms", "hopping windows need it"));
+                return Err(Problem::field("window.advance_ms", "required for hopping windows"));
             }
             (WindowKind::Hopping, Some(advance)) if !(1..=size_ms).contains(&advance) => {
-                return Err(Problem::field("window.advance_ms", "it is from 1 to the window's size"));
+                return Err(Problem::field(
+                    "window.advance_ms",
+                    "must be between 1 and the window size",
+                ));
             }
             (WindowKind::Hopping, advance) => advance,
         };
         let grace_ms: i64 = required("window.grace_ms", self.grace_ms)?;
         if grace_ms < 0 {
-            return Err(Problem::field("window.grace_ms", "it is 0 at least"));
+            return Err(Problem::field("window.grace_ms", "must not be negative"));
         }
         Ok(WindowSpec {
             kind,

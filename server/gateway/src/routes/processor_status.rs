@@ -1,4 +1,4 @@
-//! `GET /api/v1/processors/{name}/status`: what the tasks of a processor are doing on this node.
+//! `GET /api/v1/processors/{name}/status`: the status of a processor's tasks on this node.
 
 use axum::Json;
 use axum::extract::State;
@@ -12,7 +12,7 @@ use super::processors::unknown;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
-/// How a processor is doing on this node.
+/// The status of a processor on this node.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorStatus {
     state: ProcessorState,
@@ -23,7 +23,7 @@ pub(crate) struct ProcessorStatus {
     /// The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none.
     #[schema(required)]
     last_rejection: Option<String>,
-    /// By partition of the input.
+    /// The tasks, sorted by input partition.
     tasks: Vec<ProcessorTask>,
 }
 
@@ -52,27 +52,27 @@ impl ProcessorState {
     }
 }
 
-/// A partition of a processor.
+/// A task, which processes one input partition.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorTask {
     partition: i32,
-    /// Where it runs.
+    /// The id of the broker that runs the task.
     broker: i32,
-    /// The next offset of the input to read; null before the state is restored.
+    /// The next input offset to read. Null until the state is restored.
     #[schema(required)]
     position: Option<i64>,
-    /// The end of the input as the task last saw it.
+    /// The last known end offset of the input partition.
     #[schema(required)]
     end_offset: Option<i64>,
-    /// How far the position is behind the end.
+    /// The end offset minus the position.
     #[schema(required)]
     lag: Option<i64>,
-    /// The greatest event time seen, in milliseconds since 1970; null before the first row.
+    /// The highest event time seen, in milliseconds since the Unix epoch. Null before the first row.
     #[schema(required)]
     stream_time: Option<i64>,
-    /// How often a window refused a row because it had closed.
+    /// Late rows, counted once for each closed window that a row missed.
     late: u64,
-    /// Rows and results that went to the dead letters.
+    /// Rows and results sent to the dead-letter topic.
     rejected: u64,
     /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
     future_rows: u64,
@@ -80,16 +80,16 @@ pub(crate) struct ProcessorTask {
     #[schema(required)]
     last_rejection: Option<String>,
     state: TaskState,
-    /// Why it backs off, or has stopped.
+    /// The reason the task is backing off or has stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
-    /// Rows behind the position.
+    /// Input rows processed.
     processed: u64,
     /// Rows without a key.
     null_keys: u64,
     /// Calls into the module since the task started.
     guest_calls: u64,
-    /// Calls that broke off since the task started.
+    /// Module calls that trapped since the task started.
     traps: u64,
 }
 
@@ -166,14 +166,14 @@ pub(super) fn last_rejection(tasks: &[TaskStatus]) -> Option<String> {
     rejecting.chain(tasks).find_map(|task| task.last_rejection.clone())
 }
 
-/// How many offsets of the input lie before the task; never below zero, for the end may be an old one.
+/// The task's lag in offsets, clamped to zero because the end offset may be stale.
 pub(crate) fn lag(task: &TaskStatus) -> Option<i64> {
     Some(task.end_offset?.since(task.position?).max(0))
 }
 
-/// What the tasks of a processor are doing
+/// Get a processor's status
 ///
-/// Those of the node that is asked.
+/// Lists only the tasks that run on this node.
 #[utoipa::path(
     get,
     path = "/api/v1/processors/{name}/status",
@@ -181,8 +181,8 @@ pub(crate) fn lag(task: &TaskStatus) -> Option<i64> {
     operation_id = "processor_status",
     params(("name" = String, Path, description = "The processor's name")),
     responses(
-        (status = 200, description = "What they are doing now", body = ProcessorStatus),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "The current status", body = ProcessorStatus),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn status(

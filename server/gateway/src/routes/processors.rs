@@ -1,7 +1,7 @@
-//! Windowed processors: deploy, list, look at, pause, resume, delete.
+//! Routes to deploy, list, describe, pause, resume and delete processors.
 //!
-//! A deployment is a record; what runs follows the records. What is asked for again as it is stays as it is, so a request
-//! whose answer was lost can be sent again.
+//! Each deployment is a record, and nodes start and stop tasks to match. Deploying is idempotent, so a request whose
+//! response was lost can be retried.
 
 use std::collections::BTreeMap;
 
@@ -17,19 +17,19 @@ use super::parameters::{Caller, NamedProcessor, Parameters};
 use super::processor_spec::{Emit, ProcessorSpec, ProcessorWindow};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
-use crate::deployments::{Kept, Writer, blocking, delete_changelog, prepare_topics};
+use crate::deployments::{InternalTopic, Writer, blocking, delete_changelog, prepare_topics};
 use crate::fields::{check_parameters, shown_config};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
-/// How many processors there may be.
+/// Maximum number of processors.
 const PROCESSORS_MAX: usize = 1000;
 
 /// A deployed processor.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Processor {
     name: String,
-    /// Counts what was deployed under the name, from 1.
+    /// The deployment version. It starts at 1 and increases with each changed deployment.
     #[schema(minimum = 1)]
     version: u64,
     state: ProcessorState,
@@ -48,15 +48,15 @@ pub(crate) struct Processor {
     /// How far a row's event time may be ahead of the node's clock; null for no limit.
     #[schema(required)]
     max_future_ms: Option<i64>,
-    /// Without what the module calls secret.
+    /// The configuration, without secret parameters.
     config: BTreeMap<String, String>,
-    /// Where rows go that the processor refuses or breaks at.
+    /// The topic for rows that the processor rejects or traps on.
     dead_letter_topic: String,
-    /// Where its state is kept.
+    /// The topic that stores the processor's state.
     changelog_topic: String,
 }
 
-/// All processors, by name.
+/// All processors, sorted by name.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Processors {
     processors: Vec<Processor>,
@@ -66,12 +66,12 @@ pub(crate) struct Processors {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct DeleteParameters {
-    /// Leave the topic of its state as it is.
+    /// Keep the changelog topic.
     #[serde(default)]
     keep_state: bool,
 }
 
-/// Nothing that would have to be said.
+/// An empty JSON object.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Nothing {}
@@ -107,9 +107,8 @@ impl Processor {
 
 /// Deploy a processor
 ///
-/// Its topics are created where they are lacking: the output and the dead letters with as many partitions as the input,
-/// and the changelog. What is deployed already as it is asked for stays as it is, with its version; a change has the next
-/// version, and a processor that is paused stays so.
+/// Missing output, dead-letter and changelog topics are created with as many partitions as the input topic. An
+/// unchanged specification keeps its version. A changed one gets the next version. A paused processor stays paused.
 #[utoipa::path(
     put,
     path = "/api/v1/processors/{name}",
@@ -118,12 +117,12 @@ impl Processor {
     params(("name" = String, Path, description = "The processor's name")),
     request_body = ProcessorSpec<'_>,
     responses(
-        (status = 200, description = "It is changed, or is as it was asked for", body = Processor),
-        (status = 201, description = "It is deployed", body = Processor),
-        (status = 409, description = "Its state does not fit", body = Document, content_type = "application/problem+json"),
-        (status = 422, description = "It cannot be; `field` says where", body = Document,
+        (status = 200, description = "The processor was updated or is unchanged", body = Processor),
+        (status = 201, description = "The processor was created", body = Processor),
+        (status = 409, description = "The deployment conflicts with existing state", body = Document, content_type = "application/problem+json"),
+        (status = 422, description = "The specification is invalid; see `field`", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn deploy(
@@ -137,8 +136,8 @@ pub(crate) async fn deploy(
     check_topics(&name, &wanted)?;
     let writer = Writer::new(&gateway, &context);
     let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(Kept::Modules).await?;
-    writer.catch_up(Kept::Deployments).await?;
+    writer.catch_up(InternalTopic::Modules).await?;
+    writer.catch_up(InternalTopic::Deployments).await?;
     let current = gateway.plugins.processor(&name);
     // A client that does not know the field must be able to repeat its request without changing the processor.
     if let Some(current) = &current
@@ -151,7 +150,7 @@ pub(crate) async fn deploy(
         None => (StatusCode::CREATED, wanted),
     };
     if current.is_none() && gateway.plugins.processors().len() >= PROCESSORS_MAX {
-        let detail = format!("there are {PROCESSORS_MAX} processors, as many as may be");
+        let detail = format!("the limit of {PROCESSORS_MAX} processors is reached; delete one first");
         return Err(Problem::new(StatusCode::CONFLICT, "too_many_processors", detail));
     }
     let is_first = current.is_none();
@@ -166,7 +165,7 @@ pub(crate) async fn deploy(
     Ok((status, Json(Processor::show(&gateway, &name, &deployment))))
 }
 
-/// What is wanted, as what follows what is there; the same as that if nothing is changed.
+/// The successor of `current`. The version increases only if something changed.
 fn after(wanted: Deployment, current: &Deployment) -> Deployment {
     let mut next = Deployment {
         version: current.version,
@@ -179,12 +178,12 @@ fn after(wanted: Deployment, current: &Deployment) -> Deployment {
     next
 }
 
-/// A processor's topics are four, not fewer.
+/// Checks that neither input nor output is the processor's dead-letter or changelog topic.
 fn check_topics(name: &ProcessorName, wanted: &Deployment) -> Result<(), Problem> {
     for own in [name.dead_letter_topic(), name.changelog_topic()] {
         for (field, topic) in [("input", &wanted.input), ("output", &wanted.output)] {
             if *topic == own {
-                let reason = format!("{own} is what the processor {name} keeps for itself");
+                let reason = format!("topic {own} is reserved for internal use by processor {name}");
                 return Err(Problem::field(field, reason));
             }
         }
@@ -194,12 +193,12 @@ fn check_topics(name: &ProcessorName, wanted: &Deployment) -> Result<(), Problem
 
 async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Result<(), Problem> {
     let module = gateway.plugins.module(&deployment.module).ok_or_else(|| {
-        let detail = format!("`module`: there is no module {}", deployment.module);
+        let detail = format!("`module`: module {} does not exist", deployment.module);
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_module", detail).of_field("module")
     })?;
     if !module.world.aggregates() {
         let detail = format!(
-            "`module`: a module that aggregates windows is needed, this is a {}",
+            "`module`: expected a window aggregator, but the module is a {}",
             module.world
         );
         return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "wrong_world", detail).of_field("module"));
@@ -216,8 +215,8 @@ async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment)
     tag = "processors",
     operation_id = "list_processors",
     responses(
-        (status = 200, description = "Every processor", body = Processors),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "All processors", body = Processors),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Processors> {
@@ -230,7 +229,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Processors> {
     })
 }
 
-/// A processor
+/// Describe a processor
 #[utoipa::path(
     get,
     path = "/api/v1/processors/{name}",
@@ -239,7 +238,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Processors> {
     params(("name" = String, Path, description = "The processor's name")),
     responses(
         (status = 200, description = "The processor", body = Processor),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn describe(
@@ -252,7 +251,7 @@ pub(crate) async fn describe(
 
 /// Delete a processor
 ///
-/// The topic of its state goes with it; its results and dead letters stay.
+/// Also deletes its changelog topic unless `keep_state` is set. The output and dead-letter topics are kept.
 #[utoipa::path(
     delete,
     path = "/api/v1/processors/{name}",
@@ -260,8 +259,8 @@ pub(crate) async fn describe(
     operation_id = "delete_processor",
     params(("name" = String, Path, description = "The processor's name"), DeleteParameters),
     responses(
-        (status = 204, description = "It is deleted"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 204, description = "The processor was deleted"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn delete(
@@ -272,7 +271,7 @@ pub(crate) async fn delete(
 ) -> Result<StatusCode, Problem> {
     let writer = Writer::new(&gateway, &context);
     let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(Kept::Deployments).await?;
+    writer.catch_up(InternalTopic::Deployments).await?;
     find(&gateway, &name)?;
     writer.write_processor(&name, None).await?;
     if !how.keep_state {
@@ -283,17 +282,17 @@ pub(crate) async fn delete(
 
 /// Pause a processor
 ///
-/// It keeps its state and its place in the input.
+/// State and position are kept.
 #[utoipa::path(
     post,
     path = "/api/v1/processors/{name}/pause",
     tag = "processors",
     operation_id = "pause_processor",
     params(("name" = String, Path, description = "The processor's name")),
-    request_body(content = Option<serde_json::Value>, description = "Nothing, or `{}`"),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses(
-        (status = 200, description = "It is paused", body = Processor),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "The processor is paused", body = Processor),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn pause(
@@ -307,17 +306,17 @@ pub(crate) async fn pause(
 
 /// Resume a processor
 ///
-/// Also one whose tasks have stopped: they begin again.
+/// Also restarts tasks that have stopped.
 #[utoipa::path(
     post,
     path = "/api/v1/processors/{name}/resume",
     tag = "processors",
     operation_id = "resume_processor",
     params(("name" = String, Path, description = "The processor's name")),
-    request_body(content = Option<serde_json::Value>, description = "Nothing, or `{}`"),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses(
-        (status = 200, description = "It is meant to run", body = Processor),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "The processor was resumed", body = Processor),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn resume(
@@ -340,13 +339,13 @@ async fn set_paused(
     }
     let gateway = writer.gateway;
     let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(Kept::Deployments).await?;
+    writer.catch_up(InternalTopic::Deployments).await?;
     let current = find(gateway, name)?.deployment;
     let deployment = Deployment {
         paused,
         ..(*current).clone()
     };
-    // A stopped task begins again with the record that says so, also if the processor was meant to run all the time.
+    // Resume always writes a record, even if the processor is not paused, because that restarts stopped tasks.
     if !paused || !current.paused {
         writer.write_processor(name, Some(&deployment)).await?;
     }
@@ -358,6 +357,6 @@ pub(super) fn find(gateway: &Gateway, name: &ProcessorName) -> Result<Deployed, 
 }
 
 pub(super) fn unknown(name: &ProcessorName) -> Problem {
-    let detail = format!("there is no processor {name}");
+    let detail = format!("processor {name} does not exist");
     Problem::new(StatusCode::NOT_FOUND, "unknown_processor", detail)
 }

@@ -1,6 +1,6 @@
-//! Writing to a topic, and cutting records off its beginning.
+//! Routes to produce and delete records.
 //!
-//! A JSON value goes to the log as the bytes that the request had: it is sliced out of the body, not rendered.
+//! A JSON value is sliced from the request body and stored verbatim.
 
 use axum::Json;
 use axum::extract::State;
@@ -21,23 +21,23 @@ use crate::format::Format;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem, RecordProblem};
 
-/// How many records one request may bring.
+/// Maximum records per request.
 const RECORDS_MAX: usize = 20_000;
-/// How many headers a record may have.
+/// Maximum headers per record.
 const HEADERS_MAX: usize = 1000;
-/// How many headers all records of a request may have.
+/// Maximum record headers per request.
 const REQUEST_HEADERS_MAX: usize = 100_000;
-/// How many partitions one request may truncate.
+/// Maximum partitions per delete request.
 const PARTITIONS_MAX: usize = 10_000;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ProduceParameters {
-    /// How keys are written; `text` if nothing is said. A key serde of the topic encodes what is `json`, and what has no
-    /// format, which then is JSON, too.
+    /// The format of keys in the request. The default is `text`, or `json` if the topic has a key serde. The serde
+    /// encodes only `json` keys.
     pub(super) key_format: Option<Format>,
-    /// How values are written; `json` if nothing is said, which a value serde of the topic encodes.
+    /// The format of values in the request (default `json`). If the topic has a value serde, it encodes `json` values.
     pub(super) value_format: Option<Format>,
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct ProduceParameters {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Produce<'a> {
-    // Each is read by itself, so that what they become in memory is bounded.
+    // Records are parsed one at a time to bound memory use.
     #[serde(borrow, deserialize_with = "at_most::<_, _, RECORDS_MAX>")]
     #[schema(value_type = Vec<NewRecord<'_>>, max_items = 20_000)]
     records: Vec<&'a RawValue>,
@@ -55,19 +55,19 @@ pub(crate) struct Produce<'a> {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewRecord<'a> {
-    /// In the key format. Records with the same key go to the same partition.
+    /// The key in `key_format`. Records with the same key go to the same partition.
     #[serde(borrow, default)]
     #[schema(value_type = Option<serde_json::Value>)]
     key: Option<&'a RawValue>,
-    /// In the value format. A JSON value is stored as its text exactly as it was sent; null is a tombstone.
+    /// The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone.
     #[serde(borrow)]
     #[schema(value_type = serde_json::Value)]
     value: &'a RawValue,
     #[serde(default, deserialize_with = "at_most::<_, _, HEADERS_MAX>")]
     #[schema(max_items = 1000)]
     headers: Vec<Header>,
-    /// Without it, chosen by the topic's partitioner, else by the key as Kafka's Java client does, or spread where there is
-    /// no key.
+    /// The target partition. If omitted, the topic's partitioner plugin chooses. Without one, keys are hashed as in
+    /// Kafka's Java client, and records without a key are spread across partitions.
     #[schema(minimum = 0)]
     partition: Option<i32>,
     #[serde(default, deserialize_with = "time_field::deserialize")]
@@ -80,21 +80,21 @@ pub(crate) struct NewRecord<'a> {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Header {
     pub(crate) name: String,
-    /// As text; null if it has no value, or `value_base64` is there in its place.
+    /// The value as text. Null if the header has no value or uses `value_base64`.
     #[serde(default)]
     pub(crate) value: Option<String>,
-    /// The value's bytes, where they are not UTF-8.
+    /// The value in base64, for bytes that are not UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) value_base64: Option<String>,
 }
 
-/// What became of each record, in their order.
+/// The result for each record, in request order.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Produced {
     offsets: Vec<ProducedRecord>,
 }
 
-/// Where a record is, or why it is not.
+/// The partition and offset of a written record, or its error.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProducedRecord {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -103,12 +103,12 @@ pub(crate) struct ProducedRecord {
     offset: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     timestamp: Option<i64>,
-    /// Only there if the record failed.
+    /// Present only if the record failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<RecordProblem>,
 }
 
-/// Which records to delete.
+/// The records to delete.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Truncate {
@@ -123,18 +123,18 @@ pub(crate) struct Truncate {
 pub(crate) struct TruncatePartition {
     #[schema(minimum = 0)]
     partition: i32,
-    /// The first offset that stays; without it, all records there are go.
+    /// Delete records before this offset. If omitted, all records are deleted.
     #[schema(minimum = 0)]
     before: Option<i64>,
 }
 
-/// Where the partitions begin now.
+/// The new log start offsets.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Truncated {
     partitions: Vec<TruncatedPartition>,
 }
 
-/// Where a partition begins now.
+/// The new log start offset of a partition.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TruncatedPartition {
     partition: i32,
@@ -143,7 +143,7 @@ pub(crate) struct TruncatedPartition {
 
 /// Write records
 ///
-/// The answer comes when every in-sync replica has them.
+/// Responds once all in-sync replicas have the records.
 #[utoipa::path(
     post,
     path = "/api/v1/topics/{topic}/records",
@@ -152,9 +152,9 @@ pub(crate) struct TruncatedPartition {
     params(("topic" = String, Path, description = "The topic's name"), ProduceParameters),
     request_body = Produce<'_>,
     responses(
-        (status = 200, description = "All records are written", body = Produced),
-        (status = 207, description = "Some records are written, the others have an `error`", body = Produced),
-        (status = "default", description = "No record is written, or not known to be", body = Document,
+        (status = 200, description = "All records were written", body = Produced),
+        (status = 207, description = "Some records were written; the others have an `error`", body = Produced),
+        (status = "default", description = "No record was acknowledged", body = Document,
             content_type = "application/problem+json"),
     )
 )]
@@ -190,7 +190,7 @@ pub(crate) async fn produce(
     answer(outcomes.collect())
 }
 
-/// The records of a body, or what is wrong with each.
+/// Parses the records in a body. Each invalid record has its own error.
 fn read_records(
     body: &RecordsBody,
     key_format: Format,
@@ -198,16 +198,16 @@ fn read_records(
 ) -> Result<Vec<Result<ProduceRecord, RecordProblem>>, Problem> {
     let wanted: Produce<'_> = body.parse()?;
     if wanted.records.is_empty() {
-        return Err(Problem::invalid("`records` has at least one record"));
+        return Err(Problem::invalid("`records` must contain at least one record"));
     }
     let mut read = Vec::with_capacity(wanted.records.len());
     let mut headers = 0;
     for (index, text) in wanted.records.into_iter().enumerate() {
         let record: NewRecord<'_> = serde_json::from_str(text.get())
-            .map_err(|error| Problem::invalid(format!("record {index} cannot be read: {error}")))?;
+            .map_err(|error| Problem::invalid(format!("cannot parse record {index}: {error}")))?;
         headers += record.headers.len();
         if headers > REQUEST_HEADERS_MAX {
-            let detail = format!("the records of a request have {REQUEST_HEADERS_MAX} headers at most in all");
+            let detail = format!("the request exceeds the limit of {REQUEST_HEADERS_MAX} record headers");
             return Err(Problem::invalid(detail));
         }
         let record = record.read(&body.bytes, key_format, value_format);
@@ -217,7 +217,7 @@ fn read_records(
 }
 
 fn settled(outcome: Option<Outcome>) -> Result<client::Acknowledged, RecordProblem> {
-    let outcome = outcome.expect("the producer tells the fate of every record");
+    let outcome = outcome.expect("the producer returns an outcome for every record");
     outcome.map_err(RecordProblem::from)
 }
 
@@ -252,7 +252,7 @@ fn answer(outcomes: Vec<Result<client::Acknowledged, RecordProblem>>) -> Result<
 }
 
 impl NewRecord<'_> {
-    /// The record as the producer takes it, or what is wrong with it.
+    /// Validates the record and converts it for the producer.
     fn read(self, body: &Bytes, key_format: Format, value_format: Format) -> Result<ProduceRecord, String> {
         let key = match self.key {
             Some(key) => key_format
@@ -264,7 +264,7 @@ impl NewRecord<'_> {
             .bytes(self.value, body)
             .map_err(|error| format!("the value {error}"))?;
         let partition = match self.partition {
-            Some(index) => Some(PartitionIndex::from_wire(index).ok_or("`partition` is from 0 on")?),
+            Some(index) => Some(PartitionIndex::from_wire(index).ok_or("`partition` must not be negative")?),
             None => None,
         };
         let timestamp = match self.timestamp {
@@ -285,7 +285,7 @@ impl NewRecord<'_> {
 impl Header {
     fn read(self) -> Result<RecordHeader, String> {
         let value = match (self.value, self.value_base64) {
-            (Some(_), Some(_)) => return Err(format!("header {} has two values", self.name)),
+            (Some(_), Some(_)) => return Err(format!("header {} has both `value` and `value_base64`", self.name)),
             (Some(text), None) => Some(Bytes::from(text)),
             (None, Some(base64)) => {
                 let raw = serde_json::value::to_raw_value(&base64).map_err(|error| error.to_string())?;
@@ -323,7 +323,7 @@ impl Header {
     }
 }
 
-/// Delete the first records of partitions
+/// Delete records from the start of partitions
 #[utoipa::path(
     delete,
     path = "/api/v1/topics/{topic}/records",
@@ -332,8 +332,8 @@ impl Header {
     params(("topic" = String, Path, description = "The topic's name")),
     request_body = Truncate,
     responses(
-        (status = 200, description = "The records are deleted", body = Truncated),
-        (status = "default", description = "What went wrong; partitions that come earlier in the request may be done",
+        (status = 200, description = "The records were deleted", body = Truncated),
+        (status = "default", description = "The request failed; records may already be deleted from earlier partitions in the request",
             body = Document, content_type = "application/problem+json"),
     )
 )]
@@ -353,7 +353,7 @@ pub(crate) async fn truncate(
             .transpose();
         match (partition, before) {
             (Some(partition), Ok(before)) => checked.push((partition, before)),
-            _ => return Err(Problem::invalid("`partition` and `before` are from 0 on")),
+            _ => return Err(Problem::invalid("`partition` and `before` must not be negative")),
         }
     }
     let mut partitions = Vec::new();

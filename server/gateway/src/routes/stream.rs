@@ -1,12 +1,13 @@
-//! Records as server-sent events.
+//! Streams records as server-sent events.
 //!
 //! ```text
-//!   id: *5,7                 where every partition is read on after this event
-//!   event: record            or ping (with the ends of the partitions), or error (with a problem; the last one)
+//!   id: *5,7                 the next offset of each partition
+//!   event: record            or ping (with end offsets), or error (a problem document; ends the stream)
 //!   data: {"partition":0,…}
 //! ```
-//! A reader that takes nothing stops the reading: events are made when the connection has room for them, and the tail
-//! behind them holds a bounded number of bytes.
+//!
+//! A slow client applies backpressure. Events are built only when the connection can send them, and the fetch buffer is
+//! bounded.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -32,19 +33,19 @@ use crate::problem::Problem;
 use crate::read::{Cursor, Reader, size_bytes};
 use crate::server::stopped;
 
-/// How long nothing may come before a ping says that the stream lives.
+/// Idle time after which a ping is sent.
 const PING_AFTER: Duration = Duration::from_secs(15);
-/// How much of a chunk is written at a time, as it is stored.
+/// Stored bytes rendered per write.
 const PIECE_BYTES: usize = 64 * 1024;
-/// What an event has beside the record's own bytes, about.
+/// Approximate overhead per event.
 const RECORD_BYTES_MIN: usize = 128;
-/// How long the leader holds a poll.
+/// Maximum time the leader holds a long-poll fetch.
 const POLL_WAIT: Duration = Duration::from_secs(5);
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// A stream of what is in the topic from `start` on, and of what comes.
+/// Streams existing and new records from `start`.
 pub(super) async fn open(reader: &Reader<'_>, start: Cursor, formats: Formats) -> Result<Response, Problem> {
-    let open = Open::new(reader.gateway.clone())?;
+    let open = StreamPermit::new(reader.gateway.clone())?;
     let tail = reader.long_tail(&start, POLL_WAIT).await?;
     let stream = Stream {
         open,
@@ -65,7 +66,7 @@ pub(super) async fn open(reader: &Reader<'_>, start: Cursor, formats: Formats) -
     Ok(event_headers(Body::from_stream(pieces).into_response()))
 }
 
-/// Says that the answer is a stream of events, and that nobody on its way is to hold it back.
+/// Marks the response as an event stream and turns off proxy buffering.
 pub(super) fn event_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
@@ -74,40 +75,40 @@ pub(super) fn event_headers(mut response: Response) -> Response {
     response
 }
 
-/// The stream's place among those that may be open; counted while it is.
-pub(super) struct Open {
+/// A permit for one event stream, counted in the metrics while it is held.
+pub(super) struct StreamPermit {
     gateway: Gateway,
     _place: OwnedSemaphorePermit,
 }
 
-impl Open {
+impl StreamPermit {
     pub(super) fn new(gateway: Gateway) -> Result<Self, Problem> {
         let place = gateway.streams.clone().try_acquire_owned().map_err(|_| {
-            let detail = "as many event streams are open as may be";
+            let detail = "too many event streams are open; retry later";
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail).retryable()
         })?;
         gateway.metrics.stream_opened();
-        Ok(Open { gateway, _place: place })
+        Ok(StreamPermit { gateway, _place: place })
     }
 }
 
-impl Drop for Open {
+impl Drop for StreamPermit {
     fn drop(&mut self) {
         self.gateway.metrics.stream_closed();
     }
 }
 
 struct Stream {
-    open: Open,
+    open: StreamPermit,
     stop: watch::Receiver<bool>,
     topic: TopicName,
     tail: Tail,
     formats: Formats,
-    /// The end of each partition, as far as it was told.
+    /// The last known end offset of each partition.
     ends: BTreeMap<PartitionIndex, Offset>,
-    /// Where the reader stands after what was written.
+    /// The position after the last event written.
     cursor: Cursor,
-    /// Records of a chunk that are still to be written, and where their partition is read on after them.
+    /// The unsent records of a chunk, and the offset that follows them.
     waiting: Option<(PartitionIndex, std::vec::IntoIter<Record>, Offset)>,
     next_ping: Instant,
     is_over: bool,
@@ -120,7 +121,7 @@ struct Ping<'a> {
 }
 
 impl Stream {
-    /// Some whole events; `None` when the stream is over.
+    /// Returns one or more complete events, or `None` at the end of the stream.
     async fn next_piece(&mut self) -> Option<Bytes> {
         loop {
             if let Some(piece) = self.write_waiting().await {
@@ -136,7 +137,7 @@ impl Stream {
                 chunk = timeout_at(self.next_ping, self.tail.next()) => chunk,
             };
             match chunk {
-                // Also at the very beginning, so that a reader knows at once where it stands.
+                // This also happens when the stream opens, so the client gets a cursor immediately.
                 Err(_) => return Some(self.ping()),
                 Ok(Some(Ok(chunk))) => self.take(chunk),
                 Ok(Some(Err(error))) => return Some(self.error(error)),
@@ -199,7 +200,7 @@ impl Stream {
     }
 }
 
-/// Stored JSON may have line breaks between its tokens; an event has a line of data for each.
+/// Stored JSON may contain line breaks. Each line becomes one `data` line.
 pub(super) fn write_event(text: &mut String, id: Option<&str>, event: &str, data: &str) {
     if let Some(id) = id {
         let _ = writeln!(text, "id: {id}");

@@ -1,4 +1,4 @@
-//! The router against its document, and what every answer has in common.
+//! Tests that the router matches the OpenAPI document, and behaviour common to all responses.
 
 mod coded_records;
 mod deployments;
@@ -19,7 +19,7 @@ use crate::fake_plugins::FakePlugins;
 use crate::format::Format;
 use crate::{Build, CompactionBacklog, CompactionState, GatewayParts, Limits, PartitionCompaction, Readiness};
 
-struct Door {
+struct TestServer {
     node: Arc<FakeNode>,
     plugins: Arc<FakePlugins>,
     port: u16,
@@ -48,7 +48,7 @@ fn compaction_of(topic: &TopicName) -> BTreeMap<PartitionIndex, PartitionCompact
     compacted.into_iter().collect()
 }
 
-impl Door {
+impl TestServer {
     async fn open(limits: Limits) -> Self {
         let node = FakeNode::with(&[("one", 1), ("three", 3)]);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -78,7 +78,7 @@ impl Door {
             allowed_hosts: crate::AllowedHosts::default(),
         };
         let serving = tokio::spawn(crate::serve(vec![listener], parts, stopped));
-        Door {
+        TestServer {
             node,
             plugins,
             port,
@@ -92,7 +92,7 @@ impl Door {
         TcpStream::connect(("127.0.0.1", self.port)).await.unwrap()
     }
 
-    /// Status, headers in lower case, and body of the answer.
+    /// Returns the response's status, lowercase headers and body.
     async fn call(&self, method: &str, target: &str, headers: &str, body: &str) -> (u16, String, String) {
         let length = body.len();
         let text = format!(
@@ -119,7 +119,7 @@ impl Door {
         self.events(&format!("/api/v1/topics/{target}"), headers).await
     }
 
-    /// A stream of events, behind the answer's headers.
+    /// Opens an event stream and skips the response headers.
     async fn events(&self, target: &str, headers: &str) -> TcpStream {
         let mut stream = self.connect().await;
         let text = format!(
@@ -142,7 +142,7 @@ impl Door {
     }
 }
 
-/// What comes until `end` has come.
+/// Reads until `end` appears.
 async fn until(stream: &mut TcpStream, end: &str) -> String {
     let mut got = Vec::new();
     while !got.ends_with(end.as_bytes()) {
@@ -151,10 +151,10 @@ async fn until(stream: &mut TcpStream, end: &str) -> String {
     String::from_utf8(got).unwrap()
 }
 
-/// What the router holds for requests that no route is there for; it holds `/` for them, too.
+/// The router's internal fallback path. The fallback also registers `/`.
 const FALLBACK: &str = "/{*__private__axum_fallback}";
 
-/// Paths and methods that the document speaks of.
+/// The documented paths and methods.
 fn documented() -> BTreeMap<String, BTreeSet<String>> {
     let document: serde_json::Value = serde_json::from_str(&crate::openapi_text()).unwrap();
     let paths = document["paths"].as_object().unwrap();
@@ -184,14 +184,14 @@ fn every_path_of_the_router_is_documented_and_the_reverse() {
 
 #[tokio::test]
 async fn every_method_of_a_path_is_documented_and_the_reverse() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     for (path, methods) in documented() {
         let target = path.replace(['{', '}'], "");
-        let (status, head, _) = door.call("PURGE", &target, "", "").await;
+        let (status, head, _) = server.call("PURGE", &target, "", "").await;
         assert_eq!(status, 405, "{path}");
         let allowed = head.lines().find_map(|line| line.strip_prefix("allow: ")).unwrap();
         let mut allowed: BTreeSet<String> = allowed.split(',').map(|name| name.trim().to_uppercase()).collect();
-        // Comes with GET, and is not worth a word.
+        // Implied by GET, so it is not documented.
         allowed.remove("HEAD");
         assert_eq!(allowed, methods, "{path}");
     }
@@ -199,7 +199,7 @@ async fn every_method_of_a_path_is_documented_and_the_reverse() {
 
 #[tokio::test]
 async fn every_change_wants_a_content_type_that_no_page_can_send_unasked() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     for (path, methods) in documented() {
         let target = path.replace(['{', '}'], "");
         for method in methods
@@ -211,7 +211,7 @@ async fn every_change_wants_a_content_type_that_no_page_can_send_unasked() {
                 "Content-Type: text/plain\r\n",
                 "Content-Type: application/x-www-form-urlencoded\r\n",
             ] {
-                let (status, _, body) = door.call(method, &target, headers, "{}").await;
+                let (status, _, body) = server.call(method, &target, headers, "{}").await;
                 assert_eq!(status, 415, "{method} {path} {headers}: {body}");
             }
         }
@@ -220,8 +220,8 @@ async fn every_change_wants_a_content_type_that_no_page_can_send_unasked() {
 
 #[tokio::test]
 async fn what_the_node_does_not_serve_is_a_problem_with_kafkas_word_for_it() {
-    let door = Door::open(Limits::default()).await;
-    let (status, head, body) = door.call("GET", "/api/v1/groups", "", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    let (status, head, body) = server.call("GET", "/api/v1/groups", "", "").await;
     assert_eq!(status, 501, "{body}");
     assert!(head.contains("content-type: application/problem+json"), "{head}");
     let problem: serde_json::Value = serde_json::from_str(&body).unwrap();
@@ -232,22 +232,22 @@ async fn what_the_node_does_not_serve_is_a_problem_with_kafkas_word_for_it() {
 
 #[tokio::test]
 async fn the_node_is_ready_when_it_says_so() {
-    let door = Door::open(Limits::default()).await;
-    let (status, head, body) = door.call("GET", "/health/ready", "", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    let (status, head, body) = server.call("GET", "/health/ready", "", "").await;
     assert!(
         status == 503 && head.contains("retry-after: 1") && body.contains("starting: the test"),
         "{body}"
     );
-    door.readiness.send_replace(Readiness::Ready);
-    assert_eq!(door.call("GET", "/health/ready", "", "").await.0, 200);
-    door.readiness.send_replace(Readiness::Stopping);
-    assert_eq!(door.call("GET", "/health/ready", "", "").await.0, 503);
+    server.readiness.send_replace(Readiness::Ready);
+    assert_eq!(server.call("GET", "/health/ready", "", "").await.0, 200);
+    server.readiness.send_replace(Readiness::Stopping);
+    assert_eq!(server.call("GET", "/health/ready", "", "").await.0, 503);
 }
 
 #[tokio::test]
 async fn figures_of_other_parts_are_on_the_page_of_metrics() {
-    let door = Door::open(Limits::default()).await;
-    let (_, _, metrics) = door.call("GET", "/metrics", "", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    let (_, _, metrics) = server.call("GET", "/metrics", "", "").await;
     for line in ["# TYPE millstream_test_total counter", "millstream_test_total 7"] {
         assert!(metrics.lines().any(|got| got == line), "{metrics}");
     }
@@ -255,9 +255,9 @@ async fn figures_of_other_parts_are_on_the_page_of_metrics() {
 
 #[tokio::test]
 async fn a_topic_is_described_with_its_compaction_where_there_is_one() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let of = async |topic: &str| {
-        let (status, body) = door.read(topic).await;
+        let (status, body) = server.read(topic).await;
         assert_eq!(status, 200, "{body}");
         let topic: serde_json::Value = serde_json::from_str(&body).unwrap();
         let partitions = topic["partitions"].as_array().unwrap().clone();
@@ -279,11 +279,11 @@ async fn a_topic_is_described_with_its_compaction_where_there_is_one() {
 
 #[tokio::test]
 async fn other_names_for_this_port_are_refused() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let text = "GET /metrics HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
-    let (status, _, body) = door.exchange(text).await;
+    let (status, _, body) = server.exchange(text).await;
     assert!(status == 403 && body.contains("host_not_allowed"), "{body}");
-    let (status, _, body) = door
+    let (status, _, body) = server
         .call("GET", "/metrics", "Origin: http://evil.example\r\n", "")
         .await;
     assert!(status == 403 && body.contains("origin_not_allowed"), "{body}");
@@ -296,15 +296,15 @@ async fn bodies_have_a_largest_size_and_a_longest_time() {
         body_wait_max: Duration::from_millis(50),
         ..Limits::default()
     };
-    let door = Door::open(limits).await;
+    let server = TestServer::open(limits).await;
     let json = "Content-Type: application/json\r\n";
-    let (status, _, _) = door.call("POST", "/api/v1/topics", json, &" ".repeat(101)).await;
+    let (status, _, _) = server.call("POST", "/api/v1/topics", json, &" ".repeat(101)).await;
     assert_eq!(status, 413);
     let text = format!(
         "POST /api/v1/topics HTTP/1.1\r\nHost: localhost:{}\r\nConnection: close\r\n{json}Content-Length: 10\r\n\r\n{{",
-        door.port
+        server.port
     );
-    let (status, _, body) = door.exchange(&text).await;
+    let (status, _, body) = server.exchange(&text).await;
     assert!(status == 408 && body.contains("request_timeout"), "{body}");
 }
 
@@ -314,29 +314,29 @@ async fn bodies_that_together_are_too_much_are_asked_to_come_again() {
         bodies_bytes_max: 2048,
         ..Limits::default()
     };
-    let door = Door::open(limits).await;
+    let server = TestServer::open(limits).await;
     let json = "Content-Type: application/json\r\n";
     for _ in 0..3 {
-        let (status, _, body) = door.call("POST", "/api/v1/topics", json, &" ".repeat(4000)).await;
+        let (status, _, body) = server.call("POST", "/api/v1/topics", json, &" ".repeat(4000)).await;
         assert!(status == 503 && body.contains(r#""retryable":true"#), "{body}");
     }
-    let (status, _, _) = door.call("POST", "/api/v1/topics", json, &" ".repeat(2000)).await;
+    let (status, _, _) = server.call("POST", "/api/v1/topics", json, &" ".repeat(2000)).await;
     assert_eq!(status, 400, "what was taken is given back");
 }
 
 #[tokio::test]
-async fn the_door_closes_although_a_connection_is_kept() {
-    let door = Door::open(Limits::default()).await;
-    let mut kept = door.connect().await;
-    let text = format!("GET /health/live HTTP/1.1\r\nHost: localhost:{}\r\n\r\n", door.port);
+async fn an_idle_connection_does_not_block_shutdown() {
+    let server = TestServer::open(Limits::default()).await;
+    let mut kept = server.connect().await;
+    let text = format!("GET /health/live HTTP/1.1\r\nHost: localhost:{}\r\n\r\n", server.port);
     kept.write_all(text.as_bytes()).await.unwrap();
     let mut first = [0; 12];
     kept.read_exact(&mut first).await.unwrap();
     assert_eq!(&first, b"HTTP/1.1 200");
-    door.stop.send_replace(true);
-    tokio::time::timeout(Duration::from_secs(4), door.serving)
+    server.stop.send_replace(true);
+    tokio::time::timeout(Duration::from_secs(4), server.serving)
         .await
-        .expect("an idle connection does not hold the door open")
+        .expect("an idle connection does not delay shutdown")
         .unwrap()
         .unwrap();
     let mut rest = Vec::new();
@@ -345,9 +345,9 @@ async fn the_door_closes_although_a_connection_is_kept() {
 
 #[tokio::test]
 async fn json_comes_back_with_every_digit() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let value = r#"{"a":9223372036854775807,"a":1e400,"b":[0.10, "\u00e4"]}"#;
-    let (status, body) = door
+    let (status, body) = server
         .write("one", &format!(r#"{{"key":"k","value":{value},"timestamp":5}}"#))
         .await;
     assert_eq!(
@@ -357,32 +357,32 @@ async fn json_comes_back_with_every_digit() {
     let expected = format!(
         r#"{{"records":[{{"partition":0,"offset":0,"timestamp":5,"key":"k","value":{value},"headers":[]}}],"next":"*1"}}"#
     );
-    assert_eq!(door.read("one/records").await, (200, expected));
+    assert_eq!(server.read("one/records").await, (200, expected));
 }
 
 #[tokio::test]
 async fn a_record_that_fails_does_not_take_the_others_with_it() {
-    let door = Door::open(Limits::default()).await;
-    let (status, body) = door
+    let server = TestServer::open(Limits::default()).await;
+    let (status, body) = server
         .write("three", r#"{"value":1,"partition":2},{"value":2,"partition":9}"#)
         .await;
     assert_eq!(status, 207, "{body}");
     let answer: serde_json::Value = serde_json::from_str(&body).unwrap();
     assert_eq!(answer["offsets"][0]["offset"], 0);
     assert_eq!(answer["offsets"][1]["error"]["code"], "unknown_topic_or_partition");
-    let (status, body) = door.write("three", r#"{"value":2,"partition":9}"#).await;
+    let (status, body) = server.write("three", r#"{"value":2,"partition":9}"#).await;
     assert!(status == 404 && body.contains(r#""errors":[{"index":0,"#), "{body}");
-    let (status, _) = door.write("none", r#"{"value":1}"#).await;
+    let (status, _) = server.write("none", r#"{"value":1}"#).await;
     assert_eq!(status, 404);
 }
 
 #[tokio::test]
 async fn a_long_poll_is_answered_by_the_first_record() {
-    let door = Door::open(Limits::default()).await;
-    let poll = door.read("three/records?from=latest&wait=20000");
+    let server = TestServer::open(Limits::default()).await;
+    let poll = server.read("three/records?from=latest&wait=20000");
     let write = async {
-        door.node.polled(1).await;
-        let (status, _) = door.write("three", r#"{"value":"now","partition":1}"#).await;
+        server.node.polled(1).await;
+        let (status, _) = server.write("three", r#"{"value":"now","partition":1}"#).await;
         assert_eq!(status, 200);
     };
     let ((status, body), ()) = tokio::join!(poll, write);
@@ -394,74 +394,75 @@ async fn a_long_poll_is_answered_by_the_first_record() {
 
 #[tokio::test]
 async fn a_stream_is_taken_up_again_after_its_last_event() {
-    let door = Door::open(Limits::default()).await;
-    door.write("one", r#"{"value":1},{"value":2},{"value":3}"#).await;
-    let mut stream = door.stream("one/records", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    server.write("one", r#"{"value":1},{"value":2},{"value":3}"#).await;
+    let mut stream = server.stream("one/records", "").await;
     let got = until(&mut stream, "id: *2\nevent: record\ndata: ").await;
     assert!(got.contains(r#""value":1"#), "{got}");
-    let mut again = door.stream("one/records", "Last-Event-ID: *2\r\n").await;
+    let mut again = server.stream("one/records", "Last-Event-ID: *2\r\n").await;
     let got = until(&mut again, "id: *3\nevent: record\ndata: ").await;
     assert!(!got.contains("event: record\ndata: {"), "{got}");
     assert!(until(&mut again, "\n\n").await.contains(r#""value":3"#));
-    door.write("one", r#"{"value":4}"#).await;
+    server.write("one", r#"{"value":4}"#).await;
     until(&mut again, "id: *4\nevent: record\ndata: ").await;
 }
 
 #[tokio::test]
 async fn a_stream_says_why_it_ends() {
-    let door = Door::open(Limits::default()).await;
-    let mut stream = door.stream("one/records", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    let mut stream = server.stream("one/records", "").await;
     until(&mut stream, "event: ping\n").await;
-    door.node.delete_topic("one");
+    server.node.delete_topic("one");
     let got = until(&mut stream, "event: error\ndata: ").await + &until(&mut stream, "\n\n").await;
     assert!(got.contains(r#""code":"unknown_topic_or_partition""#), "{got}");
-    // The last chunk of the answer.
+    // The last chunk of the response.
     until(&mut stream, "0\r\n\r\n").await;
 }
 
 #[tokio::test]
-async fn streams_and_polls_end_when_the_door_closes() {
-    let door = Door::open(Limits::default()).await;
-    let mut stream = door.stream("one/records", "").await;
+async fn streams_and_polls_end_at_shutdown() {
+    let server = TestServer::open(Limits::default()).await;
+    let mut stream = server.stream("one/records", "").await;
     until(&mut stream, "event: ping\n").await;
-    let poll = door.read("three/records?from=latest&wait=30000");
+    let poll = server.read("three/records?from=latest&wait=30000");
     let close = async {
-        // The stream's and the poll's.
-        door.node.polled(2).await;
-        door.stop.send_replace(true);
+        // One fetch for the stream and one for the long poll.
+        server.node.polled(2).await;
+        server.stop.send_replace(true);
     };
     let (answer, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(4), poll), close);
-    let (status, body) = answer.expect("a poll ends with the door");
+    let (status, body) = answer.expect("a poll ends at shutdown");
     assert!(status == 200 && body.contains(r#""records":[]"#), "{body}");
     until(&mut stream, "0\r\n\r\n").await;
 }
 
 #[tokio::test]
 async fn what_retention_took_is_gone() {
-    let door = Door::open(Limits::default()).await;
-    door.write("one", r#"{"value":1},{"value":2},{"value":3}"#).await;
-    door.node.set_log_start("one", 0, 2);
-    let (status, body) = door.read("one/records?cursor=*1").await;
+    let server = TestServer::open(Limits::default()).await;
+    server.write("one", r#"{"value":1},{"value":2},{"value":3}"#).await;
+    server.node.set_log_start("one", 0, 2);
+    let (status, body) = server.read("one/records?cursor=*1").await;
     assert!(status == 410 && body.contains(r#""log_start":2,"log_end":3"#), "{body}");
-    let (status, body) = door.read("one/records?from=offset:4").await;
+    let (status, body) = server.read("one/records?from=offset:4").await;
     assert!(status == 416 && body.contains(r#""log_start":2,"log_end":3"#), "{body}");
 }
 
 #[tokio::test]
 async fn a_damaged_partition_is_told_and_hides_no_other() {
-    let door = Door::open(Limits::default()).await;
-    door.write(
-        "three",
-        r#"{"value":"whole","partition":2},{"value":"lost","partition":1}"#,
-    )
-    .await;
-    door.node.damage("three", 1);
-    let (status, body) = door.read("three/records?from=earliest").await;
+    let server = TestServer::open(Limits::default()).await;
+    server
+        .write(
+            "three",
+            r#"{"value":"whole","partition":2},{"value":"lost","partition":1}"#,
+        )
+        .await;
+    server.node.damage("three", 1);
+    let (status, body) = server.read("three/records?from=earliest").await;
     assert!(status == 200 && body.contains(r#""value":"whole""#), "{body}");
     let answer: serde_json::Value = serde_json::from_str(&body).unwrap();
     let next = answer["next"].as_str().unwrap();
     for wait in ["", "&wait=30000"] {
-        let (status, body) = door.read(&format!("three/records?cursor={next}{wait}")).await;
+        let (status, body) = server.read(&format!("three/records?cursor={next}{wait}")).await;
         assert_eq!(status, 500, "{body}");
         let problem: serde_json::Value = serde_json::from_str(&body).unwrap();
         assert_eq!(problem["kafka_error"], "CORRUPT_MESSAGE", "{body}");
@@ -472,10 +473,10 @@ async fn a_damaged_partition_is_told_and_hides_no_other() {
 
 #[tokio::test]
 async fn a_stream_that_comes_to_damage_ends_with_it() {
-    let door = Door::open(Limits::default()).await;
-    door.write("three", r#"{"value":"whole","partition":2}"#).await;
-    door.node.damage("three", 1);
-    let mut stream = door.stream("three/records", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    server.write("three", r#"{"value":"whole","partition":2}"#).await;
+    server.node.damage("three", 1);
+    let mut stream = server.stream("three/records", "").await;
     let got = until(&mut stream, "event: error\ndata: ").await;
     assert!(got.contains(r#""value":"whole""#), "{got}");
     let error = until(&mut stream, "\n\n").await;
@@ -492,10 +493,10 @@ async fn streams_are_bounded() {
         streams_max: 1,
         ..Limits::default()
     };
-    let door = Door::open(limits).await;
-    let first = door.stream("one/records", "").await;
+    let server = TestServer::open(limits).await;
+    let first = server.stream("one/records", "").await;
     let headers = "Accept: text/event-stream\r\n";
-    let (status, _, body) = door.call("GET", "/api/v1/topics/one/records", headers, "").await;
+    let (status, _, body) = server.call("GET", "/api/v1/topics/one/records", headers, "").await;
     assert!(status == 503 && body.contains("overloaded"), "{body}");
     drop(first);
 }

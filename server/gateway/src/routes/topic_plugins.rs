@@ -1,4 +1,4 @@
-//! `GET`, `PUT` and `DELETE /api/v1/topics/{topic}/plugins`: what stands between a topic and those who use it here.
+//! `GET`, `PUT` and `DELETE /api/v1/topics/{topic}/plugins`: a topic's serdes and partitioner.
 
 use std::collections::BTreeMap;
 
@@ -14,34 +14,34 @@ use utoipa::ToSchema;
 use super::parameters::{Caller, NamedTopic};
 use crate::bodies::SmallBody;
 use crate::coders::Role;
-use crate::deployments::{Kept, Writer, blocking};
+use crate::deployments::{InternalTopic, Writer, blocking};
 use crate::fields::{check_parameters, config, optional, parsed, shown_config};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
-/// Plugins to be bound to a topic, by the SHA-256 of their modules: one of them at least.
+/// The plugins to bind to a topic, each identified by its module's SHA-256. At least one is required.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BindTopicPlugins<'a> {
-    /// Encodes keys that are written as JSON, and shows keys that are read as JSON.
+    /// The serde for keys that are written or read as JSON.
     #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     key_serde: Option<&'a RawValue>,
-    /// The same for values.
+    /// The serde for values that are written or read as JSON.
     #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     value_serde: Option<&'a RawValue>,
-    /// Chooses the partition of records that name none.
+    /// The partitioner for records without an explicit partition.
     #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     partitioner: Option<&'a RawValue>,
-    /// What all of them are set to.
+    /// Configuration shared by all of the topic's plugins.
     #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<&'a RawValue>,
 }
 
-/// The plugins of a topic; none of them where nothing is bound.
+/// The plugins bound to a topic. Roles without a plugin are omitted.
 #[derive(Serialize, ToSchema)]
 #[schema(as = TopicPlugins)]
 pub(crate) struct BoundTopicPlugins {
@@ -51,7 +51,7 @@ pub(crate) struct BoundTopicPlugins {
     value_serde: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     partitioner: Option<String>,
-    /// Without what the modules call secret.
+    /// The configuration, without secret parameters.
     config: BTreeMap<String, String>,
 }
 
@@ -69,7 +69,7 @@ impl BindTopicPlugins<'_> {
             config: config(self.config)?,
         };
         if roles(&plugins).is_empty() {
-            let reason = "name it, `value_serde` or `partitioner`; DELETE takes all of them away";
+            let reason = "set this field, `value_serde` or `partitioner`; use DELETE to unbind all plugins";
             return Err(Problem::field("key_serde", reason));
         }
         Ok(plugins)
@@ -97,7 +97,7 @@ fn roles(plugins: &TopicPlugins) -> Vec<(Role, Digest)> {
     bound.filter_map(|(role, digest)| Some((role, digest?))).collect()
 }
 
-/// The plugins of a topic
+/// Get a topic's plugins
 #[utoipa::path(
     get,
     path = "/api/v1/topics/{topic}/plugins",
@@ -106,7 +106,7 @@ fn roles(plugins: &TopicPlugins) -> Vec<(Role, Digest)> {
     params(("topic" = String, Path, description = "The topic's name")),
     responses(
         (status = 200, description = "The plugins", body = BoundTopicPlugins),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn describe(
@@ -126,8 +126,8 @@ pub(crate) async fn describe(
 
 /// Bind plugins to a topic
 ///
-/// They stand in the way of records that are written and read by HTTP, in place of those that were bound before. Records
-/// that are there already are read by them, too.
+/// Replaces any previous binding. The plugins apply to records written and read over HTTP, including reads of existing
+/// records.
 #[utoipa::path(
     put,
     path = "/api/v1/topics/{topic}/plugins",
@@ -136,11 +136,11 @@ pub(crate) async fn describe(
     params(("topic" = String, Path, description = "The topic's name")),
     request_body = BindTopicPlugins<'_>,
     responses(
-        (status = 200, description = "They are bound in place of others, or were bound", body = BoundTopicPlugins),
-        (status = 201, description = "They are bound", body = BoundTopicPlugins),
-        (status = 422, description = "They cannot be; `field` says which", body = Document,
+        (status = 200, description = "The binding was replaced or is unchanged", body = BoundTopicPlugins),
+        (status = 201, description = "The plugins were bound", body = BoundTopicPlugins),
+        (status = 422, description = "The binding is invalid; see `field`", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn bind(
@@ -154,8 +154,8 @@ pub(crate) async fn bind(
     let wanted = wanted.read(described.id)?;
     let writer = Writer::new(&gateway, &context);
     let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(Kept::Modules).await?;
-    writer.catch_up(Kept::Deployments).await?;
+    writer.catch_up(InternalTopic::Modules).await?;
+    writer.catch_up(InternalTopic::Deployments).await?;
     let current = gateway.plugins.topic_plugins(&topic);
     let status = match &current {
         Some(_) => StatusCode::OK,
@@ -170,7 +170,7 @@ pub(crate) async fn bind(
     Ok((status, Json(BoundTopicPlugins::show(&gateway, &wanted))))
 }
 
-/// An instance is made, so that a configuration that it refuses is told now and not by every record.
+/// Starts an instance so that an invalid configuration fails now, not on every record.
 async fn check(
     gateway: &Gateway,
     topic: &TopicName,
@@ -179,7 +179,7 @@ async fn check(
     config: &BTreeMap<String, String>,
 ) -> Result<(), Problem> {
     let module = gateway.plugins.module(&digest).ok_or_else(|| {
-        let detail = format!("`{}`: there is no module {digest}", role.name());
+        let detail = format!("`{}`: module {digest} does not exist", role.name());
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_module", detail).of_field(role.name())
     })?;
     check_parameters(config, &module.descriptor)?;
@@ -188,7 +188,7 @@ async fn check(
     started.map_err(|error| Problem::from(error).of_field(role.name()))
 }
 
-/// Take the plugins of a topic away
+/// Unbind a topic's plugins
 #[utoipa::path(
     delete,
     path = "/api/v1/topics/{topic}/plugins",
@@ -196,9 +196,9 @@ async fn check(
     operation_id = "unbind_topic_plugins",
     params(("topic" = String, Path, description = "The topic's name")),
     responses(
-        (status = 204, description = "None is bound"),
-        (status = 404, description = "None was bound", body = Document, content_type = "application/problem+json"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 204, description = "The plugins were unbound"),
+        (status = 404, description = "The topic has no plugins", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn unbind(
@@ -208,7 +208,7 @@ pub(crate) async fn unbind(
 ) -> Result<StatusCode, Problem> {
     let writer = Writer::new(&gateway, &context);
     let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(Kept::Deployments).await?;
+    writer.catch_up(InternalTopic::Deployments).await?;
     if gateway.plugins.topic_plugins(&topic).is_none() {
         let detail = format!("no plugins are bound to topic {topic}");
         return Err(Problem::new(StatusCode::NOT_FOUND, "no_topic_plugins", detail));

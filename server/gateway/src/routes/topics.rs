@@ -1,4 +1,4 @@
-//! Topics: list, create, describe, delete, give more partitions.
+//! Routes to list, create, describe and delete topics, and to add partitions.
 
 use std::collections::BTreeMap;
 
@@ -28,31 +28,31 @@ const LIST_LIMIT_MAX: usize = 10_000;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ListParameters {
-    /// Only topics whose names begin with this.
+    /// List only topics whose names start with this prefix.
     prefix: Option<String>,
-    /// `next` of the answer before: goes on after it.
+    /// Continue from the `next` value of a previous response.
     cursor: Option<String>,
-    /// How many topics to list at most.
+    /// Maximum number of topics to return.
     #[param(minimum = 1, maximum = 10_000, default = 1000)]
     limit: Option<usize>,
 }
 
-/// Some topics, by name.
+/// A page of topics, sorted by name.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Topics {
     topics: Vec<TopicSummary>,
-    /// The cursor of the topics that follow; null if there are none.
+    /// The cursor for the next page. Null on the last page.
     #[schema(required)]
     next: Option<String>,
 }
 
-/// A topic in a list.
+/// Summary of a topic.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TopicSummary {
     name: String,
-    /// 22 characters of URL-safe base64, as Kafka writes them.
+    /// The topic id in Kafka's format: 22 characters of URL-safe base64.
     id: String,
-    /// Whether the cluster keeps its own records there.
+    /// Whether this is an internal topic.
     internal: bool,
     partitions: usize,
     replication_factor: usize,
@@ -64,13 +64,13 @@ pub(crate) struct TopicSummary {
 pub(crate) struct CreateTopic<'a> {
     #[schema(value_type = String, max_length = 249)]
     name: String,
-    /// Without it, as many as the cluster's default says.
+    /// The partition count. Defaults to the cluster's setting.
     #[schema(minimum = 1)]
     partitions: Option<u32>,
-    /// Without it, the cluster's default.
+    /// The replication factor. Defaults to the cluster's setting.
     #[schema(minimum = 1)]
     replication_factor: Option<u16>,
-    /// Kafka's configuration of topics, as in `{"retention.ms": 3600000}`.
+    /// Kafka topic configuration, such as `{"retention.ms": 3600000}`.
     #[serde(borrow, default)]
     #[schema(value_type = BTreeMap<String, serde_json::Value>)]
     configs: BTreeMap<String, &'a RawValue>,
@@ -80,7 +80,7 @@ pub(crate) struct CreateTopic<'a> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ChangeParameters {
-    /// Only say whether it could be done.
+    /// Validate the request without applying it.
     #[serde(default)]
     validate_only: bool,
 }
@@ -106,11 +106,11 @@ pub(crate) struct TopicDetail {
     configs: Vec<Config>,
 }
 
-/// A partition and where its log begins and ends.
+/// A partition with its replicas and offsets.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PartitionDetail {
     partition: i32,
-    /// Null while there is none.
+    /// The leader's broker id, or null if there is no leader.
     #[schema(required)]
     leader: Option<i32>,
     #[schema(required)]
@@ -118,7 +118,7 @@ pub(crate) struct PartitionDetail {
     replicas: Vec<i32>,
     /// The in-sync replicas.
     isr: Vec<i32>,
-    /// The offset of the first record that is still there; null if no leader says.
+    /// The log start offset, or null if the leader is unavailable.
     #[schema(required)]
     start: Option<i64>,
     /// The offset of the next record.
@@ -128,11 +128,11 @@ pub(crate) struct PartitionDetail {
     compaction: Option<PartitionCompaction>,
 }
 
-/// How many partitions a topic is to have.
+/// A request to increase a topic's partition count.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AddPartitions {
-    /// In all, with those that there are.
+    /// The new total, including existing partitions.
     #[schema(minimum = 1)]
     count: u32,
 }
@@ -145,8 +145,8 @@ pub(crate) struct AddPartitions {
     operation_id = "list_topics",
     params(ListParameters),
     responses(
-        (status = 200, description = "Topics by name", body = Topics),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 200, description = "The topics, sorted by name", body = Topics),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn list(
@@ -156,7 +156,9 @@ pub(crate) async fn list(
 ) -> Result<Json<Topics>, Problem> {
     let limit = wanted.limit.unwrap_or(LIST_LIMIT_DEFAULT);
     if !(1..=LIST_LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid(format!("`limit` is from 1 to {LIST_LIMIT_MAX}")));
+        return Err(Problem::invalid(format!(
+            "`limit` must be between 1 and {LIST_LIMIT_MAX}"
+        )));
     }
     let prefix = wanted.prefix.unwrap_or_default();
     let after = wanted.cursor.unwrap_or_default();
@@ -173,7 +175,7 @@ fn summary(topic: &Topic) -> TopicSummary {
     TopicSummary {
         name: topic.name.to_string(),
         id: topic.id.to_string(),
-        internal: topic.internal || is_of_deployments(&topic.name),
+        internal: topic.internal || is_deployment_topic(&topic.name),
         partitions: topic.partitions.len(),
         replication_factor: topic.partitions.first().map_or(0, |first| first.replicas.len()),
     }
@@ -181,7 +183,7 @@ fn summary(topic: &Topic) -> TopicSummary {
 
 /// Create a topic
 ///
-/// It can be used as soon as the answer is there.
+/// The topic is ready to use when the response arrives.
 #[utoipa::path(
     post,
     path = "/api/v1/topics",
@@ -190,8 +192,8 @@ fn summary(topic: &Topic) -> TopicSummary {
     params(ChangeParameters),
     request_body = CreateTopic<'_>,
     responses(
-        (status = 201, description = "The topic is there, or with `validate_only` could be", body = TopicCreated),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 201, description = "The topic was created or, with `validate_only`, the request is valid", body = TopicCreated),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn create(
@@ -206,7 +208,8 @@ pub(crate) async fn create(
     topic.replication_factor = wanted.replication_factor;
     for (name, value) in wanted.configs {
         let text = config_text(&name, value)?;
-        let text = text.ok_or_else(|| Problem::invalid(format!("the value of {name} is null; leave it out")))?;
+        let text = text
+            .ok_or_else(|| Problem::invalid(format!("the value of {name} is null; omit the key to use the default")))?;
         topic.configs.insert(name, text);
     }
     let created = gateway.client.create_topic(&context, &topic, how.validate_only).await?;
@@ -220,7 +223,7 @@ pub(crate) async fn create(
     Ok((StatusCode::CREATED, [(LOCATION, location)], Json(created)))
 }
 
-/// A topic's partitions and configuration
+/// Describe a topic's partitions and configuration
 #[utoipa::path(
     get,
     path = "/api/v1/topics/{topic}",
@@ -229,7 +232,7 @@ pub(crate) async fn create(
     params(("topic" = String, Path, description = "The topic's name")),
     responses(
         (status = 200, description = "The topic", body = TopicDetail),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn describe(
@@ -259,20 +262,20 @@ pub(crate) async fn describe(
     Ok(Json(TopicDetail {
         name: name.to_string(),
         id: topic.id.to_string(),
-        internal: topic.internal || is_of_deployments(&topic.name),
+        internal: topic.internal || is_deployment_topic(&topic.name),
         partitions: partitions.collect(),
         configs: configs?.into_iter().map(shown).collect(),
     }))
 }
 
-/// How far the topic is compacted, asked on a thread that may wait.
+/// Reads the topic's compaction status on a blocking thread.
 async fn compaction(gateway: &Gateway, name: &TopicName) -> BTreeMap<PartitionIndex, PartitionCompaction> {
     let (ask, name) = (gateway.compaction.clone(), name.clone());
     let asked = tokio::task::spawn_blocking(move || ask(&name)).await;
     asked.unwrap_or_default()
 }
 
-/// The offsets of the partitions that have a leader; where one cannot say, its offset is left out.
+/// Lists offsets, omitting partitions that have no leader or return an error.
 async fn bounds(
     client: &Client,
     context: &CallContext,
@@ -303,8 +306,8 @@ fn of(topic: &TopicName, partition: PartitionIndex) -> TopicPartition {
     operation_id = "delete_topic",
     params(("topic" = String, Path, description = "The topic's name")),
     responses(
-        (status = 204, description = "The topic is deleted"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 204, description = "The topic was deleted"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn delete(
@@ -312,23 +315,22 @@ pub(crate) async fn delete(
     Caller(context): Caller,
     NamedTopic(name): NamedTopic,
 ) -> Result<StatusCode, Problem> {
-    if is_of_deployments(&name) {
-        let detail =
-            format!("{name} holds what is deployed on all nodes: modules and processors are deleted one by one");
+    if is_deployment_topic(&name) {
+        let detail = format!("cannot delete internal topic {name}; delete its modules or processors individually");
         return Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail));
     }
     gateway.client.delete_topic(&context, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Whether the cluster keeps in this topic what users have deployed. To clients of Kafka it is a topic like any other.
-fn is_of_deployments(name: &TopicName) -> bool {
+/// Whether the topic stores modules or deployments. Kafka clients see it as an ordinary topic.
+fn is_deployment_topic(name: &TopicName) -> bool {
     [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC].contains(&name.as_str())
 }
 
-/// Give a topic more partitions
+/// Add partitions to a topic
 ///
-/// Keys then go to other partitions than before.
+/// This changes the mapping of keys to partitions.
 #[utoipa::path(
     post,
     path = "/api/v1/topics/{topic}/partitions",
@@ -337,8 +339,8 @@ fn is_of_deployments(name: &TopicName) -> bool {
     params(("topic" = String, Path, description = "The topic's name"), ChangeParameters),
     request_body = AddPartitions,
     responses(
-        (status = 204, description = "The topic has as many partitions, or with `validate_only` could have"),
-        (status = "default", description = "What went wrong", body = Document, content_type = "application/problem+json"),
+        (status = 204, description = "The partitions were added or, with `validate_only`, the request is valid"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn add_partitions(

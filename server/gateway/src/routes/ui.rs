@@ -1,4 +1,4 @@
-//! The UI's routes: where it is, and the way there.
+//! Routes that serve the web UI and redirect to it.
 
 use axum::http::{HeaderMap, Uri};
 use axum::response::{Redirect, Response};
@@ -9,7 +9,7 @@ use crate::web_ui::{FILES, answer};
 /// Relative, so that the redirect keeps the path prefix of a reverse proxy.
 const UI_LOCATION: &str = "ui/";
 
-/// To the UI
+/// Redirect to the web UI
 #[utoipa::path(
     get,
     path = "/",
@@ -33,7 +33,7 @@ pub(crate) async fn without_slash() -> Redirect {
     Redirect::temporary(UI_LOCATION)
 }
 
-/// The browser's UI
+/// Get the web UI
 #[utoipa::path(
     get,
     path = "/ui/",
@@ -49,16 +49,16 @@ pub(crate) async fn page(headers: HeaderMap) -> Result<Response, Problem> {
     answer(FILES, "", &headers)
 }
 
-/// A file of the UI, or the page for an address that it knows
+/// Get a file or page of the web UI
 #[utoipa::path(
     get,
     path = "/ui/{*path}",
     tag = "operations",
     operation_id = "ui_path",
-    params(("path" = String, Path, description = "A file's path, or a page's")),
+    params(("path" = String, Path, description = "The path of a file or page")),
     responses(
         (status = 200, description = "The file or page", body = String, content_type = "text/html"),
-        (status = 404, description = "There is no such file, or the program was built without the UI", body = Document,
+        (status = 404, description = "The file does not exist, or the program was built without the UI", body = Document,
             content_type = "application/problem+json"),
     )
 )]

@@ -1,7 +1,7 @@
-//! What AlterConfigs and IncrementalAlterConfigs do to a resource's values (KIP-339): operations in, changed values out.
+//! Validates AlterConfigs and IncrementalAlterConfigs operations and computes the changed values (KIP-339).
 //!
-//! Nothing is applied here: the caller writes what comes out as records, and the image replays them. Whether the
-//! resource exists, and who may change it, the caller has asked before.
+//! The caller first checks that the resource exists and that the change is authorized. It then writes the result as
+//! metadata records, which take effect on replay.
 
 use super::broker_rules::check_local_retention;
 use super::definition::{KeyDefinition, Kind, UpdateMode};
@@ -16,16 +16,16 @@ use std::collections::BTreeSet;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Operation {
     Set,
-    /// Back to what holds without it.
+    /// Reverts the key to its default.
     Delete,
-    /// To a list, entries that are not in it yet.
+    /// Adds missing entries to a list.
     Append,
-    /// From a list.
+    /// Removes entries from a list.
     Subtract,
 }
 
 impl Operation {
-    /// By the number on the wire.
+    /// Converts from the protocol code.
     #[must_use]
     pub const fn from_code(code: i8) -> Option<Self> {
         match code {
@@ -52,7 +52,7 @@ impl Operation {
 pub struct Change<'a> {
     pub name: &'a str,
     pub operation: Operation,
-    /// Only a deletion may come without.
+    /// `None` is valid only for a deletion.
     pub value: Option<&'a str>,
 }
 
@@ -60,9 +60,9 @@ pub struct Change<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Target {
     Topic,
-    /// The broker whose layers are given.
+    /// The broker described by the given configuration layers.
     Broker,
-    /// The defaults of all brokers; the broker's own layers are what they are checked with.
+    /// The cluster-wide defaults. They are validated together with this broker's layers.
     BrokerDefaults,
     Group,
     ClientMetrics,
@@ -83,10 +83,10 @@ impl Target {
         matches!(self.scope(), Scope::Topic | Scope::Broker)
     }
 
-    /// Whether a resource may have that name at all.
+    /// Validates the resource name.
     ///
     /// # Errors
-    /// If it has none where one is needed.
+    /// If a required name is empty.
     pub fn check_name(self, name: &str) -> Result<(), AlterError> {
         match self {
             Target::Group if name.is_empty() => Err(AlterError::Request(
@@ -103,10 +103,10 @@ impl Target {
 /// A new value of a key, `None` where it is deleted.
 pub type Changed = (String, Option<String>);
 
-/// The values that the operations change, by ascending name.
+/// Returns the changed values, sorted by name.
 ///
 /// # Errors
-/// If the operations contradict each other or what they lead to cannot stand.
+/// If the operations conflict or the resulting configuration is invalid.
 pub fn alter(
     target: Target,
     current: &Configs,
@@ -138,10 +138,10 @@ pub fn alter(
     Ok(changed)
 }
 
-/// The values that change when `next` takes the place of all of `current` (the older AlterConfigs).
+/// Returns the values that change when `next` replaces all of `current` (legacy AlterConfigs).
 ///
 /// # Errors
-/// If `next` cannot stand.
+/// If `next` is invalid.
 pub fn replace(
     target: Target,
     current: &Configs,
@@ -163,10 +163,10 @@ pub fn replace(
     alter(target, current, &changes, broker)
 }
 
-/// Whether a topic may be created with these overrides, or have them.
+/// Validates a topic's overrides.
 ///
 /// # Errors
-/// The first name or value that cannot stand, or the rule between two that is broken.
+/// The first invalid name, value or combination.
 pub fn check_topic(overrides: &Configs, broker: &BrokerConfigs) -> Result<(), AlterError> {
     if let Some(name) = overrides
         .keys()
@@ -177,15 +177,15 @@ pub fn check_topic(overrides: &Configs, broker: &BrokerConfigs) -> Result<(), Al
     check(Target::Topic, overrides, broker)
 }
 
-/// Whether a broker may run with these values; that every name is known is not asked.
+/// Validates a broker's values. Unknown names are ignored.
 ///
 /// # Errors
-/// The first value or rule that does not hold.
+/// The first invalid value or combination.
 pub fn check_broker(configs: &BrokerConfigs) -> Result<(), ConfigError> {
     BrokerSettings::resolve(configs).map(|_| ())
 }
 
-/// Each key once, each with a value but for deletions.
+/// Checks that keys are unique and that only deletions lack a value.
 fn check_request(changes: &[Change<'_>]) -> Result<(), AlterError> {
     let mut seen = BTreeSet::new();
     if !changes.iter().all(|change| seen.insert(change.name)) {
@@ -219,7 +219,7 @@ fn applied(target: Target, current: &Configs, change: &Change<'_>) -> Result<Opt
     if !is_list || !target.has_lists() {
         return Err(no_list(target, key.is_some(), change));
     }
-    // What the table says counts as the list's first content, not what the broker's file says: as with Kafka.
+    // As in Kafka, an unset list starts from the table's default, not from the broker's static value.
     let text = current.get(change.name).map(String::as_str);
     let text = text.or(key.and_then(|key| key.default_text())).unwrap_or_default();
     let mut entries: Vec<&str> = text
@@ -252,8 +252,8 @@ fn no_list(target: Target, is_known: bool, change: &Change<'_>) -> AlterError {
     })
 }
 
-/// Whether the names that get a value are known. Kafka lets any name of a broker pass; we only those that are near
-/// nothing, since a slip of the hand would be stored for good.
+/// Rejects unknown names. Kafka accepts any broker key. Millstream rejects those that resemble a known key, because a
+/// typo would be stored permanently.
 fn check_names(target: Target, changes: &[Change<'_>]) -> Result<(), AlterError> {
     let scope = target.scope();
     let given = changes.iter().filter(|change| change.operation != Operation::Delete);
@@ -354,7 +354,7 @@ fn check_topic_values(overrides: &Configs, broker: &BrokerConfigs) -> Result<(),
     Ok(())
 }
 
-/// The TLS keys that may change while the broker runs, but only for one listener.
+/// The TLS keys that can be updated dynamically only with a listener prefix.
 const SECURITY_KEYS: &[&str] = &[
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
@@ -368,10 +368,10 @@ const SECURITY_KEYS: &[&str] = &[
     "ssl.truststore.type",
 ];
 
-/// The keys that may be set for one listener of all brokers.
+/// The keys that can be set cluster-wide with a listener prefix.
 const CLUSTER_LISTENER_KEYS: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
-/// Whether the values of a dynamic layer may be there at all, and are of their types.
+/// Checks that each key can be set in this dynamic layer and has a valid value.
 fn check_dynamic(layer: &Configs, is_for_all: bool) -> Result<(), AlterError> {
     let refuse = |message: &str, found: Vec<&String>| {
         if found.is_empty() {

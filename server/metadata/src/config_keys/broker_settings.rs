@@ -1,4 +1,4 @@
-//! A node's configuration as plain typed fields, one small struct for each of its users.
+//! A node's configuration as typed fields, with one struct per component.
 
 use super::broker_rules::{self, log_directories};
 use super::error::ConfigError;
@@ -27,7 +27,7 @@ pub struct Voter {
 /// The controller quorum and the metadata log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuorumSettings {
-    /// The static voters of KIP-595; empty where the voters stand in the log itself (KIP-853).
+    /// The static voters (KIP-595). Empty if the voters are stored in the log (KIP-853).
     pub voters: Vec<Voter>,
     pub bootstrap_servers: Vec<Address>,
     pub election_timeout: Duration,
@@ -44,9 +44,9 @@ pub struct QuorumSettings {
     pub metadata_retention: Option<Duration>,
     pub metadata_retention_bytes: Option<u64>,
     pub snapshot_after_bytes: u64,
-    /// `None` if snapshots are not made by time.
+    /// `None` disables time-based snapshots.
     pub snapshot_interval: Option<Duration>,
-    /// How long the active controller writes nothing before it writes a no-op record; `None` for ever.
+    /// The idle time after which the active controller writes a no-op record. `None` disables these records.
     pub idle_interval_max: Option<Duration>,
 }
 
@@ -65,9 +65,9 @@ pub struct ConnectionSettings {
     pub connections_max: usize,
     pub connections_per_ip_max: usize,
     pub connections_per_ip_overrides: BTreeMap<String, usize>,
-    /// Connections a second.
+    /// New connections per second.
     pub creation_rate_max: usize,
-    /// `None` if idle connections stay.
+    /// `None` keeps idle connections open.
     pub idle_max: Option<Duration>,
     pub queued_requests_max: usize,
     /// `None` leaves the size to the operating system.
@@ -86,15 +86,15 @@ pub struct FetchSettings {
     pub request_partitions_max: usize,
 }
 
-/// What storage needs to know beyond a topic's own settings.
+/// The node-wide storage settings.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LogSettings {
     pub directories: Vec<String>,
-    /// Where `__cluster_metadata` lives: its own directory, or the first of the others.
+    /// The directory of `__cluster_metadata`. Defaults to the first log directory.
     pub metadata_directory: String,
-    /// How long the controller may be out of reach when a directory has failed.
+    /// How long the broker tries to report a failed directory to the controller.
     pub directory_failure_timeout: Duration,
-    /// What is held back in each directory for a full disk; 0 for nothing.
+    /// The space reserved in each directory for use when the disk is full. 0 disables the reserve.
     pub reserve_bytes: u64,
     pub retention_check_interval: Duration,
     pub initial_task_delay: Duration,
@@ -111,15 +111,15 @@ pub struct LogSettings {
     pub cleaner_io_buffer_bytes: usize,
     /// `None` for no limit.
     pub cleaner_bytes_per_second: Option<f64>,
-    /// `None` where logs are not scrubbed.
+    /// `None` disables scrubbing.
     pub scrub_bytes_per_second: Option<u64>,
-    /// What moves between log directories may copy; `None` for no limit.
+    /// The rate limit for moves between log directories. `None` means no limit.
     pub move_bytes_per_second: Option<f64>,
     pub producer_id_expiration: Duration,
     pub producer_id_expiration_check_interval: Duration,
 }
 
-/// Followers and leaders.
+/// The replication settings of followers and leaders.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicationSettings {
     pub lag_time_max: Duration,
@@ -148,13 +148,13 @@ pub struct GroupSettings {
     pub offset_commit_timeout: Duration,
 }
 
-/// An internal topic as it is created.
+/// The settings used to create an internal topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct InternalTopicSettings {
     pub partitions: u32,
     pub replication_factor: u16,
     pub segment_bytes: u32,
-    /// `None` where the topic has the broker's.
+    /// `None` uses the broker's default.
     pub min_insync_replicas: Option<u32>,
 }
 
@@ -184,7 +184,7 @@ pub struct BrokerSettings {
     pub transactions: TransactionSettings,
     pub transaction_topic: InternalTopicSettings,
     pub share_topic: InternalTopicSettings,
-    /// For topics that are created without a number.
+    /// The default partition count for new topics.
     pub partitions: u32,
     pub replication_factor: u16,
     pub auto_create_topics: bool,
@@ -196,15 +196,14 @@ pub struct BrokerSettings {
     pub http_allowed_hosts: Vec<String>,
     /// `millstream.http.connections.max.idle.ms`; `None` if idle connections stay open.
     pub http_idle_max: Option<Duration>,
-    /// What holds for topics without overrides; [`TopicSettings::resolve`] for the others.
+    /// The settings of topics without overrides. For other topics, use [`TopicSettings::resolve`].
     pub topic_defaults: TopicSettings,
     pub(super) topic_default_texts: Configs,
 }
 
 impl BrokerSettings {
     /// # Errors
-    /// The first value or rule that does not hold. Names that nobody knows are not looked for: see
-    /// [`super::ServerProperties`].
+    /// The first invalid value or combination. Unknown names are handled by [`super::ServerProperties`].
     pub fn resolve(configs: &BrokerConfigs) -> Result<BrokerSettings, ConfigError> {
         let values = &configs.values();
         values.check_each()?;
@@ -307,7 +306,7 @@ fn factor(values: &BrokerValues, name: &'static str) -> Result<u16, ConfigError>
         .ok_or_else(|| ConfigError::invalid(name, &value.to_string(), "Value must be between 1 and 32767".to_owned()))
 }
 
-/// A number of which negative ones mean "no limit".
+/// Reads a number where a negative value means no limit.
 fn limit(values: &BrokerValues, name: &'static str) -> Result<Option<u64>, ConfigError> {
     Ok(u64::try_from(values.integer(name)?).ok())
 }
@@ -334,9 +333,13 @@ fn quorum(values: &BrokerValues, node_id: BrokerId, roles: NodeRoles) -> Result<
         ));
     }
     if !voters.is_empty() && voters.iter().any(|voter| voter.id == node_id) != roles.controller {
-        let reason = if roles.controller { "must have" } else { "must not have" };
+        let reason = if roles.controller {
+            "must include"
+        } else {
+            "must not include"
+        };
         return Err(ConfigError::plain(format!(
-            "controller.quorum.voters {reason} node {node_id}, whose process.roles {} controller",
+            "controller.quorum.voters {reason} node {node_id}, because its process.roles {} controller",
             if roles.controller { "has" } else { "lacks" }
         )));
     }
@@ -365,7 +368,7 @@ fn quorum(values: &BrokerValues, node_id: BrokerId, roles: NodeRoles) -> Result<
     })
 }
 
-/// A time of which 0 means "never".
+/// Reads a duration where 0 means disabled.
 fn positive(values: &BrokerValues, name: &'static str) -> Result<Option<Duration>, ConfigError> {
     Ok(Some(millis(values, name)?).filter(|time| !time.is_zero()))
 }
@@ -594,7 +597,7 @@ mod tests {
                 "String must be one of: fsync, replicated",
             ),
             ("log.retention.ms=0", "greater than or equal to 1"),
-            ("controller.quorum.voters=2@h:1", "must have node 1"),
+            ("controller.quorum.voters=2@h:1", "must include node 1"),
             ("process.roles=broker,king", "String must be one of: broker, controller"),
             (
                 "listener.name.plaintext.max.connections=x",

@@ -1,10 +1,10 @@
-//! What a value must satisfy beyond its type; the messages are comparable to Kafka's.
+//! Constraints on configuration values beyond their type. The messages follow Kafka's.
 
 use super::error::ConfigError;
 use super::listeners::{Address, parse_voter};
 use super::value::Value;
 
-/// The rule of one key.
+/// The constraint on a key's value.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Check {
     Any,
@@ -18,7 +18,7 @@ pub enum Check {
     NonEmptyText,
     /// A list of distinct entries, none of them empty.
     Entries,
-    /// The same with at least one entry.
+    /// A non-empty list of distinct, non-empty entries.
     SomeEntries,
     /// A list of which every entry is one of these.
     EntriesOf(&'static [&'static str]),
@@ -171,7 +171,7 @@ fn is_offset_reset(text: &str) -> bool {
     }
 }
 
-/// Whether `text` is a duration of ISO 8601 as `PnDTnHnMn.nS` that is not negative. Signs inside are not taken.
+/// Whether `text` is a non-negative ISO 8601 duration of the form `PnDTnHnMn.nS`. Signed components are rejected.
 fn is_duration(text: &str) -> bool {
     let Some(text) = text.strip_prefix(['P', 'p']) else {
         return false;

@@ -1,10 +1,10 @@
-//! The part of `docs/compatibility.md` that speaks of configuration.
+//! Generates the configuration tables of `docs/compatibility.md`.
 
-use super::definition::{KeyDefinition, Standing};
+use super::definition::{KeyDefinition, KeySupport};
 use super::keys::{Scope, all};
 use std::fmt::Write;
 
-/// Markdown: the keys that are accepted without effect so far, and those that have no meaning here, scope by scope.
+/// Returns Markdown tables of the keys that are not yet in effect or not applicable, by scope.
 #[must_use]
 pub fn compatibility_table() -> String {
     let mut text = String::new();
@@ -15,17 +15,21 @@ pub fn compatibility_table() -> String {
         (Scope::ClientMetrics, "Client metrics"),
     ];
     for (scope, title) in scopes {
-        let of = |standing: Standing| -> Vec<&'static KeyDefinition> {
-            all(scope).filter(|key| key.standing == standing).collect()
+        let of = |support: KeySupport| -> Vec<&'static KeyDefinition> {
+            all(scope).filter(|key| key.support == support).collect()
         };
-        let (total, not_yet, no_meaning) = (all(scope).count(), of(Standing::NotYet), of(Standing::NoMeaning));
-        let in_effect = total - not_yet.len() - no_meaning.len();
+        let (total, not_yet, not_applicable) = (
+            all(scope).count(),
+            of(KeySupport::NotYet),
+            of(KeySupport::NotApplicable),
+        );
+        let in_effect = total - not_yet.len() - not_applicable.len();
         let _ = writeln!(text, "### {title} keys\n\n{in_effect} of {total} are in effect.\n");
         section(&mut text, "Not yet in effect", &not_yet);
         section(
             &mut text,
-            "Without meaning here (the Java virtual machine's, or Java classes)",
-            &no_meaning,
+            "Not applicable (specific to the JVM or to Java classes)",
+            &not_applicable,
         );
     }
     text
@@ -35,7 +39,7 @@ fn section(text: &mut String, title: &str, keys: &[&KeyDefinition]) {
     if keys.is_empty() {
         return;
     }
-    let _ = writeln!(text, "{title}:\n\n| key | default | what it is for |\n|---|---|---|");
+    let _ = writeln!(text, "{title}:\n\n| Key | Default | Description |\n|---|---|---|");
     for key in keys {
         let default = match key.default_text() {
             None => "–".to_owned(),
@@ -59,7 +63,7 @@ mod tests {
             .flat_map(all)
         {
             let is_listed = table.contains(&format!("| `{}` |", key.name));
-            if key.standing != Standing::InEffect {
+            if key.support != KeySupport::InEffect {
                 assert!(is_listed, "{}", key.name);
             }
         }

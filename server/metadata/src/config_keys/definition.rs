@@ -1,4 +1,4 @@
-//! What is known about one key, and the words that the tables of `keys/` are written in.
+//! The definition of a configuration key, and the builder methods used by the tables in `keys/`.
 
 use super::check::Check;
 
@@ -15,12 +15,12 @@ pub enum Kind {
     List,
     /// The name of a Java class: kept as text, nothing is loaded.
     Class,
-    /// Never shown again.
+    /// A secret that is never displayed.
     Password,
 }
 
 impl Kind {
-    /// The number on the wire; 0 stands for a key that nobody knows.
+    /// The protocol code. 0 is reserved for unknown keys.
     #[must_use]
     pub const fn code(self) -> i8 {
         match self {
@@ -36,7 +36,7 @@ impl Kind {
         }
     }
 
-    /// As Kafka's messages name it: `LONG`.
+    /// The name in Kafka's messages, such as `LONG`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -53,12 +53,12 @@ impl Kind {
     }
 }
 
-/// What holds where nobody said anything.
+/// The default of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DefaultValue {
-    /// There is none: a configuration without the key is refused.
+    /// The key has no default and must be set.
     Required,
-    /// There is none, and the key may stay away.
+    /// The key has no default and is optional.
     Unset,
     Text(&'static str),
 }
@@ -80,14 +80,14 @@ pub enum UpdateMode {
     ClusterWide,
 }
 
-/// What the key does here.
+/// Whether Millstream supports a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing {
+pub enum KeySupport {
     InEffect,
-    /// Read, checked and described, but nothing follows from it yet.
+    /// Parsed, validated and described, but without effect.
     NotYet,
-    /// Concerns the Java virtual machine or Java classes.
-    NoMeaning,
+    /// Applies only to the JVM or to Java classes.
+    NotApplicable,
 }
 
 /// One key of one scope.
@@ -99,12 +99,12 @@ pub struct KeyDefinition {
     pub check: Check,
     pub importance: Importance,
     pub update: UpdateMode,
-    /// Not shown by DescribeConfigs unless somebody set it.
+    /// Hidden from DescribeConfigs unless set.
     pub internal: bool,
-    pub standing: Standing,
-    /// For keys of topics and groups: the broker keys that give the default, the first that is set wins.
+    pub support: KeySupport,
+    /// The broker keys that supply a topic or group key's default. The first one that is set wins.
     pub synonyms: &'static [Synonym],
-    /// One sentence for whoever asks DescribeConfigs for documentation.
+    /// The description returned by DescribeConfigs.
     pub documentation: &'static str,
 }
 
@@ -112,7 +112,7 @@ pub struct KeyDefinition {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Synonym {
     pub name: &'static str,
-    /// What the value is multiplied by, for synonyms in hours and minutes.
+    /// The conversion factor for synonyms in hours or minutes.
     pub factor: i64,
 }
 
@@ -142,7 +142,7 @@ impl KeyDefinition {
             importance: Importance::Medium,
             update: UpdateMode::ReadOnly,
             internal: false,
-            standing: Standing::NotYet,
+            support: KeySupport::NotYet,
             synonyms: &[],
             documentation: "",
         }
@@ -197,12 +197,12 @@ impl KeyDefinition {
     }
 
     pub(super) const fn in_effect(mut self) -> Self {
-        self.standing = Standing::InEffect;
+        self.support = KeySupport::InEffect;
         self
     }
 
-    pub(super) const fn no_meaning(mut self) -> Self {
-        self.standing = Standing::NoMeaning;
+    pub(super) const fn not_applicable(mut self) -> Self {
+        self.support = KeySupport::NotApplicable;
         self
     }
 
@@ -216,13 +216,13 @@ impl KeyDefinition {
         self
     }
 
-    /// Whether Apache Kafka does not have it: such keys never stand in the cluster metadata.
+    /// Whether the key is specific to Millstream. Such keys are never stored in the cluster metadata.
     #[must_use]
     pub fn is_own(&self) -> bool {
         self.name.starts_with("millstream.")
     }
 
-    /// Whether its values may not be shown.
+    /// Whether the value must be hidden.
     #[must_use]
     pub const fn is_sensitive(&self) -> bool {
         matches!(self.kind, Kind::Password)

@@ -1,5 +1,4 @@
-//! What DescribeConfigs answers: every key of a resource with the value in effect, where it comes from, and all the
-//! places where it could come from (KIP-226, KIP-569).
+//! Builds DescribeConfigs entries: each key's effective value, source and synonyms (KIP-226, KIP-569).
 
 use super::definition::{DefaultValue, KeyDefinition, Kind};
 use super::group_checks;
@@ -8,7 +7,7 @@ use super::layers::{BrokerConfigs, BrokerValues, Configs, broker_chain};
 use super::names;
 use super::topic_settings;
 
-/// Where a value comes from. The number is the one on the wire.
+/// The source of a configuration value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConfigSource {
     DynamicTopic,
@@ -35,11 +34,11 @@ impl ConfigSource {
     }
 }
 
-/// One place where a value could come from, under the name that it has there.
+/// A candidate value with its key name and source.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigSynonym {
     pub name: String,
-    /// `None` if it may not be shown.
+    /// `None` if the value is sensitive.
     pub value: Option<String>,
     pub source: ConfigSource,
 }
@@ -48,31 +47,31 @@ pub struct ConfigSynonym {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigEntry {
     pub name: String,
-    /// `None` if there is none or it may not be shown.
+    /// `None` if the value is unset or sensitive.
     pub value: Option<String>,
     pub source: ConfigSource,
     pub read_only: bool,
     pub is_sensitive: bool,
-    /// The strongest first; the answer carries them only if it was asked to.
+    /// In order of precedence. The response includes them only on request.
     pub synonyms: Vec<ConfigSynonym>,
-    /// `None` for a key that nobody knows.
+    /// `None` for an unknown key.
     pub kind: Option<Kind>,
     pub documentation: Option<&'static str>,
 }
 
-/// A resource whose keys are described, with what was set on it.
+/// A resource to describe, with its overrides.
 #[derive(Clone, Copy, Debug)]
 pub enum Described<'a> {
     Topic(&'a Configs),
-    /// The broker whose layers are given.
+    /// The broker described by the given configuration layers.
     Broker,
-    /// The defaults of all brokers: only what was set there.
+    /// The cluster-wide defaults. Only explicitly set keys are listed.
     BrokerDefaults,
     Group(&'a Configs),
     ClientMetrics(&'a Configs),
 }
 
-/// The entries of a resource by ascending name; `names` keeps those that are in it, an empty list keeps all.
+/// Returns a resource's entries, sorted by name. A non-empty `names` filters them.
 #[must_use]
 pub fn describe(resource: Described<'_>, broker: &BrokerConfigs, names: Option<&[&str]>) -> Vec<ConfigEntry> {
     let mut entries = match resource {
@@ -112,7 +111,7 @@ fn topic_entries(overrides: &Configs, broker: &BrokerConfigs) -> Vec<ConfigEntry
 fn broker_entries(broker: &BrokerConfigs) -> Vec<ConfigEntry> {
     let values = broker.values();
     let texts = values.texts();
-    // The keys that only exist when they are set: listener's prefixes, quotas, and names that nobody knows.
+    // Some keys are listed only when set: listener-prefixed keys, quotas and unknown keys.
     let others = texts.keys().filter(|name| lookup(Scope::Broker, name).is_none());
     let described = |name: &str| {
         let key = names::broker_key(name).map(|(key, _)| key);
@@ -187,7 +186,7 @@ fn group_entries(overrides: &Configs, broker: &BrokerConfigs) -> Vec<ConfigEntry
         .collect()
 }
 
-/// The broker's value of a group's key. The list of assignors stands for its first.
+/// The broker's default for a group key. The default assignor is the first in the broker's list.
 fn group_default(key: &KeyDefinition, values: &BrokerValues) -> Option<String> {
     let text = values
         .by_synonyms(key.synonyms)
@@ -216,12 +215,12 @@ fn client_metrics_entries(overrides: &Configs) -> Vec<ConfigEntry> {
         .collect()
 }
 
-/// The keys that a description has: all but internal ones that nobody set.
+/// All keys of the scope, except internal keys that are not set.
 fn shown_keys(scope: Scope, set: &Configs) -> impl Iterator<Item = &'static KeyDefinition> {
     all(scope).filter(move |key| !key.internal || set.contains_key(key.name))
 }
 
-/// What was set under names that this version does not know: their values are not shown, they might be secrets.
+/// The entries for unknown keys. Their values are hidden because they may be secrets.
 fn unknown_entries(scope: Scope, set: &Configs, source: ConfigSource) -> impl Iterator<Item = ConfigEntry> {
     set.keys()
         .filter(move |name| lookup(scope, name).is_none())
@@ -270,8 +269,8 @@ fn default_value(key: &KeyDefinition) -> Option<String> {
     }
 }
 
-/// Everything set under a broker key's names, layer by layer. Kafka leaves out what stands before the first value under
-/// the very name that was asked for, so a chain of which only a weaker name is set comes out empty; so do we.
+/// Lists the values of a broker key and its synonyms, layer by layer. As in Kafka, entries before the first one named
+/// `name` are dropped. The list is therefore empty if only a lower-precedence synonym has a value.
 fn broker_synonyms(name: &str, is_sensitive: bool, broker: &BrokerConfigs) -> Vec<ConfigSynonym> {
     let chain = broker_chain(name);
     let shown = |value: &str| Some(value.to_owned()).filter(|_| !is_sensitive);

@@ -1,8 +1,8 @@
-//! What may be wrong with a value or a change, and which Kafka code says so.
+//! Configuration errors and their Kafka error codes.
 
 use model::ErrorCode;
 
-/// A configuration that cannot be used. The wording is Kafka's where Kafka says the same.
+/// An invalid configuration. Messages match Kafka's where Kafka has the same check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     #[error("Invalid value {value} for configuration {name}: {reason}")]
@@ -11,7 +11,7 @@ pub enum ConfigError {
         value: String,
         reason: String,
     },
-    /// A key that nobody knows; the hint, if any, names the one that may be meant.
+    /// An unknown key. The hint suggests the intended one.
     #[error("Unknown {scope} config name: {name}{}", .hint.as_ref().map_or(String::new(), |hint| format!(" ({hint})")))]
     Unknown {
         scope: &'static str,
@@ -20,12 +20,12 @@ pub enum ConfigError {
     },
     #[error("Missing required configuration \"{0}\" which has no default value.")]
     Missing(&'static str),
-    /// A rule between keys, or of a shape that the words above do not fit.
+    /// A violated rule between keys, or any other error.
     #[error("{0}")]
     Rule(String),
 }
 
-/// Values in messages are cut: they come from outside and may be of any size.
+/// Values in messages are truncated, because they are external input of any size.
 const SHOWN_BYTES_MAX: usize = 256;
 
 impl ConfigError {
@@ -49,13 +49,13 @@ pub(super) fn cut(text: &str) -> String {
     format!("{}…", &text[..text.floor_char_boundary(SHOWN_BYTES_MAX)])
 }
 
-/// Why a change was refused, with the code that IncrementalAlterConfigs answers.
+/// A rejected configuration change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AlterError {
-    /// The request itself makes no sense, or the broker refuses the value: INVALID_REQUEST.
+    /// INVALID_REQUEST: the request is malformed, or a broker value is invalid.
     #[error("{0}")]
     Request(String),
-    /// The values cannot stand: INVALID_CONFIG.
+    /// INVALID_CONFIG: the resulting configuration is invalid.
     #[error("{0}")]
     Config(String),
 }

@@ -1,4 +1,4 @@
-//! The bounds that a broker sets for what groups may have (KIP-848, KIP-932, KIP-1071).
+//! Validates group configurations against the broker's bounds (KIP-848, KIP-932, KIP-1071).
 
 use super::check::Check;
 use super::definition::KeyDefinition;
@@ -7,7 +7,7 @@ use super::layers::{BrokerValues, Configs};
 use super::lookup;
 use super::{Scope, Value};
 
-/// A group's key and the broker keys of its least and greatest value.
+/// Each group key with the broker keys for its minimum and maximum.
 const BOUNDS: &[(&str, Option<&str>, &str)] = &[
     (
         "consumer.assignment.interval.ms",
@@ -77,7 +77,7 @@ const BOUNDS: &[(&str, Option<&str>, &str)] = &[
     ),
 ];
 
-/// A session must outlast a heartbeat.
+/// Each session timeout must exceed its heartbeat interval.
 const SESSIONS: &[(&str, &str)] = &[
     ("consumer.heartbeat.interval.ms", "consumer.session.timeout.ms"),
     ("share.heartbeat.interval.ms", "share.session.timeout.ms"),
@@ -85,7 +85,7 @@ const SESSIONS: &[(&str, &str)] = &[
 ];
 
 /// # Errors
-/// The first value that is outside of what the broker allows, or that does not fit another.
+/// The first value that is outside the broker's bounds or conflicts with another.
 pub(super) fn check_group(configs: &Configs, broker: &BrokerValues) -> Result<(), ConfigError> {
     for (name, text) in configs {
         if let Some(key) = lookup(Scope::Group, name) {
@@ -125,7 +125,7 @@ pub(super) fn check_group(configs: &Configs, broker: &BrokerValues) -> Result<()
     check_sessions(configs, broker)
 }
 
-/// The interval of task offsets has a least value only.
+/// The task offset interval has only a minimum.
 fn minimum(configs: &Configs, broker: &BrokerValues) -> Result<Option<ConfigError>, ConfigError> {
     let name = "streams.task.offset.interval.ms";
     let least = broker.integer("group.streams.min.task.offset.interval.ms")?;
@@ -182,10 +182,10 @@ fn check_sessions(configs: &Configs, broker: &BrokerValues) -> Result<(), Config
     Ok(())
 }
 
-/// The same bounds for the broker's own values, which hold for groups without any.
+/// Checks the broker's group defaults against the same bounds.
 ///
 /// # Errors
-/// The first bound that a value or another bound breaks.
+/// The first violated or inconsistent bound.
 pub(super) fn check_broker_bounds(broker: &BrokerValues) -> Result<(), ConfigError> {
     for (name, least, most) in BOUNDS {
         let own = lookup(Scope::Group, name).and_then(|key| key.synonyms.first());
@@ -227,7 +227,7 @@ pub(super) fn check_broker_bounds(broker: &BrokerValues) -> Result<(), ConfigErr
     check_assignors(broker)
 }
 
-/// The assignors there are, by the broker key that lists them. Java classes of others cannot be loaded.
+/// The built-in assignors, by broker key. Custom Java classes cannot be loaded.
 const ASSIGNORS: &[(&str, &[&str])] = &[
     (
         "group.consumer.assignors",
@@ -249,7 +249,7 @@ fn check_assignors(broker: &BrokerValues) -> Result<(), ConfigError> {
     for (name, known) in ASSIGNORS {
         for assignor in broker.list(name)? {
             if !known.contains(&assignor.as_str()) {
-                let reason = format!("the assignors there are: {}", known.join(", "));
+                let reason = format!("the supported assignors are: {}", known.join(", "));
                 return Err(ConfigError::invalid(name, &assignor, reason));
             }
         }
@@ -257,7 +257,7 @@ fn check_assignors(broker: &BrokerValues) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// A stored value moved into the broker's bounds, which may have changed since it was set.
+/// Clamps a stored value to the broker's bounds, which may have changed since it was set.
 pub(super) fn clamped(key: &KeyDefinition, text: &str, broker: &BrokerValues) -> String {
     let Some((_, least, most)) = BOUNDS.iter().find(|(name, ..)| *name == key.name) else {
         return text.to_owned();
@@ -281,7 +281,7 @@ fn has_repetition(text: &str) -> bool {
     text.split(',').map(str::trim).any(|entry| !seen.insert(entry))
 }
 
-/// What `match` of a client metrics subscription may name (KIP-714).
+/// The parameters allowed in `match` of a client metrics subscription (KIP-714).
 const MATCH_PARAMETERS: &[&str] = &[
     "client_instance_id",
     "client_id",
@@ -291,17 +291,17 @@ const MATCH_PARAMETERS: &[&str] = &[
     "client_source_port",
 ];
 
-/// Milliseconds between two pushes of a client.
+/// The allowed range of the metrics push interval.
 const PUSH_INTERVAL_MS: std::ops::RangeInclusive<i64> = 100..=3_600_000;
 
-/// Why a client metrics subscription cannot stand.
+/// An invalid client metrics subscription.
 pub(super) enum MetricsError {
     Request(String),
     Config(String),
 }
 
 /// # Errors
-/// If the interval is out of range, or `match` has a parameter that clients do not have or a pattern that cannot be read.
+/// If the interval is out of range, or `match` has an unknown parameter or a malformed pattern.
 pub(super) fn check_client_metrics(configs: &Configs) -> Result<(), MetricsError> {
     for (name, text) in configs {
         let Some(key) = lookup(Scope::ClientMetrics, name) else {
@@ -344,7 +344,7 @@ fn check_patterns(entries: &[String]) -> Result<(), MetricsError> {
     Ok(())
 }
 
-/// Whether brackets and parentheses close. The whole of a pattern is only read where it is used.
+/// Whether brackets and parentheses are balanced. The pattern is not fully parsed here.
 fn is_balanced(pattern: &str) -> bool {
     let (mut depth, mut in_class, mut escaped) = (0i32, false, false);
     for character in pattern.chars() {

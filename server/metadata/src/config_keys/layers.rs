@@ -1,5 +1,5 @@
-//! Where a broker's values come from: what was set for this broker, what was set for all brokers, the file, the
-//! defaults; and the chains of names by which one key answers for another.
+//! Resolves broker values and their synonyms. The order of precedence is dynamic per-broker, dynamic cluster-wide,
+//! static, default.
 
 use super::alter::check_broker;
 use super::definition::Synonym;
@@ -10,7 +10,7 @@ use super::value::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Names and texts as a resource's configuration records hold them.
+/// A resource's unparsed configuration values, by key name.
 pub type Configs = BTreeMap<String, String>;
 
 /// The three layers that a broker's value may come from, before the default (KIP-226).
@@ -18,9 +18,9 @@ pub type Configs = BTreeMap<String, String>;
 pub struct BrokerConfigs {
     /// The properties file with environment and command line merged in.
     pub static_values: Configs,
-    /// What was set for all brokers: resource BROKER with the empty name.
+    /// The cluster-wide dynamic values, stored under the BROKER resource with an empty name.
     pub dynamic_default: Configs,
-    /// What was set for this broker.
+    /// The dynamic values of this broker.
     pub dynamic_broker: Configs,
 }
 
@@ -34,7 +34,7 @@ impl fmt::Debug for BrokerConfigs {
     }
 }
 
-/// The values of a node as they may be logged. What nobody knows might be a secret as well.
+/// Redacts values for logging. Unknown keys are also hidden, because they may be secrets.
 pub(super) fn without_secrets(configs: &Configs) -> BTreeMap<&str, &str> {
     configs
         .iter()
@@ -54,8 +54,8 @@ impl BrokerConfigs {
         }
     }
 
-    /// What is set, whatever the layer. A dynamic value takes the place of the key's synonyms below it, so that a
-    /// `log.retention.ms` set later wins over a `log.retention.minutes` of the file.
+    /// Merges all layers. A dynamic value also replaces its synonyms in lower layers, so a dynamic `log.retention.ms`
+    /// overrides a static `log.retention.minutes`.
     #[must_use]
     pub fn merged(&self) -> Configs {
         let mut merged = self.static_values.clone();
@@ -70,7 +70,7 @@ impl BrokerConfigs {
         merged
     }
 
-    /// The value of a broker's key as text: this broker's, all brokers', the file's, the default.
+    /// Returns a broker key's effective value: per-broker, cluster-wide, static or default.
     #[must_use]
     pub fn broker_value(&self, name: &str) -> Option<String> {
         let set = self.values().texts.remove(name);
@@ -78,8 +78,8 @@ impl BrokerConfigs {
         set.or_else(|| by_default().map(str::to_owned))
     }
 
-    /// The layers without dynamic values that a node cannot run with, and the names of those: what a cluster's metadata
-    /// holds may come from another version, and must not stop a node that runs or starts.
+    /// Returns the layers without invalid dynamic values, and the dropped names. Metadata written by another version
+    /// must not stop the node.
     #[must_use]
     pub fn usable(&self) -> (BrokerConfigs, Vec<String>) {
         if check_broker(self).is_ok() {
@@ -104,7 +104,7 @@ impl BrokerConfigs {
         (kept, dropped)
     }
 
-    /// `node.id` and the older `broker.id` stand for each other.
+    /// Returns a static value. `node.id` and the older `broker.id` are aliases.
     #[must_use]
     pub fn static_value(&self, name: &str) -> Option<&str> {
         let other = match name {
@@ -140,12 +140,12 @@ impl BrokerValues {
         &self.texts
     }
 
-    /// The value of a key of the table, or its default; `None` if it has neither.
+    /// Returns a key's value or default, or `None` if it has neither.
     ///
     /// # Errors
-    /// If what is set is no value of the key.
+    /// If the value is invalid.
     pub(super) fn get(&self, name: &'static str) -> Result<Option<Value>, ConfigError> {
-        let key = lookup(Scope::Broker, name).expect("only names of the table are asked for");
+        let key = lookup(Scope::Broker, name).expect("the key is in the table");
         match self.texts.get(name).map(String::as_str).or(key.default_text()) {
             Some(text) => key.parse(text).map(Some),
             None => Ok(None),
@@ -203,7 +203,7 @@ impl BrokerValues {
             .map_err(|_| ConfigError::invalid(name, &value.to_string(), "Value must be at least 0".to_owned()))
     }
 
-    /// The text that a topic's or group's key has by default, in the unit of that key, by its chain of synonyms.
+    /// Resolves a topic or group key's default from its broker synonyms, converted to the key's unit.
     pub(super) fn by_synonyms(&self, synonyms: &[Synonym]) -> Option<String> {
         let set = synonyms
             .iter()
@@ -218,10 +218,10 @@ impl BrokerValues {
             .map(|(synonym, text)| converted(text, synonym.factor))
     }
 
-    /// Every set text against its key's type and check, and every required key.
+    /// Validates all set values and checks that required keys are present.
     ///
     /// # Errors
-    /// The first value, by name, that cannot stand.
+    /// The first invalid value in name order, or a missing key.
     pub(super) fn check_each(&self) -> Result<(), ConfigError> {
         for (name, text) in &self.texts {
             if let Some((key, _)) = names::broker_key(name) {
@@ -247,9 +247,9 @@ fn converted(text: &str, factor: i64) -> String {
     }
 }
 
-/// The broker keys that stand for the same thing, the strongest first; a key without others stands alone.
+/// Returns a broker key and its synonyms, in order of precedence.
 ///
-/// For a key with a listener's prefix the second is the key without it.
+/// A listener-prefixed key falls back to the key without the prefix.
 #[must_use]
 pub(super) fn broker_chain(name: &str) -> Vec<&str> {
     match name {

@@ -1,5 +1,4 @@
-//! `listeners`, `advertised.listeners` and what belongs to them: which sockets a node opens, how each is secured, and
-//! which addresses it tells others (KIP-103, KIP-500).
+//! Parses and validates `listeners`, `advertised.listeners` and their security protocols (KIP-103, KIP-500).
 
 use super::error::ConfigError;
 use super::layers::BrokerValues;
@@ -88,7 +87,7 @@ impl fmt::Display for Address {
 /// An entry of `listeners`: a socket to open.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listener {
-    /// In capitals, as Kafka keeps it.
+    /// In upper case, as in Kafka.
     pub name: String,
     pub protocol: SecurityProtocol,
     /// `None` for all interfaces.
@@ -112,17 +111,17 @@ pub struct ListenerSettings {
     pub broker: Vec<Listener>,
     /// The sockets of the controller role; none on a pure broker.
     pub controller: Vec<Listener>,
-    /// What the broker registers. Without `advertised.listeners` it is what it listens on. An empty host stands for the
-    /// machine's name, which the binary puts in its place.
+    /// The endpoints that the broker registers. They default to its listeners. The binary replaces an empty host with
+    /// the machine's host name.
     pub advertised: Vec<Endpoint>,
-    /// What the controller registers, by the same rules.
+    /// The endpoints that the controller registers, by the same rules.
     pub advertised_controller: Vec<Endpoint>,
-    /// By which of `broker` the brokers speak to each other.
+    /// The listener used for traffic between brokers.
     pub inter_broker_name: String,
     pub inter_broker_protocol: SecurityProtocol,
-    /// By which listeners of the controllers they are reached, the first for brokers.
+    /// The controller listener names. Brokers connect to the first.
     pub controller_names: Vec<String>,
-    /// The protocol of the first of `controller_names`, also where it is another node's.
+    /// The protocol of the first controller listener, even if this node is not a controller.
     pub controller_protocol: SecurityProtocol,
     pub early_start_names: Vec<String>,
 }
@@ -198,8 +197,8 @@ fn uppercase(names: Vec<String>) -> Vec<String> {
     names.into_iter().map(|name| name.to_ascii_uppercase()).collect()
 }
 
-/// `NAME:PROTOCOL` pairs. With the key unset controllers' listeners are plaintext, unless a listener is named after one
-/// of the protocols that protect: then plaintext must be asked for.
+/// Parses `NAME:PROTOCOL` pairs. If the key is unset, controller listeners default to PLAINTEXT, unless any listener is
+/// named after an SSL or SASL protocol.
 fn protocol_map(
     values: &BrokerValues,
     controller_names: &[String],
@@ -244,7 +243,7 @@ fn parse_listeners(key: &str, entries: &[String], map: &ProtocolMap) -> Result<V
     entries
         .iter()
         .map(|entry| {
-            let malformed = || ConfigError::invalid(key, entry, "a listener is written as NAME://host:port".to_owned());
+            let malformed = || ConfigError::invalid(key, entry, "expected NAME://host:port".to_owned());
             let (name, address) = entry.split_once("://").ok_or_else(malformed)?;
             let address = Address::parse_with_any_host(address).ok_or_else(malformed)?;
             let name = name.to_ascii_uppercase();
@@ -260,13 +259,13 @@ fn parse_listeners(key: &str, entries: &[String], map: &ProtocolMap) -> Result<V
         .collect()
 }
 
-/// Names are distinct, and so are addresses but for port 0. One port may serve an IPv4 and an IPv6 address.
+/// Checks that names and addresses are unique, except for port 0. An IPv4 and an IPv6 address may share a port.
 fn check_distinct(listeners: &[Listener]) -> Result<(), ConfigError> {
     for (at, listener) in listeners.iter().enumerate() {
         for other in &listeners[..at] {
             if listener.name == other.name {
                 return Err(rule(format!(
-                    "Each listener must have a different name, {} is there twice",
+                    "Each listener must have a different name, but {} appears twice",
                     other.name
                 )));
             }
@@ -298,18 +297,19 @@ fn check_roles(
     let is_there = |name: &String| controller.iter().any(|listener| listener.name == *name);
     if is_controller && !controller.is_empty() && !controller_names.iter().all(is_there) {
         return Err(rule(
-            "controller.listener.names must only have names of listeners where process.roles has controller".to_owned(),
+            "on a controller, every name in controller.listener.names must appear in listeners".to_owned(),
         ));
     }
     if is_controller && controller.is_empty() {
         return Err(rule(format!(
-            "a controller needs a listener of controller.listener.names ({}) in listeners",
+            "on a controller, listeners must include a listener named in controller.listener.names ({})",
             controller_names.join(",")
         )));
     }
     if !is_controller && !controller.is_empty() {
         return Err(rule(
-            "a listener of controller.listener.names may stand in listeners only if process.roles has controller"
+            "listeners may include a listener named in controller.listener.names only if process.roles includes \
+             controller"
                 .to_owned(),
         ));
     }
@@ -320,13 +320,13 @@ fn check_roles(
     }
     if !is_broker && !broker.is_empty() {
         return Err(rule(
-            "listeners of a pure controller must all be in controller.listener.names".to_owned(),
+            "on a controller-only node, all listeners must be named in controller.listener.names".to_owned(),
         ));
     }
     Ok(())
 }
 
-/// Name and protocol by which brokers speak to each other.
+/// Returns the name and protocol of the inter-broker listener.
 fn inter_broker(
     values: &BrokerValues,
     protocols: &ProtocolMap,
@@ -353,8 +353,7 @@ fn inter_broker(
     }
 }
 
-/// What others are told: only listeners that there are, at least one, with addresses that lead somewhere, and the one
-/// that the brokers speak by.
+/// Checks that the advertised listeners exist, are routable and include the inter-broker listener.
 fn check_advertised(
     stated: &[Listener],
     advertised: &[Endpoint],
@@ -365,7 +364,7 @@ fn check_advertised(
     let exists = |name: &str| broker.iter().chain(controller).any(|each| each.name == name);
     if let Some(listener) = stated.iter().find(|listener| !exists(&listener.name)) {
         return Err(rule(format!(
-            "advertised.listeners has {}, which is not in listeners",
+            "advertised.listeners contains {}, which is not in listeners",
             listener.name
         )));
     }
@@ -489,7 +488,7 @@ mod tests {
             (
                 "listeners=PLAINTEXT://:1|controller.listener.names=C",
                 (true, true),
-                "a controller needs a listener",
+                "listeners must include a listener",
             ),
             (
                 "listeners=C://:1|controller.listener.names=C",

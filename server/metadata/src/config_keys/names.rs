@@ -1,18 +1,18 @@
-//! Names that are not in the table as they stand: with a listener's prefix, misspelt, gone from Kafka, or of a plugin.
+//! Handles key names that are not in the table: listener-prefixed, misspelled, removed from Kafka or owned by a plugin.
 
 use model::spelling;
 
-use super::definition::{KeyDefinition, Standing};
+use super::definition::{KeyDefinition, KeySupport};
 use super::error::{ConfigError, cut};
 use super::keys::{Scope, all, lookup};
 use super::protection::AUTHORIZER_KEYS;
 
-/// Something an operator should read about a key that is accepted.
+/// A warning about an accepted key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Notice {
-    /// Concerns the Java virtual machine or Java classes.
-    NoMeaning(String),
-    /// Kafka had the key once.
+    /// Applies only to the JVM or to Java classes.
+    NotApplicable(String),
+    /// The key was removed from Kafka.
     Removed(String, &'static str),
     /// Read, but without effect so far.
     NotYet(String),
@@ -25,7 +25,9 @@ pub enum Notice {
 impl std::fmt::Display for Notice {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Notice::NoMeaning(name) => write!(f, "{name} concerns the Java virtual machine and has no meaning here"),
+            Notice::NotApplicable(name) => {
+                write!(f, "{name} is ignored: it applies only to the JVM or to Java classes")
+            }
             Notice::Removed(name, since) => write!(f, "{name} is ignored: {since}"),
             Notice::NotYet(name) => write!(f, "{name} is accepted but not yet in effect"),
             Notice::Unknown(name) => write!(f, "{name} is ignored: it is not a known configuration key"),
@@ -38,9 +40,9 @@ impl std::fmt::Display for Notice {
     }
 }
 
-/// Names that people write, and what they mean.
+/// Common incorrect key names and their corrections.
 const KNOWN_WRONG: &[(&str, &str)] = &[
-    ("auto.commit.offset", "enable.auto.commit (of consumers)"),
+    ("auto.commit.offset", "enable.auto.commit (a consumer setting)"),
     ("broker.http.listeners", "millstream.http.listeners"),
     ("data.dir", "log.dirs"),
     ("default.partitions", "num.partitions"),
@@ -60,63 +62,60 @@ const KNOWN_WRONG: &[(&str, &str)] = &[
     ("replication.factor", "default.replication.factor"),
 ];
 
-/// Keys of Kafka's past that files may still hold. Kafka 4 warns and ignores them.
+/// Removed Kafka keys that old files may contain. Kafka 4 ignores them with a warning.
 const REMOVED: &[(&str, &str)] = &[
-    (
-        "advertised.host.name",
-        "advertised.listeners took its place in Kafka 3.0",
-    ),
-    ("advertised.port", "advertised.listeners took its place in Kafka 3.0"),
+    ("advertised.host.name", "replaced by advertised.listeners in Kafka 3.0"),
+    ("advertised.port", "replaced by advertised.listeners in Kafka 3.0"),
     (
         "broker.id.generation.enable",
-        "ids are no longer generated since Kafka 4.0",
+        "broker id generation was removed in Kafka 4.0",
     ),
     (
         "control.plane.listener.name",
-        "the controller has listeners of its own since Kafka 4.0",
+        "controllers use their own listeners as of Kafka 4.0",
     ),
     (
         "delegation.token.master.key",
-        "delegation.token.secret.key took its place in Kafka 4.0",
+        "replaced by delegation.token.secret.key in Kafka 4.0",
     ),
     (
         "group.coordinator.new.enable",
-        "the new coordinator is the only one since Kafka 4.0",
+        "the old group coordinator was removed in Kafka 4.0",
     ),
-    ("host.name", "listeners took its place in Kafka 3.0"),
+    ("host.name", "replaced by listeners in Kafka 3.0"),
     (
         "inter.broker.protocol.version",
-        "metadata.version is a feature of the cluster since Kafka 4.0",
+        "replaced by the metadata.version feature in Kafka 4.0",
     ),
     (
         "leader.imbalance.per.broker.percentage",
-        "every leader is moved back since Kafka 4.0",
+        "leader rebalancing has no threshold as of Kafka 4.0",
     ),
     (
         "log.message.downconversion.enable",
-        "old record formats are gone since Kafka 4.0",
+        "old record formats were removed in Kafka 4.0",
     ),
     (
         "log.message.format.version",
-        "old record formats are gone since Kafka 4.0",
+        "old record formats were removed in Kafka 4.0",
     ),
     (
         "log.message.timestamp.difference.max.ms",
-        "log.message.timestamp.before.max.ms and .after.max.ms took its place",
+        "replaced by log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
     ),
     (
         "offsets.commit.required.acks",
         "offset commits always wait for the in-sync replicas since Kafka 4.0",
     ),
+    ("password.encoder.secret", "passwords are no longer stored in ZooKeeper"),
+    ("port", "replaced by listeners in Kafka 3.0"),
     (
-        "password.encoder.secret",
-        "passwords are not kept in ZooKeeper any more",
+        "reserved.broker.max.id",
+        "broker id generation was removed in Kafka 4.0",
     ),
-    ("port", "listeners took its place in Kafka 3.0"),
-    ("reserved.broker.max.id", "ids are no longer generated since Kafka 4.0"),
 ];
 
-/// Prefixes under which plugins and JVM tools of Kafka have settings of their own.
+/// The key prefixes used by Kafka plugins and JVM tools.
 const FOREIGN_PREFIXES: &[&str] = &[
     "rlmm.config.",
     "rsm.config.",
@@ -127,7 +126,7 @@ const FOREIGN_PREFIXES: &[&str] = &[
 
 const LISTENER_PREFIX: &str = "listener.name.";
 
-/// Keys that may also stand under a mechanism's name below a listener's: `listener.name.x.plain.sasl.jaas.config`.
+/// Keys that accept a SASL mechanism after the listener prefix, as in `listener.name.x.plain.sasl.jaas.config`.
 const MECHANISM_KEYS: &[&str] = &[
     "sasl.jaas.config",
     "sasl.login.callback.handler.class",
@@ -136,7 +135,7 @@ const MECHANISM_KEYS: &[&str] = &[
     "connections.max.reauth.ms",
 ];
 
-/// Listener's name and key of `listener.name.NAME.KEY`. The key need not be a known one.
+/// Splits `listener.name.NAME.KEY` into listener and key. The key may be unknown.
 #[must_use]
 pub(super) fn without_listener(name: &str) -> Option<(&str, &str)> {
     let (listener, key) = name.strip_prefix(LISTENER_PREFIX)?.split_once('.')?;
@@ -149,7 +148,7 @@ pub(super) fn without_listener(name: &str) -> Option<(&str, &str)> {
     Some((listener, base.copied().unwrap_or(key)))
 }
 
-/// The key that a broker's name means, and the listener it is for if there is one.
+/// Resolves a broker key name to its definition and optional listener.
 #[must_use]
 pub(super) fn broker_key(name: &str) -> Option<(&'static KeyDefinition, Option<&str>)> {
     if let Some(key) = lookup(Scope::Broker, name) {
@@ -169,18 +168,18 @@ pub(super) fn unknown(scope: Scope, name: &str) -> ConfigError {
     }
 }
 
-/// What a name of a properties file means to an operator beyond its value.
+/// Returns the warning for a key in a properties file, if any.
 ///
 /// # Errors
-/// If nobody knows the name, with a hint where a known one is near.
+/// If the key is unknown. The error suggests a similar key where possible.
 pub(super) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
     if let Some((key, listener)) = broker_key(name) {
-        return Ok(match key.standing {
-            // No listener has values of its own yet.
-            Standing::InEffect if listener.is_some() => Some(Notice::NotYet(name.to_owned())),
-            Standing::InEffect => None,
-            Standing::NotYet => Some(Notice::NotYet(name.to_owned())),
-            Standing::NoMeaning => Some(Notice::NoMeaning(name.to_owned())),
+        return Ok(match key.support {
+            // Per-listener values are not supported yet.
+            KeySupport::InEffect if listener.is_some() => Some(Notice::NotYet(name.to_owned())),
+            KeySupport::InEffect => None,
+            KeySupport::NotYet => Some(Notice::NotYet(name.to_owned())),
+            KeySupport::NotApplicable => Some(Notice::NotApplicable(name.to_owned())),
         });
     }
     if let Some((_, since)) = REMOVED.iter().find(|(removed, _)| *removed == name) {
@@ -196,12 +195,12 @@ pub(super) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
         return Ok(Some(Notice::NotYet(name.to_owned())));
     }
     if FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
-        return Ok(Some(Notice::NoMeaning(name.to_owned())));
+        return Ok(Some(Notice::NotApplicable(name.to_owned())));
     }
     Err(unknown(Scope::Broker, name))
 }
 
-/// "did you mean …": for names that people are known to write, for keys of another scope, and for misspellings.
+/// Suggests the intended key for a common mistake, a key of another scope or a misspelling.
 #[must_use]
 pub fn hint(scope: Scope, name: &str) -> Option<String> {
     if let Some((_, right)) = KNOWN_WRONG.iter().find(|(wrong, _)| *wrong == name) {
@@ -212,17 +211,17 @@ pub fn hint(scope: Scope, name: &str) -> Option<String> {
     {
         return Some(match topic_key.synonyms.first() {
             Some(synonym) => format!(
-                "{name} is a key of topics, its default for all topics is {}",
+                "{name} is a topic config; to set its default for all topics, use {}",
                 synonym.name
             ),
-            None => format!("{name} is a key of topics"),
+            None => format!("{name} is a topic config"),
         });
     }
     if scope == Scope::Topic
         && let Some(topic_key) = all(Scope::Topic).find(|key| key.synonyms.iter().any(|each| each.name == name))
     {
         return Some(format!(
-            "{name} is a key of brokers, that of a topic is {}",
+            "{name} is a broker config; for a topic, use {}",
             topic_key.name
         ));
     }
@@ -234,8 +233,7 @@ pub fn hint(scope: Scope, name: &str) -> Option<String> {
     nearest(scope, base).map(|key| format!("did you mean {key}?"))
 }
 
-/// The key nearest to `name`, if it is near enough to be meant: one change for each five characters, at most four; or
-/// the same words with other separators.
+/// Returns the closest key within one edit per five characters (at most four), or one that differs only in separators.
 fn nearest(scope: Scope, name: &str) -> Option<&'static str> {
     if name.len() > spelling::COMPARED_BYTES_MAX {
         return None;
@@ -280,11 +278,11 @@ mod tests {
         assert_eq!(broker("logDirs"), "did you mean log.dirs?");
         assert_eq!(
             broker("retention.ms"),
-            "retention.ms is a key of topics, its default for all topics is log.retention.ms"
+            "retention.ms is a topic config; to set its default for all topics, use log.retention.ms"
         );
         assert_eq!(
             hint(Scope::Topic, "log.cleanup.policy"),
-            Some("log.cleanup.policy is a key of brokers, that of a topic is cleanup.policy".to_owned())
+            Some("log.cleanup.policy is a broker config; for a topic, use cleanup.policy".to_owned())
         );
         assert_eq!(hint(Scope::Broker, "bogus"), None);
         assert_eq!(hint(Scope::Broker, &"x".repeat(100_000)), None);
@@ -309,9 +307,9 @@ mod tests {
                 .map(|notice| notice.to_string())
                 .unwrap_or_default()
         };
-        assert!(word("metric.reporters").contains("no meaning here"));
+        assert!(word("metric.reporters").contains("only to the JVM"));
         assert!(word("zookeeper.connect").contains("no ZooKeeper"));
-        assert!(word("rsm.config.bucket").contains("no meaning here"));
+        assert!(word("rsm.config.bucket").contains("only to the JVM"));
         assert_eq!(notice("num.partitions"), Ok(None));
         assert!(notice("nun.partitions").is_err());
     }

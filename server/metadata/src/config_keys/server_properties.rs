@@ -20,7 +20,7 @@ use file::parse_properties;
 pub use file::decode_text;
 pub use single_node::DEFAULT_LOG_DIRECTORY;
 
-/// One `key=value` of the command line.
+/// One `key=value` setting from the command line.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Setting {
     pub name: String,
@@ -48,7 +48,7 @@ impl std::str::FromStr for Setting {
     }
 }
 
-/// What a node starts with, and what its operator should read.
+/// A node's startup configuration and the warnings about it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Loaded {
     pub configs: BrokerConfigs,
@@ -58,7 +58,7 @@ pub struct Loaded {
     pub has_added_controller: bool,
 }
 
-/// The merge of a node's sources.
+/// The merged configuration sources of a node.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct ServerProperties {
     values: Configs,

@@ -1,4 +1,4 @@
-//! A topic's configuration as plain typed fields: what storage, replication and the produce path act on.
+//! A topic's configuration as typed fields, used by storage, replication and the produce path.
 
 use super::error::ConfigError;
 use super::keys::{Scope, all, lookup};
@@ -7,7 +7,8 @@ use super::value::Value;
 use super::{BrokerConfigs, BrokerSettings};
 use std::time::Duration;
 
-/// Which old records go: whole segments by age and size, or all but the latest of each key. Both may hold, or neither.
+/// `delete` removes segments by age and size. `compact` keeps the latest record of each key. Both or neither may be
+/// set.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CleanupPolicy {
     pub delete: bool,
@@ -20,7 +21,7 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// What batches are stored as: as the producer sent them, or in one form.
+/// The codec of stored batches: the producer's, or a fixed one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CompressionType {
     Producer,
@@ -38,7 +39,7 @@ pub enum CompressionType {
     },
 }
 
-/// What an acknowledgement says about the disk.
+/// The durability that an acknowledgement guarantees.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AckDurability {
     /// Every in-sync replica has synced the record.
@@ -47,7 +48,7 @@ pub enum AckDurability {
     Replicated,
 }
 
-/// How far a produced batch is looked into.
+/// How thoroughly produced batches are validated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ProduceValidation {
     Batch,
@@ -71,7 +72,7 @@ pub struct TopicSettings {
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag: Duration,
     pub max_compaction_lag: Option<Duration>,
-    /// The greatest batch, after compression.
+    /// The maximum batch size after compression.
     pub max_message_bytes: u32,
     pub max_decompressed_message_bytes: u32,
     pub timestamp_type: TimestampType,
@@ -87,10 +88,10 @@ pub struct TopicSettings {
 }
 
 impl TopicSettings {
-    /// The settings of a topic with these overrides on a broker with those settings.
+    /// Resolves a topic's settings from its overrides and the broker's defaults.
     ///
-    /// The controller has checked what it put into the metadata log. An override that is none of this version's values
-    /// (written by a later one, say) counts as not set.
+    /// The controller has already validated the overrides. A value that this version cannot parse, such as one from a
+    /// later version, is ignored.
     #[must_use]
     pub fn resolve(overrides: &Configs, broker: &BrokerSettings) -> TopicSettings {
         let texts = |name: &str| overrides.get(name).cloned();
@@ -100,7 +101,7 @@ impl TopicSettings {
         })
     }
 
-    /// What holds for topics without overrides.
+    /// The settings of topics without overrides.
     pub(super) fn defaults(texts: &Configs) -> TopicSettings {
         Self::read(&TopicValues {
             overrides: &|_| None,
@@ -155,10 +156,10 @@ impl TopicSettings {
     }
 }
 
-/// The texts that topics have by default on a broker, by topic key, in the units of the topic keys.
+/// Returns the broker's default for each topic key, in the topic key's unit.
 ///
 /// # Errors
-/// If what the broker has is no value of the topic's key.
+/// If a broker value is invalid for its topic key.
 pub(super) fn default_texts(broker: &BrokerValues) -> Result<Configs, ConfigError> {
     let mut texts = Configs::new();
     for key in all(Scope::Topic) {
@@ -166,7 +167,7 @@ pub(super) fn default_texts(broker: &BrokerValues) -> Result<Configs, ConfigErro
             .by_synonyms(key.synonyms)
             .or_else(|| key.default_text().map(str::to_owned));
         let Some(text) = text else { continue };
-        // The broker's keys take any negative time for "no limit", the topic's only -1.
+        // Broker keys accept any negative time as unlimited. The topic key accepts only -1.
         let text = if key.name == "retention.ms" && text.trim().starts_with('-') {
             "-1".to_owned()
         } else {
@@ -179,8 +180,8 @@ pub(super) fn default_texts(broker: &BrokerValues) -> Result<Configs, ConfigErro
 }
 
 impl BrokerConfigs {
-    /// The value of a topic's key with these overrides, as text: override, this broker's, all brokers', the file's,
-    /// the default. `None` if no layer has one.
+    /// Returns a topic key's effective value: override, per-broker, cluster-wide, static or default. Returns `None` if
+    /// no layer has one.
     #[must_use]
     pub fn topic_value(&self, overrides: &Configs, name: &str) -> Option<String> {
         if let Some(text) = overrides.get(name) {
@@ -193,7 +194,7 @@ impl BrokerConfigs {
     }
 }
 
-/// Overrides over defaults, by the names of topic keys.
+/// A topic's overrides and defaults, by topic key.
 struct TopicValues<'a> {
     overrides: &'a dyn Fn(&str) -> Option<String>,
     defaults: &'a Configs,
@@ -214,12 +215,12 @@ impl TopicValues<'_> {
         number.and_then(|number| i64::try_from(number).ok()).unwrap_or(-1)
     }
 
-    /// A number of which negative ones mean "no limit".
+    /// Reads a number where a negative value means no limit.
     fn limit(&self, name: &str) -> Option<u64> {
         u64::try_from(self.number(name)).ok()
     }
 
-    /// A number of which the greatest means "no limit".
+    /// Reads a number where `i64::MAX` means no limit.
     fn bound(&self, name: &str) -> Option<u64> {
         match self.number(name) {
             i64::MAX => None,

@@ -1,4 +1,4 @@
-//! Texts to typed values and back, by the rules of Java's parsers, which is what operators' files were written for.
+//! Parses and formats configuration values by Java's rules, so that files written for Kafka keep their meaning.
 
 use super::definition::{KeyDefinition, Kind};
 use super::error::ConfigError;
@@ -29,10 +29,10 @@ impl fmt::Debug for Value {
     }
 }
 
-/// The value that `text` means for the key `name`, after its type's and its own checks.
+/// Parses and validates `text` as the value of the key `name`.
 ///
 /// # Errors
-/// If the key is unknown in `scope` (with a hint where a known one is near) or the text is no value of it.
+/// If the value is invalid or the key is unknown in `scope`. The error suggests a similar key where possible.
 pub fn parse(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError> {
     match lookup(scope, name) {
         Some(key) => key.parse(text),
@@ -42,19 +42,19 @@ pub fn parse(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError>
 
 impl KeyDefinition {
     /// # Errors
-    /// If `text` is no value of this key.
+    /// If `text` is invalid for this key.
     pub fn parse(&self, text: &str) -> Result<Value, ConfigError> {
         self.parse_named(self.name, text)
     }
 
-    /// The same under another name, for keys with a listener's prefix.
+    /// Parses the value and uses `name` in errors, for listener-prefixed keys.
     pub(super) fn parse_named(&self, name: &str, text: &str) -> Result<Value, ConfigError> {
         let value = typed(self.kind, name, text)?;
         self.check.apply(name, &value)?;
         Ok(value)
     }
 
-    /// The text in its canonical form, as DescribeConfigs shows it: `yes` stays as it is if it is no value.
+    /// Returns the canonical form that DescribeConfigs shows. Invalid text is returned unchanged.
     pub(super) fn canonical(&self, text: &str) -> String {
         typed(self.kind, self.name, text).map_or_else(|_| text.to_owned(), |value| value.to_text())
     }
@@ -81,7 +81,7 @@ fn typed(kind: Kind, name: &str, text: &str) -> Result<Value, ConfigError> {
     })
 }
 
-/// The entries in order, each once. Kafka drops repetitions as well, with a warning.
+/// Removes duplicates and keeps the order. Kafka does the same, with a warning.
 fn distinct<'a>(entries: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut kept: Vec<String> = Vec::new();
     let mut seen = std::collections::BTreeSet::new();
@@ -93,7 +93,7 @@ fn distinct<'a>(entries: impl Iterator<Item = &'a str>) -> Vec<String> {
     kept
 }
 
-/// What Java's `Double.parseDouble` takes, less its hexadecimal form.
+/// Parses like Java's `Double.parseDouble`, except for hexadecimal notation.
 fn java_double(text: &str) -> Option<f64> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     if unsigned == "NaN" || unsigned == "Infinity" {
@@ -118,7 +118,8 @@ impl Value {
         }
     }
 
-    /// As Kafka writes it. A password comes out as it is: who shows values asks [`KeyDefinition::is_sensitive`] first.
+    /// Formats the value as Kafka does. Passwords are not redacted: check [`KeyDefinition::is_sensitive`] before
+    /// displaying it.
     #[must_use]
     pub fn to_text(&self) -> String {
         match self {

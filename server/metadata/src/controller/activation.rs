@@ -1,4 +1,5 @@
-//! What a controller writes first: the records that found the cluster, and the end of what its predecessor left undone.
+//! The first records of a newly active controller. They bootstrap an empty cluster and abort any open metadata
+//! transaction.
 
 use protocol::internal_records::metadata::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, FeatureLevelRecord,
@@ -8,7 +9,7 @@ use protocol::internal_records::metadata::{
 use super::{Controller, Outcome};
 use crate::image::{ConfigResourceType, FeaturesImage};
 
-/// The transaction that founds a cluster has this name in Kafka's logs too.
+/// The name of the bootstrap transaction, as in Kafka.
 const BOOTSTRAP: &str = "Bootstrap records";
 const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 
@@ -26,7 +27,8 @@ pub fn bootstrap_records() -> Vec<MetadataRecord> {
 }
 
 impl Controller {
-    /// What to append on taking over; `bootstrap` are the data records of the checkpoint that formatting wrote.
+    /// Returns the records to append on activation. `bootstrap` holds the data records of the checkpoint written by
+    /// formatting.
     #[must_use]
     pub fn activate(&self, bootstrap: &[MetadataRecord]) -> Outcome<()> {
         let mut records = Vec::new();
@@ -42,7 +44,7 @@ impl Controller {
             );
         }
         if is_empty {
-            records.extend(self.founding_records(bootstrap));
+            records.extend(self.bootstrap_transaction(bootstrap));
         } else {
             // A broker starts retention only after it has registered, which comes later in the log.
             records.extend(self.repair_internal_topics());
@@ -50,7 +52,7 @@ impl Controller {
         Outcome { records, response: () }
     }
 
-    fn founding_records(&self, bootstrap: &[MetadataRecord]) -> Vec<MetadataRecord> {
+    fn bootstrap_transaction(&self, bootstrap: &[MetadataRecord]) -> Vec<MetadataRecord> {
         let begin = BeginTransactionRecord {
             name: Some(BOOTSTRAP.into()),
             ..BeginTransactionRecord::default()

@@ -1,6 +1,6 @@
-//! Fencing: a broker that is not heard of, shuts down or comes back changes the state of its partitions.
+//! Updates partition state when a broker is fenced, shuts down or is unfenced.
 //!
-//! The order of records is Kafka's: a fenced broker's partitions move first, an unfenced one's registration changes first.
+//! The record order matches Kafka. Fencing changes the partitions first. Unfencing changes the registration first.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::{Controller, Outcome};
 use crate::image::{BrokerRegistration, PartitionImage};
 
 impl Controller {
-    /// Fences one broker whose session has run out. The shell asks again until nobody is found.
+    /// Fences one broker whose session has expired. Call repeatedly until it returns `None`.
     #[must_use]
     pub fn fence_stale_broker(&self, now: Monotonic) -> Option<Outcome<BrokerId>> {
         let brokers = self.image().cluster.brokers.values();
@@ -47,8 +47,8 @@ impl Controller {
         records
     }
 
-    /// A new incarnation registers: the old one leaves all in-sync replicas, and after an unclean stop (KIP-966) also the
-    /// eligible ones.
+    /// Removes a restarted broker from all in-sync replicas. After an unclean shutdown, also removes it from the
+    /// eligible leader replicas (KIP-966).
     pub(super) fn restart_records(&self, broker: BrokerId, clean: bool) -> Vec<MetadataRecord> {
         if clean {
             return in_records(self.changes_without(broker));

@@ -1,10 +1,10 @@
-//! BrokerHeartbeat: a broker is alive, and says where it wants to go; the controller says where it is (KIP-631).
+//! BrokerHeartbeat: renews a broker's session and moves it toward the state that it requests (KIP-631).
 //!
 //! ```text
-//!            caught up, WantFence=false             WantShutDown, leads something
+//!            caught up, WantFence=false             WantShutDown, leads partitions
 //!  fenced ───────────────────────────────▶ unfenced ─────────────────────────────▶ in controlled shutdown
 //!     ▲                                        │                                              │
-//!     └──── WantFence, or session over ────────┘        leads nothing, all others know it     │
+//!     └──── WantFence, or session expired ─────┘        leads none, other brokers caught up   │
 //!     └───────────────────────────────────────────────────────────── may stop, fenced ────────┘
 //! ```
 
@@ -21,7 +21,7 @@ use super::{Controller, OpContext, Outcome, Refusal};
 use crate::MetadataVersion;
 use crate::image::{BrokerEpoch, BrokerRegistration};
 
-/// Who was heard of when. Lost with the process: the next controller gives everyone a whole session.
+/// The last heartbeat of each broker. This state is not persisted: a new controller restarts all sessions.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerHeartbeats {
     session_timeout: Duration,
@@ -34,7 +34,7 @@ struct Heartbeat {
     last_contact: Monotonic,
     /// How far the broker has applied the metadata log.
     metadata_offset: Option<Offset>,
-    /// The log's end when its controlled shutdown was decided: others must pass it before it may go.
+    /// The log end offset when controlled shutdown began. The other brokers must reach it before this one may stop.
     shutdown_offset: Option<Offset>,
 }
 
@@ -56,7 +56,7 @@ impl BrokerHeartbeats {
         self.brokers.insert(id, heartbeat);
     }
 
-    /// Whether that registration was heard of within the session timeout.
+    /// Whether this registration's session is active.
     #[must_use]
     pub fn has_session(&self, id: BrokerId, epoch: BrokerEpoch, now: Monotonic) -> bool {
         let heartbeat = self.brokers.get(&id).filter(|heartbeat| heartbeat.epoch == epoch);
@@ -76,14 +76,14 @@ impl BrokerHeartbeats {
     }
 }
 
-/// Where a heartbeat leads.
+/// The state transition caused by a heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Step {
     Stay,
     Unfence,
     Fence,
     BeginShutdown,
-    /// It may stop now.
+    /// The broker may shut down now.
     Stop,
 }
 
@@ -96,10 +96,11 @@ impl Controller {
         context: &OpContext<'_>,
     ) -> Result<Outcome<BrokerHeartbeatResponse>, Refusal> {
         let broker = self.registered(request.broker_id, request.broker_epoch)?.clone();
-        // The registration is the record at the epoch's offset or just behind it, in the same batch.
+        // The registration record is at the epoch's offset or later in the same batch.
         let caught_up = request.current_metadata_offset >= broker.epoch.get();
         let step = match self.next_step(&broker, request, caught_up) {
-            // First what has failed leaves the registration: with the next heartbeat it is known what the broker can lead.
+            // Remove failed directories from the registration first. The next heartbeat then knows which partitions the
+            // broker can lead.
             Step::Unfence
                 if broker
                     .directories
@@ -180,8 +181,8 @@ impl Controller {
             .all(|(_, heartbeat)| heartbeat.metadata_offset >= Some(shutdown_offset))
     }
 
-    /// Directories that went offline leave the registration, and what lies in them loses this broker as its leader; those
-    /// that take nothing new are noted.
+    /// Removes offline directories from the registration, revokes the broker's leadership of their partitions, and
+    /// records cordoned directories.
     fn directory_records(
         &self,
         broker: &BrokerRegistration,

@@ -1,7 +1,7 @@
-//! BrokerRegistration: a broker process joins the cluster, fenced until it has caught up (KIP-631, KIP-858, KIP-966).
+//! BrokerRegistration: adds a broker to the cluster, fenced until it has caught up (KIP-631, KIP-858, KIP-966).
 //!
-//! Its epoch is the offset that the log writes next. The same incarnation asking again keeps epoch and fencing; another
-//! one is refused as long as the first is heard of.
+//! The broker epoch is the end offset of the metadata log. A repeated request from the same incarnation keeps its epoch
+//! and fencing state. Another incarnation is rejected while the first has an active session.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::image::{BrokerRegistration, SupportedRange};
 
 impl Controller {
     /// # Errors
-    /// If the broker belongs to another cluster, its id is taken, or it cannot live up to the finalized features.
+    /// If the broker belongs to another cluster, its id is in use, or it does not support the finalized features.
     pub fn register_broker(
         &self,
         request: &BrokerRegistrationRequest,

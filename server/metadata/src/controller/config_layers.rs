@@ -1,5 +1,4 @@
-//! Configuration as the controller reads it: the log's dynamic values over the node's static ones, by the rules of the
-//! one table of keys.
+//! Resolves configuration for the controller. Dynamic values from the metadata log override the node's static values.
 
 use crate::config_keys::{BrokerConfigs, Configs};
 use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
@@ -15,7 +14,8 @@ impl Controller {
             .collect()
     }
 
-    /// A broker's layers. The static ones are this node's, which Kafka's controller takes for those of all brokers, too.
+    /// Returns a broker's configuration layers. As in Kafka, the controller's static values are assumed for all
+    /// brokers.
     pub(super) fn broker_layers(&self, broker: &str) -> BrokerConfigs {
         let of_broker = ConfigResource {
             kind: ConfigResourceType::Broker,
@@ -28,12 +28,12 @@ impl Controller {
         }
     }
 
-    /// The layers that topics stand on.
+    /// The layers that supply topic defaults.
     pub(super) fn own_layers(&self) -> BrokerConfigs {
         self.broker_layers(&self.options.node_id.to_string())
     }
 
-    /// The value of a topic's key: its own, else what the brokers have, else the default.
+    /// Returns a topic key's effective value: override, broker value or default.
     pub(super) fn topic_value(&self, topic: &TopicImage, layers: &BrokerConfigs, key: &str) -> Option<String> {
         let overrides = self.configs_of(&ConfigResource::topic(topic.name.as_str()));
         layers.topic_value(&overrides, key)

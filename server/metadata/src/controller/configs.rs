@@ -1,7 +1,7 @@
 //! IncrementalAlterConfigs: dynamic configuration of topics, brokers, groups and client metrics (KIP-339).
 //!
-//! Each resource is changed as a whole or not at all. Lists can be appended to and taken from. While eligible leader
-//! replicas are on, the cluster's `min.insync.replicas` stays set and no single broker has its own (KIP-966).
+//! Each resource changes atomically. Lists support append and subtract. While eligible leader replicas are enabled,
+//! `min.insync.replicas` must stay set for the cluster and cannot be set per broker (KIP-966).
 
 use model::ErrorCode;
 use protocol::Text;
@@ -17,12 +17,12 @@ use crate::config_keys::{Change, Operation, Target, alter};
 use crate::image::{ConfigResource, ConfigResourceType};
 
 const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
-/// The log's strings are 32-bit, but Kafka keeps values within its 16-bit ones.
+/// Kafka limits values to a 16-bit length, although the log format allows 32 bits.
 const VALUE_BYTES_MAX: usize = 32_767;
 
 impl Controller {
     /// # Errors
-    /// If the request asks for too much at once. What is wrong with single resources is in the response.
+    /// If the request exceeds a size limit. Errors for individual items are in the response.
     pub fn incremental_alter_configs(
         &self,
         request: &IncrementalAlterConfigsRequest,
@@ -67,7 +67,7 @@ impl Controller {
         let mut changes = Vec::with_capacity(request.configs.len());
         for config in &request.configs {
             let Some(operation) = Operation::from_code(config.config_operation) else {
-                let message = format!("config operation {} is not known", config.config_operation);
+                let message = format!("unknown config operation {}", config.config_operation);
                 return Err(Refusal::new(ErrorCode::InvalidRequest, message));
             };
             changes.push(Change {
@@ -167,7 +167,8 @@ pub(super) fn config_record(resource: &ConfigResource, name: String, value: Opti
     .into()
 }
 
-/// Who was eligible under another minimum may not be: a changed minimum clears them, of one topic or of all.
+/// Changing `min.insync.replicas` invalidates the eligible leader replicas, so this clears them for one topic or for
+/// all.
 fn clear_eligible(resource: &ConfigResource, records: &[MetadataRecord]) -> Option<MetadataRecord> {
     let changes_minimum = records.iter().any(|record| match record {
         MetadataRecord::Config(config) => &*config.name == MIN_IN_SYNC_REPLICAS,

@@ -1,4 +1,5 @@
-//! ControllerRegistration: a controller says where it listens and what it supports (KIP-919). The last word counts.
+//! ControllerRegistration: records a controller's endpoints and supported features (KIP-919). The latest registration
+//! wins.
 
 use model::ErrorCode;
 use protocol::internal_records::metadata::{RegisterControllerRecord, register_controller_record};
@@ -7,7 +8,7 @@ use protocol::messages::controller_registration_response::ControllerRegistration
 
 use super::{Controller, Outcome, Refusal};
 
-/// The level that brought registrations of controllers.
+/// The metadata version that introduced controller registration.
 const NEEDS_METADATA_VERSION: i16 = 15;
 
 impl Controller {

@@ -1,5 +1,4 @@
-//! Which of a broker's directories its replicas lie in, as the broker tells it, and what becomes of those in a directory
-//! that fails (KIP-858).
+//! Records the log directory of each replica and handles directory failures (KIP-858).
 
 use std::collections::BTreeSet;
 
@@ -15,8 +14,7 @@ use crate::image::PartitionImage;
 
 impl Controller {
     /// # Errors
-    /// If the broker is not registered under that epoch, or the request names too much. What is wrong with single
-    /// partitions is in the response.
+    /// If the broker epoch is stale or the request is too large. Errors for individual partitions are in the response.
     pub fn assign_replicas_to_directories(
         &self,
         request: &AssignReplicasToDirsRequest,
@@ -94,7 +92,7 @@ impl Controller {
         });
         let mut moved = PartitionImage::clone(partition);
         moved.directories = directories.collect();
-        // What was found again in another directory can be led from there.
+        // A replica found in another directory can become the leader again.
         let election = moved.leader.is_none().then(|| self.election(topic, index, &moved));
         let change = PartitionChangeRecord {
             partition_id: index.get(),
@@ -105,7 +103,7 @@ impl Controller {
         Ok((index, Some(change.into())))
     }
 
-    /// What lies in these directories of a broker goes on without it.
+    /// Removes the broker as leader and in-sync replica of the partitions in the failed directories.
     pub(super) fn directory_failure_records(
         &self,
         broker: BrokerId,

@@ -1,4 +1,4 @@
-//! Finalized features against what a node supports: nobody joins who could not live up to them.
+//! Checks that a registering node supports the cluster's finalized features.
 
 use model::ErrorCode;
 
@@ -25,7 +25,7 @@ impl Controller {
     }
 
     /// # Errors
-    /// If a finalized level lies outside what the node supports; a feature that it does not list counts as 0 to 0.
+    /// If the node does not support a finalized level. An unlisted feature supports only level 0.
     pub(super) fn check_supports_features(&self, supported: &[SupportedRange]) -> Result<(), Refusal> {
         if !supported
             .iter()

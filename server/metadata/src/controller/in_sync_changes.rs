@@ -1,6 +1,6 @@
-//! AlterPartition: the leader of a partition proposes who is in sync (KIP-497, KIP-841, KIP-903).
+//! AlterPartition: a partition leader proposes new in-sync replicas (KIP-497, KIP-841, KIP-903).
 //!
-//! A proposal counts against one partition epoch, so that none is taken twice or after the state has moved on.
+//! A proposal names a partition epoch, so duplicate and stale proposals are rejected.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::image::{LeaderRecoveryState, PartitionImage, TopicImage, wire_ids};
 
 impl Controller {
     /// # Errors
-    /// If the broker is not registered under that epoch. What is wrong with single partitions is in the response.
+    /// If the broker epoch is stale. Errors for individual partitions are in the response.
     pub fn alter_partition(
         &self,
         request: &AlterPartitionRequest,
@@ -59,7 +59,7 @@ impl Controller {
         Ok(outcome)
     }
 
-    /// The partition after the change, and the record of it; without one it is as proposed already.
+    /// Returns the updated partition and its change record. There is no record if nothing changes.
     fn alter_one(
         &self,
         (broker, version): (BrokerId, i16),
@@ -101,7 +101,7 @@ impl Controller {
         }
     }
 
-    /// The replicas proposed, if all of them may be in sync.
+    /// Validates and returns the proposed in-sync replicas.
     fn proposed_in_sync(
         &self,
         partition: &PartitionImage,
@@ -134,7 +134,7 @@ impl Controller {
     }
 }
 
-/// Epochs ahead of ours mean that another controller has decided since.
+/// A higher epoch in the request means that another controller has taken over.
 fn check_epochs(
     broker: BrokerId,
     partition: &PartitionImage,

@@ -1,9 +1,10 @@
-//! Changes of one partition's state: who is in sync, who is eligible, who leads (KIP-101, KIP-704, KIP-966).
+//! Computes a partition's leader, in-sync replicas and eligible leader replicas (KIP-101, KIP-704, KIP-966).
 //!
-//! A change starts from the partition as it is and from the in-sync replicas that it shall have, and works out the rest:
-//! with eligible leader replicas on, who leaves the in-sync replicas below the minimum stays eligible; a leader is taken
-//! from the in-sync, else the eligible, else the one last known leader (uncleanly), else with unclean elections allowed
-//! from any live replica.
+//! The inputs are the current state and the target in-sync replicas. With eligible leader replicas enabled, a removed
+//! replica stays eligible if the in-sync replicas fall below the minimum. The leader is chosen from:
+//! 1. The in-sync or eligible replicas.
+//! 2. The last known leader, as an unclean election.
+//! 3. Any live replica, if unclean elections are enabled.
 
 use std::collections::BTreeSet;
 
@@ -14,20 +15,20 @@ use super::Controller;
 use crate::config_keys::BrokerConfigs;
 use crate::image::{LeaderRecoveryState, PartitionImage, TopicImage, wire_ids};
 
-/// What is known and wanted about one partition's change.
+/// The current and target state of one partition.
 pub(super) struct PartitionChange<'a> {
     pub(super) partition: &'a PartitionImage,
     pub(super) topic_id: TopicId,
     pub(super) index: PartitionIndex,
-    /// The in-sync replicas wanted.
+    /// The target in-sync replicas.
     pub(super) in_sync: Vec<BrokerId>,
-    /// Replicas that came back without having stopped cleanly: they may have lost records.
+    /// Replicas that restarted after an unclean shutdown and may have lost records.
     pub(super) unclean: &'a BTreeSet<BrokerId>,
     pub(super) recovery: LeaderRecoveryState,
     pub(super) settings: ElectionSettings,
 }
 
-/// What configuration says about elections in a topic.
+/// A topic's leader election settings.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ElectionSettings {
     pub(super) eligible_leader_replicas: bool,
@@ -35,7 +36,7 @@ pub(super) struct ElectionSettings {
     pub(super) unclean_allowed: bool,
 }
 
-/// Who was chosen.
+/// The result of an election.
 struct Elected {
     leader: Option<BrokerId>,
     unclean: bool,
@@ -65,7 +66,8 @@ impl PartitionChange<'_> {
                 }
             }
         }
-        // Without eligible leader replicas the last in-sync replica stays: it alone is known to hold everything.
+        // Without eligible leader replicas, keep the last in-sync replica. Only it is known to have all committed
+        // records.
         if (!self.in_sync.is_empty() || self.settings.eligible_leader_replicas)
             && self.in_sync != partition.in_sync_replicas
         {
@@ -86,7 +88,7 @@ impl PartitionChange<'_> {
         (record != empty).then_some(record)
     }
 
-    /// Who holds everything that was committed without being in sync.
+    /// Computes the eligible leader replicas: those that are out of sync but have all committed records.
     fn eligible(&self) -> Vec<BrokerId> {
         let partition = self.partition;
         let enough = self.settings.min_in_sync_replicas.min(partition.replicas.len());
@@ -129,7 +131,7 @@ impl PartitionChange<'_> {
         Elected { leader, unclean: true }
     }
 
-    /// The last known leader, when nobody is left who is known to hold everything.
+    /// Returns the last known leader if no in-sync or eligible replica remains.
     fn last_known_alone(&self, eligible: &[BrokerId]) -> Option<BrokerId> {
         match self.partition.last_known_leaders.as_slice() {
             [only] if self.settings.eligible_leader_replicas && eligible.is_empty() && self.in_sync.is_empty() => {
@@ -139,7 +141,7 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// Noted when the in-sync replicas become empty, and forgotten with the next leader.
+    /// Records the leader when the in-sync replicas become empty, and clears it when a leader is elected.
     fn last_known_leaders(&self, record: &PartitionChangeRecord) -> Option<Vec<i32>> {
         if !self.settings.eligible_leader_replicas {
             return None;
@@ -172,13 +174,13 @@ impl Controller {
         }
     }
 
-    /// Whether what a broker has of the partition lies in a directory of its that works.
+    /// Whether the replica's log directory is online.
     fn has_online_replica(&self, replica: BrokerId, partition: &PartitionImage) -> bool {
         let directory = partition.directory_of(replica);
         self.image().cluster.has_online_directory(replica, directory)
     }
 
-    /// The change that gives a partition as it is about to be a leader, if one can be had.
+    /// Elects a leader for the given partition state, if possible.
     pub(super) fn election(
         &self,
         topic: &TopicImage,
@@ -197,7 +199,8 @@ impl Controller {
         change.build(&|replica| self.image().cluster.is_active(replica) && self.has_online_replica(replica, partition))
     }
 
-    /// Changes to the partitions that `concerned` picks, so that they can do without `leaving` and with `arriving`.
+    /// Computes changes for the partitions selected by `concerned`, treating `leaving` as unavailable and `arriving` as
+    /// active.
     pub(super) fn partition_changes(
         &self,
         concerned: &dyn Fn(&PartitionImage) -> bool,
@@ -208,7 +211,7 @@ impl Controller {
         self.partition_changes_at(&|_, _, partition| concerned(partition), leaving, arriving, unclean)
     }
 
-    /// As [`Controller::partition_changes`], where the partition's place tells whether it is concerned.
+    /// Like [`Controller::partition_changes`], but the filter also receives the topic id and partition index.
     pub(super) fn partition_changes_at(
         &self,
         concerned: &dyn Fn(TopicId, PartitionIndex, &PartitionImage) -> bool,

@@ -1,4 +1,4 @@
-//! New partitions: their replicas by hand or by [`crate::placement`], and CreatePartitions (KIP-195).
+//! CreatePartitions (KIP-195), and replica assignment for new partitions, either manual or by [`crate::placement`].
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::placement::{UsableBroker, place};
 
 impl Controller {
     /// # Errors
-    /// If the request as a whole asks for too much. What is wrong with single topics is in the response.
+    /// If the request exceeds a size limit. Errors for individual items are in the response.
     pub fn create_partitions(
         &self,
         request: &CreatePartitionsRequest,
@@ -101,7 +101,11 @@ impl Controller {
             Some(assignments) => {
                 let mut checked = Vec::with_capacity(assignments.len());
                 for (at, assignment) in assignments.iter().enumerate() {
-                    checked.push(self.by_hand(current + at, &assignment.broker_ids, Some(replication_factor))?);
+                    checked.push(self.manual_assignment(
+                        current + at,
+                        &assignment.broker_ids,
+                        Some(replication_factor),
+                    )?);
                 }
                 checked
             }
@@ -109,8 +113,8 @@ impl Controller {
         self.partition_records(known.id, current, assignments)
     }
 
-    /// Replicas that the user named, if they can be.
-    pub(super) fn by_hand(
+    /// Validates a manual replica assignment.
+    pub(super) fn manual_assignment(
         &self,
         index: usize,
         broker_ids: &[i32],
@@ -157,7 +161,7 @@ impl Controller {
         Ok(replicas)
     }
 
-    /// Replicas that the controller chooses.
+    /// Assigns replicas automatically.
     pub(super) fn placed(
         &self,
         count: usize,
@@ -235,7 +239,7 @@ fn is_cordoned(directories: &[DirectoryId], cordoned: Option<&[DirectoryId]>) ->
     !cordoned.is_empty() && directories.iter().all(|directory| cordoned.contains(directory))
 }
 
-/// That of partition 0, as Kafka has it.
+/// Uses the replica count of partition 0, as Kafka does.
 fn replication_factor(topic: &TopicImage) -> usize {
     let first: Option<&PartitionImage> = topic.partitions.values().next().map(AsRef::as_ref);
     first.map_or(1, |partition| partition.replicas.len())

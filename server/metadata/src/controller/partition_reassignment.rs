@@ -1,8 +1,7 @@
-//! AlterPartitionReassignments and ListPartitionReassignments (KIP-455): which brokers keep a partition's replicas.
+//! AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
 //!
-//! A replica stays with the broker that has it: nobody copies one to another broker yet. So a partition that is given to the
-//! brokers that have it already is done with at once, as in Kafka, which is how its tools begin a move between the
-//! directories of a broker. Other brokers are refused.
+//! Moving replicas between brokers is not supported yet and is rejected. A reassignment to the current replicas
+//! completes immediately, as in Kafka. Kafka's tools send one to start a move between log directories.
 
 use model::{BrokerId, ErrorCode, PartitionIndex};
 use protocol::messages::alter_partition_reassignments_request::{
@@ -20,7 +19,7 @@ use super::{Controller, Outcome, Refusal};
 use crate::image::{PartitionImage, TopicImage, wire_ids};
 
 impl Controller {
-    /// What is wrong with single partitions is in the response.
+    /// Errors for individual partitions are in the response.
     #[must_use]
     pub fn alter_partition_reassignments(
         &self,
@@ -69,7 +68,7 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
         }
         if *replicas != wire_ids(&partition.replicas) {
-            let message = "Replicas are not moved to other brokers by this version.";
+            let message = "This version does not support moving replicas to other brokers.";
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         }
         Ok(())
@@ -94,7 +93,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Those that the metadata speaks of: this controller begins none.
+    /// Lists the reassignments found in the metadata. This controller never starts one.
     #[must_use]
     pub fn list_partition_reassignments(
         &self,

@@ -1,4 +1,4 @@
-//! A controller whose decisions are appended and replayed at once, as the shell does it.
+//! The test harness: a controller whose records are appended and replayed immediately.
 
 use model::PartitionIndex;
 use protocol::Text;

@@ -1,7 +1,7 @@
-//! CreateTopics: names, configuration and partitions of new topics, all or nothing for each topic.
+//! CreateTopics: creates each topic atomically with its configuration and partitions.
 //!
-//! The records of all topics of a request are one batch: Topic, its Configs, its Partitions, then the next topic's.
-//! Which check comes first, and its words, are those of Kafka 4.4.0.
+//! All records of a request form one batch. Each topic record is followed by its config and partition records. The
+//! order of checks and the error messages match Kafka 4.4.0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,10 @@ use super::{Controller, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal,
 use crate::config_keys::{ConfigEntry, Configs, Described, check_topic, describe};
 use crate::image::ConfigResourceType;
 
-/// The log that this topic would be is the controller's own.
+/// The name reserved for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// A topic that will be.
+/// The records and response entry of a new topic.
 struct NewTopic {
     records: Vec<MetadataRecord>,
     result: CreatableTopicResult,
@@ -25,7 +25,7 @@ struct NewTopic {
 
 impl Controller {
     /// # Errors
-    /// If the request as a whole asks for too much. What is wrong with single topics is in the response.
+    /// If the request exceeds a size limit. Errors for individual items are in the response.
     pub fn create_topics(
         &self,
         request: &CreateTopicsRequest,
@@ -176,7 +176,7 @@ impl Controller {
 
     fn assignments(&self, topic: &CreatableTopic, context: &mut OpContext<'_>) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         if !topic.assignments.is_empty() {
-            return self.assignments_by_hand(topic);
+            return self.manual_assignments(topic);
         }
         let replication_factor = match topic.replication_factor {
             -1 => self.options.default_replication_factor,
@@ -198,7 +198,7 @@ impl Controller {
         self.placed(partitions, replication_factor, context.entropy)
     }
 
-    fn assignments_by_hand(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    fn manual_assignments(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         let unset = |what: &str| {
             let message = format!("A manual partition assignment was specified, but {what} was not set to -1.");
             Err(Refusal::new(ErrorCode::InvalidRequest, message))
@@ -220,7 +220,7 @@ impl Controller {
                 ));
             }
             let place = usize::try_from(index).unwrap_or(0);
-            let replicas = self.by_hand(place, &assignment.broker_ids, replication_factor)?;
+            let replicas = self.manual_assignment(place, &assignment.broker_ids, replication_factor)?;
             replication_factor = Some(replicas.len());
             assignments.insert(index, replicas);
         }

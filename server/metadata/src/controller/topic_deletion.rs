@@ -1,4 +1,4 @@
-//! DeleteTopics: by name, or from version 6 on by id too. The topic's configuration goes with it.
+//! DeleteTopics: deletes topics and their configuration. Version 6 adds deletion by id.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use protocol::messages::delete_topics_response::{DeletableTopicResult, DeleteTop
 
 use super::{Controller, Outcome, Refusal, check_batch};
 
-/// Versions up to this one name topics in a list of their own.
+/// The last version with a plain list of topic names.
 const LAST_VERSION_OF_NAMES: i16 = 5;
 /// Older clients do not know TOPIC_DELETION_DISABLED (KIP-322).
 const FIRST_WITH_DELETION_DISABLED: i16 = 3;

@@ -1,4 +1,4 @@
-//! Deltas, transactions and records that do not fit.
+//! Tests of deltas, metadata transactions and inconsistent records.
 
 use model::Uuid;
 use protocol::internal_records::metadata::{
@@ -55,7 +55,7 @@ fn a_delta_tells_what_changed_since_the_last() {
     let (delta, image) = replay.take().unwrap();
     assert!(delta.topics.is_empty());
     assert!(delta.configs.contains(&ConfigResource::topic("a")));
-    // What did not change is shared, not copied.
+    // Unchanged parts are shared, not copied.
     assert!(std::sync::Arc::ptr_eq(&before.topics, &image.topics));
     let remove = RemoveTopicRecord {
         topic_id: Uuid::from_bytes([9; 16]),

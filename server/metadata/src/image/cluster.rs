@@ -1,4 +1,4 @@
-//! Who has registered: brokers with their epochs and fencing, controllers with their listeners.
+//! Broker and controller registrations, with epochs, fencing state and listeners.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,12 +13,12 @@ use protocol::internal_records::metadata::{
 
 use super::{ReplayError, broker_id};
 
-/// One registration of a broker: the offset that the log would write next when it came. It fences earlier ones.
+/// Identifies one broker registration and fences earlier ones. It is the metadata log's end offset at registration.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BrokerEpoch(i64);
 
 impl BrokerEpoch {
-    /// `None` for the negative sentinels of the wire.
+    /// Returns `None` for a negative value, which the protocol uses as a sentinel.
     #[must_use]
     pub const fn from_wire(value: i64) -> Option<Self> {
         if value < 0 { None } else { Some(BrokerEpoch(value)) }
@@ -42,7 +42,7 @@ impl fmt::Debug for BrokerEpoch {
     }
 }
 
-/// Where a node listens under one listener name.
+/// The address of one of a node's listeners.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Endpoint {
     pub name: Text,
@@ -60,12 +60,12 @@ pub struct SupportedRange {
     pub greatest: i16,
 }
 
-/// A broker as it registered, with what the controller has since decided about it.
+/// A broker's registration and current state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BrokerRegistration {
     pub id: BrokerId,
     pub epoch: BrokerEpoch,
-    /// Per process: a broker that restarts has another one.
+    /// Changes each time the broker restarts.
     pub incarnation_id: Uuid,
     pub endpoints: Vec<Endpoint>,
     pub features: Vec<SupportedRange>,
@@ -75,7 +75,7 @@ pub struct BrokerRegistration {
     pub in_controlled_shutdown: bool,
     /// In ascending order.
     pub directories: Vec<DirectoryId>,
-    /// `None` before the broker said it has caught up.
+    /// `None` until the broker reports that it has caught up.
     pub cordoned_directories: Option<Vec<DirectoryId>>,
     is_migrating_zk_broker: bool,
 }
@@ -92,7 +92,7 @@ impl BrokerRegistration {
         self.endpoints.iter().find(|endpoint| &*endpoint.name == listener)
     }
 
-    /// Where a new replica lies as far as the controller can tell: in the only directory, else unassigned.
+    /// The directory of a new replica: the broker's only directory, otherwise unassigned.
     #[must_use]
     pub fn default_directory(&self) -> DirectoryId {
         match self.directories.as_slice() {
@@ -102,18 +102,18 @@ impl BrokerRegistration {
         }
     }
 
-    /// Whether what lies in `directory` can be reached. Of what nobody has said yet it is taken to be so (KIP-858).
+    /// Whether `directory` is online. Unassigned and migrating directories count as online (KIP-858).
     #[must_use]
     pub fn has_online_directory(&self, directory: DirectoryId) -> bool {
         match directory {
             Uuid::ZERO | Uuid::ONE => true,
             id if id.is_reserved() => false,
-            // Brokers of old name none.
+            // Older brokers register no directories.
             id => self.directories.is_empty() || self.directories.contains(&id),
         }
     }
 
-    /// The record that registers it as it is now.
+    /// Returns the record that recreates the current state.
     #[must_use]
     pub fn to_record(&self) -> RegisterBrokerRecord {
         RegisterBrokerRecord {
@@ -133,7 +133,7 @@ impl BrokerRegistration {
     }
 }
 
-/// A controller as it registered.
+/// A controller's registration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ControllerRegistration {
     pub id: BrokerId,
@@ -144,7 +144,7 @@ pub struct ControllerRegistration {
 }
 
 impl ControllerRegistration {
-    /// The record that registers it as it is now.
+    /// Returns the record that recreates the current state.
     #[must_use]
     pub fn to_record(&self) -> RegisterControllerRecord {
         let endpoint = |endpoint: &Endpoint| register_controller_record::ControllerEndpoint {
@@ -331,7 +331,7 @@ fn value(field: &'static str, value: i8) -> ReplayError {
     }
 }
 
-/// Ranges by feature: their order on the wire means nothing, and Kafka's differs from record to record.
+/// Sorts the ranges by feature name. Their encoded order is arbitrary and varies between Kafka's records.
 fn ranges<'a>(features: impl Iterator<Item = (&'a Text, (i16, i16))>) -> Vec<SupportedRange> {
     let range = |(feature, (least, greatest)): (&Text, (i16, i16))| SupportedRange {
         feature: feature.clone(),

@@ -1,4 +1,4 @@
-//! Dynamic configuration as the log holds it: texts by resource and key. What they mean is decided elsewhere.
+//! Dynamic configuration as stored in the metadata log: unparsed strings by resource and key.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,12 +9,12 @@ use protocol::internal_records::metadata::ConfigRecord;
 
 use super::ReplayError;
 
-/// What can be configured.
+/// The type of a configurable resource.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(i8)]
 pub enum ConfigResourceType {
     Topic = 2,
-    /// A broker by its id, or with the empty name all of them.
+    /// One broker by id, or all brokers if the name is empty.
     Broker = 4,
     ClientMetrics = 16,
     Group = 32,
@@ -39,7 +39,7 @@ impl ConfigResourceType {
     }
 }
 
-/// One thing that has configuration.
+/// A configurable resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ConfigResource {
     pub kind: ConfigResourceType,

@@ -22,7 +22,7 @@ impl FeaturesImage {
     pub const STREAMS: &str = "streams.version";
     pub const TRANSACTION: &str = "transaction.version";
 
-    /// What a node of this version supports: feature, least and greatest level.
+    /// The supported features, each with its minimum and maximum level.
     pub const SUPPORTED: [(&str, i16, i16); 7] = [
         (MetadataVersion::FEATURE, 7, 33),
         (Self::KRAFT, 0, 1),

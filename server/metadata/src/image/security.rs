@@ -10,7 +10,7 @@ use protocol::internal_records::metadata::{
 
 use super::ReplayError;
 
-/// Who may do what, and how they prove who they are.
+/// Authorization and authentication metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SecurityImage {
     pub acls: BTreeMap<Uuid, AccessControlEntryRecord>,

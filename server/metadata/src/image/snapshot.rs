@@ -40,7 +40,7 @@ impl Image {
         let has_cordoned = version.is_none_or(MetadataVersion::has_cordoned_directories);
         let brokers = self.cluster.brokers.values().map(move |broker| {
             let mut record = broker.to_record();
-            // The image may have them from a time when the level was higher.
+            // The image may still have cordoned directories from before a downgrade.
             record.cordoned_log_dirs.take_if(|_| !has_cordoned);
             record.into()
         });

@@ -1,4 +1,4 @@
-//! Topics and their partitions: who holds replicas, who is in sync, who leads.
+//! Topics and partitions, with their replicas, in-sync replicas and leaders.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use protocol::internal_records::metadata::{
 
 use super::{ReplayError, broker_ids, wire_ids};
 
-/// Counts the changes of a partition's state; a change is proposed against one of these.
+/// Counts changes to a partition's state. Each proposed change names the epoch that it is based on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct PartitionEpoch(i32);
 
@@ -38,7 +38,7 @@ pub enum LeaderRecoveryState {
 }
 
 impl LeaderRecoveryState {
-    /// `None` for a number that means nothing.
+    /// Returns `None` for an unknown value.
     #[must_use]
     pub const fn from_wire(value: i8) -> Option<Self> {
         match value {
@@ -58,14 +58,14 @@ impl LeaderRecoveryState {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PartitionImage {
     pub replicas: Vec<BrokerId>,
-    /// Where each replica lies, in the order of `replicas`.
+    /// The log directory of each replica, in the order of `replicas`.
     pub directories: Vec<DirectoryId>,
     pub in_sync_replicas: Vec<BrokerId>,
     pub removing_replicas: Vec<BrokerId>,
     pub adding_replicas: Vec<BrokerId>,
-    /// Out of sync, but they hold everything that was committed (KIP-966).
+    /// Out-of-sync replicas that have all committed records (KIP-966).
     pub eligible_leader_replicas: Vec<BrokerId>,
-    /// Who led last, once nobody is left that is known to hold everything.
+    /// The last leader, used when no replica is known to have all committed records.
     pub last_known_leaders: Vec<BrokerId>,
     pub leader: Option<BrokerId>,
     pub leader_recovery_state: LeaderRecoveryState,
@@ -100,7 +100,7 @@ impl PartitionImage {
         partition.check(record.topic_id, record.partition_id)
     }
 
-    /// The record that sets it as it is now.
+    /// Returns the record that recreates the current state.
     #[must_use]
     pub fn to_record(&self, topic_id: TopicId, partition: PartitionIndex) -> PartitionRecord {
         let unless_empty = |ids: &[BrokerId]| (!ids.is_empty()).then(|| wire_ids(ids));
@@ -122,7 +122,8 @@ impl PartitionImage {
         }
     }
 
-    /// The state after a change. Absent fields stay; the partition epoch always grows, the leader's iff one is named.
+    /// Applies a change record. Absent fields keep their values. The partition epoch always increases, and the leader
+    /// epoch increases if the record sets the leader.
     pub(crate) fn changed_by(&self, record: &PartitionChangeRecord) -> Result<Self, ReplayError> {
         let mut next = self.clone();
         let set = |target: &mut Vec<BrokerId>, ids: &Option<Vec<i32>>| {
@@ -161,7 +162,7 @@ impl PartitionImage {
         next.check(record.topic_id, record.partition_id)
     }
 
-    /// Where a replica lies, as far as the controller knows: [`DirectoryId::ONE`] where nobody has said.
+    /// Returns a replica's log directory, or [`DirectoryId::ONE`] if it is unassigned.
     #[must_use]
     pub fn directory_of(&self, replica: BrokerId) -> DirectoryId {
         let place = self.replicas.iter().position(|known| *known == replica);
@@ -184,7 +185,7 @@ impl PartitionImage {
     }
 }
 
-/// In a change: the leader stays, and with it its epoch.
+/// The value in a change record that keeps the leader and its epoch.
 pub(crate) const NO_LEADER_CHANGE: i32 = -2;
 
 fn leader(id: i32) -> Result<Option<BrokerId>, ReplayError> {
@@ -301,7 +302,7 @@ impl TopicsImage {
         Ok(())
     }
 
-    /// Forgets eligible and last known leaders of one topic, or with an empty name of all.
+    /// Clears the eligible and last known leaders of one topic, or of all topics if the name is empty.
     pub(super) fn clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), ReplayError> {
         let ids: Vec<TopicId> = if record.topic_name.is_empty() {
             self.by_id.keys().copied().collect()

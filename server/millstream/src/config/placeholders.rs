@@ -11,7 +11,7 @@
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
-use metadata::config_keys::{Configs, DEFAULT_LOG_DIRECTORY, Scope, Setting, Standing, decode_text, lookup};
+use metadata::config_keys::{Configs, DEFAULT_LOG_DIRECTORY, KeySupport, Scope, Setting, decode_text, lookup};
 use tracing::warn;
 
 use super::{holds_data, read_bounded, read_properties};
@@ -35,7 +35,7 @@ pub(super) fn resolve(values: &Configs) -> anyhow::Result<Vec<Setting>> {
             );
             continue;
         }
-        let is_used = lookup(Scope::Broker, name).is_some_and(|key| key.standing == Standing::InEffect);
+        let is_used = lookup(Scope::Broker, name).is_some_and(|key| key.support == KeySupport::InEffect);
         let expanded = match expand(value, values) {
             Ok(expanded) => expanded,
             // Release 0.1.0 accepted any text as a rack, and an upgrade must not stop such a node.

@@ -12,19 +12,19 @@ use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 pub struct BatchProducer {
     pub id: ProducerId,
     pub epoch: ProducerEpoch,
-    /// `None` for transaction markers, which have no place in the producer's sequence.
+    /// `None` for transaction markers, which have no sequence number.
     pub base_sequence: Option<Sequence>,
 }
 
-/// Everything of a batch but its records.
+/// The header fields and compression settings of a batch.
 #[derive(Clone, Debug, Default)]
 pub struct BatchOptions {
     pub base_offset: Offset,
     pub partition_leader_epoch: Option<LeaderEpoch>,
     pub compression: Compression,
-    /// The codec's own scale; `None` for its default.
+    /// The codec-specific level. `None` uses the codec's default.
     pub compression_level: Option<i32>,
-    /// Set: all records count as of this time, and their own timestamps are not looked at by readers.
+    /// If set, readers use this timestamp for all records.
     pub log_append_time: Option<Timestamp>,
     pub producer: Option<BatchProducer>,
     pub transactional: bool,
@@ -32,17 +32,17 @@ pub struct BatchOptions {
     pub delete_horizon: Option<Timestamp>,
 }
 
-/// Collects records, then becomes the bytes of one batch.
+/// Collects records and encodes them as one batch.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     options: BatchOptions,
-    /// Room for the header, and behind it the records uncompressed.
+    /// Space for the header, followed by the uncompressed records.
     bytes: Vec<u8>,
     base_timestamp: Option<i64>,
     max_timestamp: i64,
     record_count: i32,
     last_offset_delta: Option<i32>,
-    /// Offsets that the batch covers at least, for those records behind its last that were taken out.
+    /// The minimum last offset delta. It accounts for records removed from the end of the batch.
     covered_offset_delta: i32,
 }
 
@@ -61,16 +61,16 @@ impl BatchBuilder {
         }
     }
 
-    /// Lets the batch reach to this distance from its base offset whatever its last record is: so the cleaner keeps a
-    /// producer's last sequence.
+    /// Extends the batch to at least `last_offset_delta`. The cleaner uses this to preserve a producer's last sequence
+    /// number.
     pub fn cover(&mut self, last_offset_delta: i32) {
         self.covered_offset_delta = self.covered_offset_delta.max(last_offset_delta);
     }
 
-    /// Adds a record at the offset after the last one's.
+    /// Adds a record at the next offset.
     ///
     /// # Errors
-    /// [`BatchError::Unbuildable`] if the record or the batch passes 2 GiB.
+    /// [`BatchError::Unbuildable`] if the record or batch exceeds 2 GiB.
     pub fn append(
         &mut self,
         timestamp: Timestamp,
@@ -89,10 +89,10 @@ impl BatchBuilder {
         )
     }
 
-    /// Adds a record at a given distance from the base offset, so that gaps can stay where the cleaner took records out.
+    /// Adds a record at `offset_delta`, which preserves gaps left by compaction.
     ///
     /// # Errors
-    /// As [`BatchBuilder::append`], and if `offset_delta` is not above the last one.
+    /// If `offset_delta` does not increase, or as in [`BatchBuilder::append`].
     pub fn append_at<'h>(
         &mut self,
         offset_delta: i32,
@@ -169,10 +169,10 @@ impl BatchBuilder {
         self.bytes.len()
     }
 
-    /// The sealed batch. Without records it is an empty batch, as the cleaner leaves them to keep a producer's sequence.
+    /// Encodes the batch. It may be empty: the cleaner keeps empty batches to preserve producer sequences.
     ///
     /// # Errors
-    /// If the batch passes 2 GiB or 2^63 - 1 offsets, or its compression level is out of range.
+    /// If the batch exceeds 2 GiB or offset 2^63 - 1, or the compression level is out of range.
     pub fn build(self) -> Result<Bytes, BatchError> {
         let options = &self.options;
         let mut bytes = self.bytes;
@@ -211,7 +211,7 @@ impl BatchBuilder {
     }
 }
 
-const TOO_LARGE: BatchError = BatchError::Unbuildable("the batch would pass 2 GiB");
+const TOO_LARGE: BatchError = BatchError::Unbuildable("the batch would exceed 2 GiB");
 const BATCH_BYTES_MAX: usize = i32::MAX as usize - 16;
 
 fn field_bytes(field: Option<&[u8]>) -> Result<usize, BatchError> {
@@ -228,7 +228,10 @@ fn put_field(output: &mut Vec<u8>, field: Option<&[u8]>) {
     match field {
         None => put_varint(output, -1),
         Some(field) => {
-            put_varint(output, i32::try_from(field.len()).expect("its size was taken before"));
+            put_varint(
+                output,
+                i32::try_from(field.len()).expect("the size was checked earlier"),
+            );
             output.extend_from_slice(field);
         }
     }

@@ -1,7 +1,7 @@
-//! The five ways to store a batch's records, as Kafka's clients write them, each read with a cap on what comes out.
+//! Compresses and decompresses a batch's records in the formats of Kafka's clients. The decompressed size is limited.
 //!
-//! gzip and zstd are plain streams; lz4 is its frame format (64 KiB independent blocks); snappy is the block format in
-//! the framing of snappy-java ("xerial"), or one bare block as some clients send it.
+//! gzip and zstd are plain streams. lz4 uses the frame format with independent 64 KiB blocks. snappy uses the
+//! snappy-java ("xerial") framing, or a single raw block as some clients send it.
 
 use std::io::{Cursor, Read, Write};
 
@@ -43,7 +43,7 @@ impl Compression {
             .ok_or(BatchError::UnknownCompression(code))
     }
 
-    /// The name in configurations, as in `compression.type=zstd`; "none" is "uncompressed" there, too.
+    /// The name in configurations, as in `compression.type=zstd`. "none" is also spelled "uncompressed".
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -56,12 +56,12 @@ impl Compression {
     }
 }
 
-/// The greatest number of bytes that the records of one batch may have when decompressed.
+/// The maximum decompressed size of one batch's records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DecompressionLimit(usize);
 
 impl DecompressionLimit {
-    /// For batches whose reader states no limit of its own: some hundred times the default `message.max.bytes`.
+    /// The default limit, about 128 times the default `message.max.bytes`.
     pub const DEFAULT: DecompressionLimit = DecompressionLimit(128 << 20);
 
     #[must_use]
@@ -81,16 +81,16 @@ impl Default for DecompressionLimit {
     }
 }
 
-/// What snappy-java puts before its chunks: a name, version 1, oldest compatible version 1.
+/// The snappy-java header: magic bytes, version 1 and minimum compatible version 1.
 const XERIAL_HEADER: [u8; 16] = *b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 const XERIAL_MAGIC_BYTES: usize = 8;
 /// Snappy-java's chunk size.
 const SNAPPY_CHUNK_BYTES: usize = 32 << 10;
-/// A snappy copy element of three bytes yields at most 64 bytes, so a block that claims more than this is lying.
+/// A three-byte snappy copy element yields at most 64 bytes, so a block that claims a higher ratio is invalid.
 const SNAPPY_RATIO_MAX: usize = 22;
-/// The levels that Kafka's producer uses unless told.
+/// The default level of Kafka's producer.
 const ZSTD_LEVEL_DEFAULT: i32 = 3;
-/// What is read at a time where everything is wanted.
+/// The read size when decompressing a whole payload.
 const CHUNK_BYTES: usize = 16 << 10;
 /// Buffers grow by a copy of this. `Vec::resize` writes byte by byte in unoptimized builds, which dominates test time.
 pub(super) static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
@@ -143,7 +143,8 @@ fn snappy_compress(input: &[u8]) -> Result<Vec<u8>, BatchError> {
 /// Decompresses all of `input`.
 ///
 /// # Errors
-/// [`BatchError::Compressed`] if `input` is damaged, [`BatchError::DecompressedTooLarge`] if more than `limit` comes out.
+/// [`BatchError::Compressed`] if `input` is corrupt, or [`BatchError::DecompressedTooLarge`] if the output exceeds
+/// `limit`.
 pub fn decompress(compression: Compression, input: &[u8], limit: DecompressionLimit) -> Result<Vec<u8>, BatchError> {
     let mut decompressor = Decompressor::new(compression, input, limit)?;
     let mut output = Vec::new();
@@ -158,7 +159,7 @@ pub fn decompress(compression: Compression, input: &[u8], limit: DecompressionLi
     }
 }
 
-/// A batch's payload, decompressed piece by piece.
+/// A streaming decompressor for a batch's payload.
 pub struct Decompressor<'a> {
     codec: Codec<'a>,
     produced: usize,
@@ -195,10 +196,10 @@ impl<'a> Decompressor<'a> {
         })
     }
 
-    /// Fills the front of `output` and tells how much of it; 0 is the end.
+    /// Decompresses into `output` and returns the number of bytes written, or 0 at the end.
     ///
     /// # Errors
-    /// As [`decompress`].
+    /// See [`decompress`].
     pub fn read_some(&mut self, output: &mut [u8]) -> Result<usize, BatchError> {
         let read = match &mut self.codec {
             Codec::None(rest) => rest.read(output).map_err(|error| unreadable(&error))?,
@@ -271,7 +272,7 @@ impl<'a> SnappyReader<'a> {
         if !self.framed {
             return Ok(std::mem::take(&mut self.rest));
         }
-        let short = || BatchError::Compressed("snappy chunk is cut short".to_owned());
+        let short = || BatchError::Compressed("snappy chunk is truncated".to_owned());
         let (length, rest) = self.rest.split_first_chunk::<4>().ok_or_else(short)?;
         let length = usize::try_from(u32::from_be_bytes(*length)).map_err(|_| short())?;
         let (block, rest) = rest.split_at_checked(length).ok_or_else(short)?;

@@ -1,15 +1,15 @@
-//! The 61 bytes before the records: read, checked, and patched in place.
+//! Parses, validates and patches the 61-byte batch header.
 
 use super::{BatchError, Compression};
 use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 /// The size of a batch without records.
 pub const HEADER_BYTES: usize = 61;
-/// Base offset and batch length: what stands before the bytes that the batch length counts.
+/// The size of the base offset and batch length fields, which the batch length excludes.
 pub const LENGTH_PREFIX_BYTES: usize = 12;
-/// The only format version that Kafka 4 takes.
+/// The only format version that Kafka 4 accepts.
 pub const MAGIC: i8 = 2;
-/// Where the base offset stands, from the batch's start.
+/// The position of the base offset in a batch.
 pub const BASE_OFFSET_AT: usize = 0;
 /// The first byte that the checksum covers.
 pub const CHECKSUMMED_FROM: usize = 21;
@@ -20,13 +20,13 @@ const ATTRIBUTES_AT: usize = 21;
 const BASE_TIMESTAMP_AT: usize = 27;
 const MAX_TIMESTAMP_AT: usize = 35;
 
-/// Who set the timestamps of a batch's records.
+/// The source of a batch's timestamps.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TimestampType {
-    /// The producer; each record has its own.
+    /// The producer sets a timestamp on each record.
     #[default]
     CreateTime,
-    /// The leader at append; the batch's max timestamp counts for every record.
+    /// The leader sets the batch's max timestamp on append. It applies to every record.
     LogAppendTime,
 }
 
@@ -115,7 +115,7 @@ impl Attributes {
     }
 }
 
-/// The header's fields as they stand. [`BatchHeader::parse`] has checked that offsets and counts are in range.
+/// The raw header fields. [`BatchHeader::parse`] checks that offsets and counts are in range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchHeader {
     pub base_offset: i64,
@@ -136,10 +136,11 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
-    /// Reads the header at the front of `bytes`; the records need not be there.
+    /// Parses the header at the start of `bytes`. The records may be absent.
     ///
     /// # Errors
-    /// If fewer than [`HEADER_BYTES`] are there, the format is not 2, or length, offsets or count are out of range.
+    /// If the input is shorter than [`HEADER_BYTES`], the format is not 2, or the length, offsets or count are out of
+    /// range.
     #[inline]
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         let Some(bytes) = bytes.first_chunk::<HEADER_BYTES>() else {
@@ -181,7 +182,7 @@ impl BatchHeader {
         if self.last_offset_delta < 0 {
             return Err(BatchError::LastOffsetDelta(self.last_offset_delta));
         }
-        // One more than the last offset must be an offset too: it is the log's end.
+        // The last offset plus one becomes the log end offset, so it must not overflow.
         if self
             .base_offset
             .checked_add(i64::from(self.last_offset_delta) + 1)
@@ -195,7 +196,7 @@ impl BatchHeader {
         Ok(())
     }
 
-    /// The header as it stands in a batch.
+    /// Encodes the header.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
@@ -220,14 +221,13 @@ impl BatchHeader {
         bytes
     }
 
-    /// Computes the checksum anew, over this header's fields and the `payload` that follows it.
+    /// Recomputes the checksum over this header and `payload`.
     pub fn seal(&mut self, payload: &[u8]) {
         let bytes = self.to_bytes();
         self.crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[CHECKSUMMED_FROM..]), payload);
     }
 
-    /// This header with its records stamped by `timestamp_type`, the greatest stamp being `max_timestamp`. Its checksum is
-    /// stale if that is a change: [`BatchHeader::seal`] it.
+    /// Sets the timestamp type and max timestamp. If either changes, call [`BatchHeader::seal`] to update the checksum.
     #[must_use]
     pub fn with_max_timestamp(self, timestamp_type: TimestampType, max_timestamp: i64) -> Self {
         BatchHeader {
@@ -237,8 +237,8 @@ impl BatchHeader {
         }
     }
 
-    /// This batch without its records, sealed: what the cleaner leaves where the offsets or the producer's last sequence
-    /// are still needed. Compression and delete horizon go with the records.
+    /// Returns the header of this batch without records, compression or delete horizon, with a valid checksum. The
+    /// cleaner uses it to preserve offsets or a producer's last sequence.
     #[must_use]
     pub fn emptied(self) -> Self {
         let mut emptied = BatchHeader {
@@ -315,7 +315,7 @@ impl BatchHeader {
         Timestamp::from_wire(self.max_timestamp)
     }
 
-    /// From when on the cleaner may drop this batch's tombstones and markers (KIP-534).
+    /// The time after which the cleaner may remove this batch's tombstones and markers (KIP-534).
     #[must_use]
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         self.attributes
@@ -331,7 +331,7 @@ fn part<const N: usize>(bytes: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
     part
 }
 
-/// One whole batch within bytes, its header parsed. The checksum is looked at by [`Batch::check_crc`] only.
+/// A borrowed, complete batch with its parsed header. Only [`Batch::check_crc`] verifies the checksum.
 #[derive(Clone, Copy, Debug)]
 pub struct Batch<'a> {
     pub header: BatchHeader,
@@ -368,7 +368,7 @@ impl<'a> Batch<'a> {
     }
 
     /// # Errors
-    /// [`BatchError::Checksum`] if the bytes are not those that were sealed.
+    /// [`BatchError::Checksum`] if the checksum does not match.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let computed = crc32c::crc32c(&self.bytes[CHECKSUMMED_FROM..]);
         if computed == self.header.crc {
@@ -382,7 +382,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// The batches that stand one behind the other in some bytes; ends after the first error.
+/// An iterator over consecutive batches. It ends after the first error.
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     rest: &'a [u8],
@@ -394,7 +394,7 @@ impl<'a> Batches<'a> {
         Batches { rest: bytes }
     }
 
-    /// What has not been handed out yet.
+    /// The unread bytes.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
@@ -421,8 +421,8 @@ impl<'a> Iterator for Batches<'a> {
     }
 }
 
-/// One whole batch whose header a leader is about to patch. Base offset and leader epoch lie outside of the checksum; a
-/// change of the timestamps recomputes it.
+/// A batch whose header can be patched in place. The checksum does not cover the base offset or leader epoch. Changing
+/// the timestamps recomputes it.
 #[derive(Debug)]
 pub struct BatchMut<'a> {
     header: BatchHeader,
@@ -472,7 +472,7 @@ impl<'a> BatchMut<'a> {
         self.put(LEADER_EPOCH_AT, &epoch.get().to_be_bytes());
     }
 
-    /// Sets who stamped the records and the greatest stamp, and seals the checksum again if that changed anything.
+    /// Sets the timestamp type and max timestamp, and recomputes the checksum if either changed.
     pub fn set_max_timestamp(&mut self, timestamp_type: TimestampType, max_timestamp: i64) {
         let attributes = self.header.attributes.with_timestamp_type(timestamp_type);
         if attributes == self.header.attributes && max_timestamp == self.header.max_timestamp {
@@ -495,7 +495,7 @@ impl<'a> BatchMut<'a> {
 /// Writes `header` into the first [`HEADER_BYTES`] of `bytes`, a whole batch, with length and checksum computed.
 pub(super) fn seal(mut header: BatchHeader, bytes: &mut [u8]) -> Result<(), BatchError> {
     header.batch_length = i32::try_from(bytes.len() - LENGTH_PREFIX_BYTES)
-        .map_err(|_| BatchError::Unbuildable("the batch would pass 2 GiB"))?;
+        .map_err(|_| BatchError::Unbuildable("the batch would exceed 2 GiB"))?;
     header.seal(&bytes[HEADER_BYTES..]);
     bytes[..HEADER_BYTES].copy_from_slice(&header.to_bytes());
     Ok(())

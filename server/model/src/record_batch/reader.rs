@@ -1,4 +1,4 @@
-//! Records out of batches: a streaming reader and an iterator of owned records.
+//! Decodes the records of a batch: a streaming reader and an iterator of owned records.
 //!
 //! A record is `length, attributes, timestamp delta, offset delta, key, value, headers`; every number but the attributes
 //! byte is a zigzag varint, every text or blob has its length before it, -1 meaning null (not allowed for header keys).
@@ -13,7 +13,7 @@ use super::varint::{VARINT_BYTES_MAX, take_varint, take_varlong};
 use super::{Batch, BatchError, BatchHeader, Compression, DecompressionLimit, Decompressor, TimestampType, decompress};
 use crate::{Offset, Timestamp};
 
-/// The least a record can take: its length, attributes, two deltas, two null lengths, no headers.
+/// The minimum record size: length, attributes, two deltas, two null lengths and the header count.
 const RECORD_BYTES_MIN: usize = 7;
 
 /// One record, borrowed from the bytes of its batch (or from the buffer of a [`RecordReader`]).
@@ -37,7 +37,7 @@ pub struct Headers<'a> {
 /// One header of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HeaderView<'a> {
-    /// UTF-8 by agreement; nobody on the way checks it.
+    /// UTF-8 by convention, but not validated.
     pub key: &'a [u8],
     pub value: Option<&'a [u8]>,
 }
@@ -93,7 +93,7 @@ pub struct RecordHeader {
     pub value: Option<Bytes>,
 }
 
-/// A record as it stands, before the batch's offset and timestamp are added.
+/// A record with its offset and timestamp still relative to the batch.
 pub(super) struct RawRecord<'a> {
     timestamp_delta: i64,
     offset_delta: i32,
@@ -103,7 +103,7 @@ pub(super) struct RawRecord<'a> {
 }
 
 impl<'a> RawRecord<'a> {
-    /// Parses the body of one record: everything after its length, and nothing but it.
+    /// Parses exactly one record body, without its length prefix.
     #[inline]
     fn parse(mut body: &'a [u8]) -> Result<RawRecord<'a>, &'static str> {
         let (_attributes, rest) = body.split_first().ok_or("no attributes")?;
@@ -159,7 +159,7 @@ impl From<RawRecord<'_>> for ShortRecord {
     }
 }
 
-/// A record's time, or the log's if that stamped the batch.
+/// The record's timestamp, or the batch's with `LogAppendTime`.
 #[inline]
 pub(super) fn timestamp(header: &BatchHeader, delta: i64) -> i64 {
     match header.attributes.timestamp_type() {
@@ -238,10 +238,10 @@ impl<'a> RecordReader<'a> {
         })
     }
 
-    /// The next record; `None` after the last, when also nothing else follows.
+    /// Returns the next record, or `None` at the end of the batch.
     ///
     /// # Errors
-    /// The first fault found. The reader is of no use after it.
+    /// If a record is malformed or bytes follow the last one. The reader must then be discarded.
     pub fn next_record(&mut self) -> Result<Option<RecordView<'_>>, BatchError> {
         let header = self.header;
         match self.next_raw()? {
@@ -294,7 +294,7 @@ impl<'a> RecordReader<'a> {
     }
 }
 
-/// Makes sure that a whole record stands at `start`, moves `start` past its length and returns that.
+/// Buffers one complete record, advances `start` past its length prefix and returns the length.
 fn fill_record(
     decompressor: &mut Decompressor<'_>,
     buffer: &mut Vec<u8>,
@@ -326,7 +326,7 @@ fn fill_record(
     Ok(length)
 }
 
-/// Drops what lies before `start` and reads some more behind the rest.
+/// Discards the bytes before `start` and decompresses more into the buffer.
 fn fill(decompressor: &mut Decompressor<'_>, buffer: &mut Vec<u8>, start: &mut usize) -> Result<usize, BatchError> {
     buffer.drain(..*start);
     *start = 0;
@@ -337,11 +337,11 @@ fn fill(decompressor: &mut Decompressor<'_>, buffer: &mut Vec<u8>, start: &mut u
     read
 }
 
-/// The records of `batch`, which holds exactly one batch or more (only the first is read). Uncompressed records share the
-/// batch's bytes; compressed ones are decompressed at once, at most `limit` bytes, and share that.
+/// Iterates over the records of the first batch in `batch`, without verifying the checksum. Uncompressed records share
+/// the input. Compressed records share one buffer of at most `limit` bytes.
 ///
 /// # Errors
-/// If the header is none, the batch is cut short, or its records cannot be decompressed. The checksum is not looked at.
+/// If the header is invalid, the batch is truncated or decompression fails.
 pub fn records(batch: &Bytes, limit: DecompressionLimit) -> Result<Records, BatchError> {
     let (first, _) = Batch::split_first(batch)?;
     let header = first.header;
@@ -369,7 +369,7 @@ pub struct Records {
 }
 
 impl Records {
-    /// How many records can still come at most.
+    /// An upper bound on the number of remaining records.
     #[must_use]
     pub fn remaining(&self) -> usize {
         let count = usize::try_from(self.header.record_count - self.next_index).unwrap_or(0);
@@ -421,7 +421,7 @@ impl Iterator for Records {
     }
 }
 
-/// What a record of a control batch says; its key is a version and this number.
+/// The type of a control record. The key holds a version and this number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(i16)]
 pub enum ControlType {
@@ -452,7 +452,7 @@ impl ControlType {
         [0, 0, high, low]
     }
 
-    /// `None` for types of the future and for keys that are none.
+    /// Returns `None` for an unknown type or a malformed key.
     #[must_use]
     pub fn from_key(key: &[u8]) -> Option<Self> {
         let (version, rest) = key.split_first_chunk::<2>()?;

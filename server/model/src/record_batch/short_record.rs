@@ -1,13 +1,12 @@
-//! The records that nearly all batches are made of, checked without going through them field by field: their numbers take no
-//! more than two bytes each, and they have no headers.
+//! A fast path for validating the most common records: those without headers whose varints take at most two bytes each.
 //!
 //! ```text
 //! length │ attributes │ timestamp delta │ offset delta │ key length │ key │ value length │ value │ 0
-//! └──────────────── looked at together: 9 bytes at most ────────────┘
+//! └───────────────── read together: at most 9 bytes ────────────────┘
 //! ```
-//! What is taken here the reader of all records would take as well, and with the same outcome; it gets the others.
+//! The general parser gives the same result for every record accepted here. It handles all other records.
 
-/// What a walk over a batch asks of a record.
+/// The record fields that batch validation needs.
 pub(super) struct ShortRecord {
     pub(super) timestamp_delta: i64,
     pub(super) offset_delta: i32,
@@ -15,7 +14,7 @@ pub(super) struct ShortRecord {
 }
 
 impl ShortRecord {
-    /// Takes one off the front of `input`; `None`, and nothing is taken, where another kind of record or none stands there.
+    /// Consumes one record. Returns `None` and leaves `input` unchanged if the fast path does not apply.
     #[inline]
     pub(super) fn take(input: &mut &[u8]) -> Option<Self> {
         let mut head = Head::of(input.first_chunk()?);
@@ -61,7 +60,7 @@ impl Head {
         self.taken += 1;
     }
 
-    /// A number of one byte or two.
+    /// Reads a varint of one or two bytes.
     #[inline]
     fn number(&mut self) -> Option<i32> {
         let [first, second, ..] = self.bits.to_le_bytes();
@@ -91,7 +90,7 @@ fn short_number(first: u8, second: u8) -> Option<(i32, usize)> {
     Some(((bits >> 1) ^ -(bits & 1), bytes))
 }
 
-/// How long a key or value is that has this length before it; -1 is null.
+/// The size of a key or value with this length prefix. -1 means null.
 #[inline]
 fn blob_bytes(length: i32) -> Option<usize> {
     match length {

@@ -1,4 +1,4 @@
-//! Golden batches written by Kafka 4.4.0's own classes (kafka-clients), round trips, and bytes from strangers.
+//! Tests with golden batches from kafka-clients 4.4.0, round trips and malformed input.
 
 use bytes::Bytes;
 use proptest::collection::vec;

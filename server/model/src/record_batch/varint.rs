@@ -1,10 +1,10 @@
-//! Zigzag variable-length integers as records use them: seven bits a byte, least significant group first.
+//! The zigzag varints used in records: seven bits per byte, least significant group first.
 
 /// The longest encoding of an i32.
 pub(super) const VARINT_BYTES_MAX: usize = 5;
 pub(super) const VARLONG_BYTES_MAX: usize = 10;
 
-/// Takes an i64 off the front of `input`; `None` if it is cut short or too long.
+/// Consumes an i64. Returns `None` if it is truncated or too long.
 #[inline]
 pub(super) fn take_varlong(input: &mut &[u8]) -> Option<i64> {
     let first = *input.first()?;
@@ -28,7 +28,7 @@ pub(super) fn take_varlong(input: &mut &[u8]) -> Option<i64> {
     None
 }
 
-/// Takes an i32 off the front of `input`; `None` if it is cut short, too long or too great.
+/// Consumes an i32. Returns `None` if it is truncated, too long or out of range.
 #[inline]
 pub(super) fn take_varint(input: &mut &[u8]) -> Option<i32> {
     // One byte holds nearly every delta, length and count.

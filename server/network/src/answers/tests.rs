@@ -1,4 +1,4 @@
-//! What leaves together, in which order, and how much may be owed.
+//! Tests of response batching, ordering and queue limits.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 use std::io::{self, IoSlice};
@@ -14,8 +14,8 @@ use crate::frame::write_frames;
 
 const FILLER_BYTES: usize = 30_000;
 
-fn asked(correlation_id: i32) -> Asked {
-    Asked {
+fn asked(correlation_id: i32) -> RequestIdentity {
+    RequestIdentity {
         api_key: ApiKey::DescribeCluster,
         version: 0,
         correlation_id,
@@ -35,7 +35,7 @@ fn large_response() -> Answer {
     })
 }
 
-/// An answer that comes when the sender is used.
+/// Returns a deferred answer and the sender that completes it.
 fn later() -> (oneshot::Sender<Answer>, Answer) {
     let (release, released) = oneshot::channel();
     let answer = async move { released.await.unwrap_or(Answer::Close) };
@@ -150,7 +150,7 @@ fn few_answers_may_be_ready_behind_one_that_is_not() {
 #[test]
 fn nothing_is_started_behind_an_answer_to_a_fetch() {
     let mut answers = Answers::default();
-    let fetch = Asked {
+    let fetch = RequestIdentity {
         api_key: ApiKey::Fetch,
         ..asked(0)
     };
@@ -185,7 +185,7 @@ fn an_end_comes_after_what_was_answered_before_it() {
     assert!(matches!(outgoing.next, Next::Close));
 }
 
-/// Takes all it is given, and counts how often.
+/// A writer that accepts all data and counts the writes.
 #[derive(Default)]
 struct Counting {
     bytes: Vec<u8>,

@@ -1,4 +1,4 @@
-//! Count, minimum and average of a number field: the native twin of the delay example among the plugins.
+//! Count, minimum and average of a numeric field. This is the native version of the `delay-statistics` example.
 //!
 //! The accumulator is 24 bytes, little-endian: count (u64), minimum (f64), sum (f64).
 
@@ -12,7 +12,7 @@ use crate::keying::Keying;
 use crate::output::{Output, OutputRow};
 use crate::window_aggregator::{Accumulated, Firing, Pane, WindowAggregator};
 
-/// Gives `{"count", "minimum", "average"}` a window; rows whose field is no number are rejected.
+/// Emits `{"count", "minimum", "average"}` per window. Rejects rows whose field is not a number.
 #[derive(Clone, Debug)]
 pub struct DelayStatistics {
     pub value_field: String,
@@ -44,7 +44,7 @@ impl Statistics {
     fn decode(bytes: &[u8]) -> Result<Self, Trap> {
         let bytes: &[u8; 24] = bytes
             .try_into()
-            .map_err(|_| Trap::new(TrapKind::Fault, format!("an accumulator of {} bytes", bytes.len())))?;
+            .map_err(|_| Trap::new(TrapKind::Fault, format!("invalid accumulator of {} bytes", bytes.len())))?;
         let part = |at: usize| <[u8; 8]>::try_from(&bytes[at..at + 8]).expect("eight of 24 bytes");
         Ok(Statistics {
             count: u64::from_le_bytes(part(0)),
@@ -144,11 +144,12 @@ impl WindowAggregator for DelayStatistics {
 impl DelayStatistics {
     fn delay(&self, row: &Row<'_>) -> Result<f64, String> {
         let value = row.value().ok_or("the value is null")?;
-        let value: Value = serde_json::from_slice(value).map_err(|error| format!("the value is no JSON: {error}"))?;
+        let value: Value =
+            serde_json::from_slice(value).map_err(|error| format!("the value is not valid JSON: {error}"))?;
         let field = value.get(&self.value_field).and_then(Value::as_f64);
         field
             .filter(|number| number.is_finite())
-            .ok_or_else(|| format!("field {:?} is no number", self.value_field))
+            .ok_or_else(|| format!("field {:?} is not a number", self.value_field))
     }
 }
 

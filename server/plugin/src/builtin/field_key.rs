@@ -61,9 +61,10 @@ impl FieldKey {
                 timestamp: own,
             });
         };
-        let value: Value = serde_json::from_slice(value).map_err(|error| format!("the value is no JSON: {error}"))?;
+        let value: Value =
+            serde_json::from_slice(value).map_err(|error| format!("the value is not valid JSON: {error}"))?;
         let Value::Object(fields) = value else {
-            return Err("the value is no JSON object".into());
+            return Err("the value is not a JSON object".into());
         };
         let key = match &self.key_field {
             None => row.shared_key(),

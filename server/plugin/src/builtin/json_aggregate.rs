@@ -10,7 +10,7 @@ use crate::keying::Keying;
 use crate::output::{Output, OutputRow};
 use crate::window_aggregator::{Accumulated, Firing, Pane, WindowAggregator};
 
-/// What is computed.
+/// The aggregate function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aggregate {
     Count,
@@ -22,7 +22,7 @@ pub enum Aggregate {
     Stats,
 }
 
-/// Count takes every row, list every JSON value; the others reject rows whose value (or field) is no number.
+/// Count accepts every row and list accepts any JSON value. The other functions require a number.
 #[derive(Clone, Debug)]
 pub struct JsonAggregate {
     pub aggregate: Aggregate,
@@ -93,7 +93,9 @@ impl JsonAggregate {
         }
         let mut value = match row.value() {
             None => Value::Null,
-            Some(bytes) => serde_json::from_slice(bytes).map_err(|error| format!("the value is no JSON: {error}"))?,
+            Some(bytes) => {
+                serde_json::from_slice(bytes).map_err(|error| format!("the value is not valid JSON: {error}"))?
+            }
         };
         if let Some(field) = &self.value_field {
             value = value
@@ -103,11 +105,11 @@ impl JsonAggregate {
         }
         match (self.aggregate, &value) {
             (Aggregate::List, _) | (_, Value::Number(_)) => Ok(value),
-            _ => Err("the value is no number".into()),
+            _ => Err("the value is not a number".into()),
         }
     }
 
-    /// One value as the accumulator of a window that has seen it alone.
+    /// The accumulator for a single value.
     fn lift(&self, value: Value) -> Result<Value, Trap> {
         Ok(match self.aggregate {
             Aggregate::Count => Value::from(1),
@@ -128,10 +130,10 @@ impl JsonAggregate {
                     left.extend(right);
                     Ok(Value::Array(left))
                 }
-                _ => Err(unsound()),
+                _ => Err(invalid_accumulator()),
             },
             Aggregate::Stats => {
-                let part = |of: &Value, name: &str| of.get(name).cloned().ok_or_else(unsound);
+                let part = |of: &Value, name: &str| of.get(name).cloned().ok_or_else(invalid_accumulator);
                 stats(
                     add(&part(&left, "count")?, &part(&right, "count")?)?,
                     add(&part(&left, "sum")?, &part(&right, "sum")?)?,
@@ -145,7 +147,7 @@ impl JsonAggregate {
 
 fn stats(count: Value, sum: Value, min: Value, max: Value) -> Result<Value, Trap> {
     let average = number(&sum)? / number(&count)?;
-    let average = Number::from_f64(average).ok_or_else(unsound)?;
+    let average = Number::from_f64(average).ok_or_else(invalid_accumulator)?;
     let fields = [
         ("count", count),
         ("sum", sum),
@@ -161,7 +163,7 @@ fn stats(count: Value, sum: Value, min: Value, max: Value) -> Result<Value, Trap
     ))
 }
 
-/// Whole numbers stay whole as long as they fit.
+/// Integers stay integers unless they overflow.
 fn add(left: &Value, right: &Value) -> Result<Value, Trap> {
     if let (Some(left), Some(right)) = (left.as_i64(), right.as_i64())
         && let Some(sum) = left.checked_add(right)
@@ -170,7 +172,7 @@ fn add(left: &Value, right: &Value) -> Result<Value, Trap> {
     }
     Number::from_f64(number(left)? + number(right)?)
         .map(Value::Number)
-        .ok_or_else(unsound)
+        .ok_or_else(invalid_accumulator)
 }
 
 fn smaller(left: Value, right: Value, smaller: bool) -> Result<Value, Trap> {
@@ -182,20 +184,20 @@ fn smaller(left: Value, right: Value, smaller: bool) -> Result<Value, Trap> {
 }
 
 fn number(value: &Value) -> Result<f64, Trap> {
-    value.as_f64().filter(|number| number.is_finite()).ok_or_else(unsound)
+    value
+        .as_f64()
+        .filter(|number| number.is_finite())
+        .ok_or_else(invalid_accumulator)
 }
 
 fn parse(accumulator: &[u8]) -> Result<Value, Trap> {
-    serde_json::from_slice(accumulator).map_err(|_| unsound())
+    serde_json::from_slice(accumulator).map_err(|_| invalid_accumulator())
 }
 
 fn render(state: Option<&Value>) -> Bytes {
     state.map_or_else(Bytes::new, |state| Bytes::from(state.to_string()))
 }
 
-fn unsound() -> Trap {
-    Trap::new(
-        TrapKind::Fault,
-        "an accumulator or a number is not one this aggregate can hold",
-    )
+fn invalid_accumulator() -> Trap {
+    Trap::new(TrapKind::Fault, "invalid accumulator or number for this aggregate")
 }

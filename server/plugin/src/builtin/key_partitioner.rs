@@ -1,4 +1,4 @@
-//! Equal keys share a partition, the same one that Kafka's Java client chooses (murmur2, seed 0x9747b28c).
+//! Partitions by key as Kafka's Java client does (murmur2, seed 0x9747b28c).
 
 use model::PartitionIndex;
 

@@ -1,7 +1,7 @@
-//! Batches whose lengths and counts lie, in the header and in the records, uncompressed and under each codec.
+//! Builds batches with an invalid length or count in the header or in a record, for every codec.
 //!
-//! - All but the one field that lies is as a client would write it, checksum included.
-//! - Records are written here and not by the builder, which could not write a lie.
+//! All other fields are valid, including the checksum. Records are encoded here because the builder cannot write
+//! invalid lengths.
 
 use bytes::Bytes;
 use model::record_batch::{Attributes, BatchHeader, Compression, compress};
@@ -18,9 +18,9 @@ const CODECS: [Compression; 5] = [
 const RECORDS: i32 = 2;
 const TIMESTAMP: i64 = 1_700_000_000_000;
 
-/// Where the batch length stands; the checksum does not cover it.
+/// The position of the batch length, which the checksum does not cover.
 const BATCH_LENGTH_AT: usize = 8;
-/// What the batch length does not count.
+/// The bytes that the batch length excludes.
 const PREFIX_BYTES: i32 = 12;
 
 /// Records as they are written, and where their lengths and counts are.
@@ -30,7 +30,7 @@ struct Written {
     fields: Vec<(&'static str, usize)>,
 }
 
-/// What each batch is, and its bytes.
+/// Returns the description and bytes of each batch.
 pub(crate) fn honest_and_hostile() -> Vec<(String, Bytes)> {
     let mut found = Vec::new();
     for codec in CODECS {
@@ -68,7 +68,7 @@ fn header_lies(codec: Compression, records: &[u8], found: &mut Vec<(String, Byte
     }
 }
 
-/// A whole batch around the records, its header changed by `lie` before the checksum is taken.
+/// Builds a batch and applies the callback to its header before computing the checksum.
 fn sealed(codec: Compression, records: &[u8], lie: impl FnOnce(&mut BatchHeader)) -> Bytes {
     let payload = match codec {
         Compression::None => records.to_vec(),
@@ -94,8 +94,8 @@ fn sealed(codec: Compression, records: &[u8], lie: impl FnOnce(&mut BatchHeader)
     [&header.to_bytes()[..], &payload].concat().into()
 }
 
-/// The records, with the length of index `lie.0` saying `lie.1`. A record's own length is right for what it holds then,
-/// unless it is the one that lies.
+/// Encodes the records, optionally overriding one length field, given as its index and new value. Each record's own
+/// length stays correct unless it is that field.
 fn records(lie: Option<(usize, i32)>) -> Written {
     let mut written = Written::default();
     for offset_delta in 0..RECORDS {

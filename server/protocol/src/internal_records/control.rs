@@ -1,7 +1,7 @@
-//! Control records: what a log says about itself. Key: int16 0 and int16 type.
+//! Control records. The key is an int16 version (0) followed by an int16 type.
 //!
-//! The values of the quorum's control records begin with a field `Version` and have no prefix; the value of a
-//! transaction marker has its version before it (KIP-98, KIP-595, KIP-630, KIP-853).
+//! The values of quorum control records begin with a `Version` field and have no prefix. The value of a transaction
+//! marker has a version prefix (KIP-98, KIP-595, KIP-630, KIP-853).
 
 use bytes::Bytes;
 
@@ -16,7 +16,8 @@ pub use crate::messages::snapshot_header_record::SnapshotHeaderRecord;
 pub use crate::messages::voters_record::VotersRecord;
 use crate::{DecodeError, DecodeProblem, EncodeError, Message, Reader, Writer};
 
-/// Keys and all values but [`LeaderChangeMessage`] have this version only; of that one Kafka 4.4.0 writes and reads it.
+/// The only version of the keys and of all values except [`LeaderChangeMessage`]. Kafka 4.4.0 uses it for that message
+/// too.
 const VERSION: i16 = 0;
 
 /// A control record of any type.

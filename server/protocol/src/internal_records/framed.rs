@@ -35,7 +35,7 @@ pub(super) fn read_frame(reader: &mut Reader) -> Result<(i16, i16), DecodeError>
     Ok((record_type, i16::try_from(version).map_err(unknown_version)?))
 }
 
-/// Gives a generated enum of records the form that its log's record values have.
+/// Implements framed encoding and decoding for a generated record enum.
 macro_rules! framed_records {
     ($records:ident) => {
         impl $records {

@@ -1,4 +1,5 @@
-//! Records of `__consumer_offsets`: offsets and groups. A key's type says what the value is; no value is a tombstone.
+//! Records of `__consumer_offsets`: offsets and groups. The key type determines the value type. A null value is a
+//! tombstone.
 
 #[allow(clippy::all, unused_imports, unused_variables, unreachable_pub, reason = "generated")]
 mod generated {

@@ -1,11 +1,11 @@
-//! Messages behind an int16 that says their version (values, control records, snapshots of producers) or, for the keys
-//! of coordinator records, their type.
+//! Messages with an int16 prefix. The prefix is the type in coordinator keys, and the version in values, control
+//! records and producer snapshots.
 
 use bytes::Bytes;
 
 use crate::{DecodeError, EncodeError, Message, Reader, Writer};
 
-/// The message behind an int16 with its version.
+/// Encodes a message with an int16 version prefix.
 pub fn encode_versioned<M: Message>(message: &M, version: i16) -> Result<Bytes, EncodeError> {
     let mut writer = Writer::new();
     writer.i16(version);
@@ -13,7 +13,7 @@ pub fn encode_versioned<M: Message>(message: &M, version: i16) -> Result<Bytes, 
     Ok(writer.into_bytes())
 }
 
-/// The message and its version; nothing may follow.
+/// Decodes a message and its version prefix. Trailing bytes are an error.
 pub fn decode_versioned<M: Message>(bytes: Bytes) -> Result<(M, i16), DecodeError> {
     let mut reader = Reader::new(bytes);
     let version = reader.i16(M::NAME)?;
@@ -22,7 +22,7 @@ pub fn decode_versioned<M: Message>(bytes: Bytes) -> Result<(M, i16), DecodeErro
     Ok((message, version))
 }
 
-/// Gives a coordinator's generated `Key` and `Value` the form that its log's records have.
+/// Implements prefixed encoding and decoding for a coordinator's generated `Key` and `Value`.
 macro_rules! coordinator_records {
     () => {
         /// Keys have one version only.
@@ -37,7 +37,7 @@ macro_rules! coordinator_records {
                 Ok(writer.into_bytes())
             }
 
-            /// An unknown type is an error that tells the type, so that a record of a newer version can be passed over.
+            /// Decodes a key. The error for an unknown type includes the type, so that callers can skip newer records.
             pub fn from_bytes(bytes: bytes::Bytes) -> Result<Key, $crate::DecodeError> {
                 let mut reader = $crate::Reader::new(bytes);
                 let record_type = reader.i16("Key")?;

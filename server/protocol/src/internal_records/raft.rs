@@ -1,4 +1,4 @@
-//! The quorum's state as it is on disk, there in JSON with the field names of the schema.
+//! The quorum state, which is stored as JSON with the field names of the schema.
 
 #[allow(clippy::all, unused_imports, unused_variables, unreachable_pub, reason = "generated")]
 mod generated {

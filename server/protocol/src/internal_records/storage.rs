@@ -1,4 +1,4 @@
-//! What the log layer keeps beside the log: the snapshot of its producers, and records about remote segments (KIP-405).
+//! Producer snapshots and remote segment metadata records (KIP-405).
 
 #[allow(clippy::all, unused_imports, unused_variables, unreachable_pub, reason = "generated")]
 mod generated {

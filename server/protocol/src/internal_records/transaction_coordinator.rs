@@ -1,4 +1,4 @@
-//! Records of `__transaction_state`: one key a transactional id.
+//! Records of `__transaction_state`, keyed by transactional id.
 
 #[allow(clippy::all, unused_imports, unused_variables, unreachable_pub, reason = "generated")]
 mod generated {

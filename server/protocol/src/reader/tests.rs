@@ -16,7 +16,7 @@ fn an_error_names_message_field_and_position() {
     let error = MetadataRequest::decode(&mut Reader::new(&b"\x7f\xff\xff\xff"[..]), 4).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "MetadataRequest.Topics at byte 4: 2147483647 elements cannot be in 0 bytes"
+        "MetadataRequest.Topics at byte 4: 2147483647 elements do not fit in 0 bytes"
     );
 }
 

@@ -1,4 +1,4 @@
-//! Arbitrary bytes: the files of `corpus/`, and many mutations of them, always the same.
+//! Decodes the files in `corpus/` and deterministic mutations of them.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Bytes that Apache Kafka 4.4.0's own classes wrote; `tests/golden/Golden.java` says how they come about.
+//! Tests with bytes encoded by Apache Kafka 4.4.0. `tests/golden/Golden.java` generates them.
 
 use std::collections::BTreeSet;
 

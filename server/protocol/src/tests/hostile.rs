@@ -1,4 +1,4 @@
-//! Messages that are cut short, or whose lengths lie.
+//! Tests with truncated messages and invalid lengths.
 
 use bytes::Bytes;
 

@@ -1,16 +1,16 @@
-//! Every message and record of the crate, by folder and name, behind functions without types.
+//! A type-erased registry of all messages and records, by directory and name.
 
 use bytes::Bytes;
 
 use crate::schema::LengthField;
 use crate::{DecodeError, EncodeError, Message, Reader, Writer};
 
-/// What became of a message that was read in one version and written in another.
+/// The result of decoding in one version and encoding in another.
 type Converted = Result<Result<Bytes, EncodeError>, DecodeError>;
 
-/// What reading a message, with nothing behind it, came to.
+/// The result of decoding exactly one message with tracing.
 pub(super) struct Traced {
-    /// Those read so far if it is an error.
+    /// The length fields read before the end or the error.
     pub(super) lengths: Vec<LengthField>,
     pub(super) result: Result<(), DecodeError>,
     /// Bytes of memory.
@@ -25,7 +25,7 @@ pub(super) struct Entry {
     pub(super) last_version: i16,
     /// The bytes of the default message.
     pub(super) default: fn(i16) -> Result<Bytes, EncodeError>,
-    /// Reads a message in one version, with nothing behind it, and writes it in another.
+    /// Decodes exactly one message in one version and encodes it in another.
     pub(super) convert: fn(Bytes, i16, i16) -> Converted,
     pub(super) trace: fn(Bytes, i16) -> Traced,
     /// Whether reading the bytes gives the default message.

@@ -1,14 +1,14 @@
-//! Random encodings of a message, made from its notation alone and not by the generated code, so that the two check
-//! each other. An encoding is canonical: what is read from it must be written as the same bytes.
+//! Generates random message encodings directly from the schemas, as an independent check of the generated code. Each
+//! encoding is canonical: decoding and encoding it must give the same bytes.
 
 use crate::generator::schema::{Field, FixedType, Message, Type, Versions};
 use crate::schema::LengthKind;
 
-/// What the sampler has written.
+/// A generated encoding.
 #[derive(Default)]
 pub(super) struct Sample {
     pub(super) bytes: Vec<u8>,
-    /// Where length fields begin, in the order in which a reader meets them.
+    /// The positions of the length fields, in read order.
     pub(super) lengths: Vec<(usize, LengthKind)>,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct Sampler<'m> {
 
 /// Tags beyond all that schemas know.
 const UNKNOWN_TAG_FIRST: u32 = 1000;
-/// Sometimes bytes are so many that a writer makes a segment of them.
+/// Large enough for the writer to emit a separate segment.
 const LARGE_BYTES: usize = 5000;
 
 impl<'m> Sampler<'m> {
@@ -54,7 +54,7 @@ impl<'m> Sampler<'m> {
         (self.random() >> 32) % limit
     }
 
-    /// `set`: no field has its default, so that the struct as a whole has not.
+    /// With `set`, every field differs from its default, and so does the struct.
     fn structure(&mut self, fields: &'m [Field], set: bool, depth: u64, out: &mut Sample) {
         let version = self.version;
         for field in fields.iter().filter(|field| contains(field.versions, version)) {
@@ -141,7 +141,7 @@ impl<'m> Sampler<'m> {
         }
     }
 
-    /// Those that the field defines, or those of the common struct that it names.
+    /// The fields of the nested or common struct.
     fn fields_of(&self, field: &'m Field, name: &str) -> &'m [Field] {
         if !field.fields.is_empty() {
             return &field.fields;

@@ -1,4 +1,4 @@
-//! The task: many callers at once, one log.
+//! Tests of the driver task with many concurrent callers.
 
 use model::{BrokerId, Uuid};
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;

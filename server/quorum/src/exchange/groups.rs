@@ -1,4 +1,4 @@
-//! Which groups of kinds other than the classic one stand in the offsets topic: by the names of their group records.
+//! Finds the non-classic groups in the offsets topic from the keys of their group records.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,26 +10,26 @@ use storage::Disk;
 use storage::inspect::{BatchFile, Step};
 use storage::transfer::PartitionFolder;
 
-/// The topic whose records they are.
+/// The topic that holds the group records.
 pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const LOG_SUFFIX: &str = ".log";
-/// No more names of a kind are kept: from there on there are "at least" so many.
+/// The maximum number of names kept per group type. At this limit the count is a lower bound.
 const NAMES_MAX: usize = 100_000;
 
-/// Groups by their kind.
+/// Group names by group type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherGroups {
-    /// Of the consumer protocol (KIP-848).
+    /// Groups that use the consumer protocol (KIP-848).
     pub consumer: BTreeSet<String>,
     pub share: BTreeSet<String>,
     pub streams: BTreeSet<String>,
 }
 
-/// Adds what the folder of one partition of the offsets topic holds. What cannot be read has no groups: it is for the
-/// coordinator that will load it to say so.
+/// Adds the groups in one partition of the offsets topic. Unreadable records are skipped. The coordinator reports them
+/// when it loads the partition.
 ///
 /// # Errors
-/// As the disk says.
+/// If the disk fails.
 pub(super) fn gather<D: Disk>(
     disk: &D,
     directory: &Path,

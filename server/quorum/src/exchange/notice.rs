@@ -1,4 +1,4 @@
-//! What an operator has to know of a directory that changes hands: nothing that is lost or stops working goes unsaid.
+//! Migration notices for the operator. They list everything that is lost or stops working.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{BrokerId, TopicPartition};
 use storage::transfer::OpenTransaction;
 
-/// One thing to know.
+/// One migration notice.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Notice {
     Acls(usize),
@@ -18,7 +18,7 @@ pub enum Notice {
         resource: ConfigResource,
         key: String,
     },
-    /// A key of ours, which the other side would not know.
+    /// A Millstream configuration key that Kafka does not support.
     ConfigLeftOut {
         resource: ConfigResource,
         key: String,
@@ -40,15 +40,15 @@ pub enum Notice {
         partition: TopicPartition,
         transaction: OpenTransaction,
     },
-    /// A node of ours has found records that cannot be read.
+    /// Millstream has found corrupt records in the partition.
     Damaged {
         partition: TopicPartition,
     },
-    /// An internal topic of ours.
+    /// An internal Millstream topic.
     OwnTopic {
         topic: String,
     },
-    /// A folder that the metadata does not know.
+    /// A partition directory that is not in the metadata.
     Stray {
         folder: String,
     },
@@ -59,12 +59,12 @@ pub enum Notice {
     UnknownLeftOut(PathBuf),
     OtherBroker(BrokerId),
     OtherController(BrokerId),
-    /// The voters stood in the configuration, and stand in the log from now on.
+    /// The voter set moves from the configuration to the metadata log.
     VotersIntoLog,
 }
 
 impl Notice {
-    /// For programs.
+    /// Returns the machine-readable name.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -99,67 +99,83 @@ impl fmt::Display for Notice {
         match self {
             Notice::Acls(count) => write!(
                 f,
-                "{count} access control entries are kept and not enforced: whoever reaches a listener may do everything"
+                "{count} access control entries are kept but not enforced: any client that can connect has full access"
             ),
-            Notice::ClientQuotas(count) => write!(f, "quotas of {count} entities are kept and not applied"),
+            Notice::ClientQuotas(count) => write!(f, "quotas of {count} entities are kept but not applied"),
             Notice::ScramCredentials(count) => {
-                write!(f, "{count} SCRAM credentials are kept; nobody logs in with them")
+                write!(
+                    f,
+                    "{count} SCRAM credentials are kept but cannot be used to authenticate"
+                )
             }
             Notice::DelegationTokens(count) => {
-                write!(f, "{count} delegation tokens are kept; nobody logs in with them")
+                write!(
+                    f,
+                    "{count} delegation tokens are kept but cannot be used to authenticate"
+                )
             }
             Notice::ConfigWithoutEffect { resource, key } => {
-                write!(f, "{key} of {} is kept and has no effect", Named(resource))
+                write!(f, "{key} of {} is kept but has no effect", Named(resource))
             }
             Notice::ConfigLeftOut { resource, key } => {
-                write!(f, "{key} of {} is left out: Kafka does not know it", Named(resource))
+                write!(f, "{key} of {} is omitted: Kafka does not support it", Named(resource))
             }
             Notice::ConsumerGroups(count) => write!(
                 f,
-                "{count} groups of the consumer protocol: their offsets are kept and served, members join anew by the \
-                 classic protocol"
+                "{count} groups use the consumer protocol: their offsets remain available, but members must rejoin \
+                 with the classic protocol"
             ),
-            Notice::ShareGroups(count) => write!(f, "{count} share groups are kept and not served"),
+            Notice::ShareGroups(count) => write!(f, "{count} share groups are kept but not supported"),
             Notice::StreamsGroups(count) => write!(
                 f,
-                "{count} groups of the streams protocol: their offsets are kept and served, the protocol is not"
+                "{count} groups use the streams protocol: their offsets remain available, but the protocol is not \
+                 supported"
             ),
             Notice::TransactionState { topic } => {
-                write!(f, "{topic} is kept; nobody coordinates transactions")
+                write!(f, "{topic} is kept, but transactions are not supported")
             }
-            Notice::ShareState { topic } => write!(f, "{topic} is kept; nobody coordinates share groups"),
+            Notice::ShareState { topic } => write!(f, "{topic} is kept, but share groups are not supported"),
             Notice::AbortedTransactions { partition, count } => write!(
                 f,
-                "{partition} holds {count} aborted transactions: readers see their records, read_committed ones too"
+                "{partition} holds {count} aborted transactions: consumers will see their records, even with \
+                 read_committed"
             ),
             Notice::OpenTransaction { partition, transaction } => write!(
                 f,
-                "{partition} holds a transaction of producer {} that began at offset {} and has not ended: nothing here \
-                 ends it, and readers see its records",
+                "{partition} holds an open transaction of producer {} that began at offset {}: Millstream will not \
+                 complete it, and consumers will see its records",
                 transaction.producer, transaction.first_offset
             ),
             Notice::Damaged { partition } => write!(
                 f,
-                "{partition} holds damaged records, which are taken along as they are: log verify says which"
+                "{partition} holds damaged records, which are migrated unchanged: run `millstream log verify` to \
+                 list them"
             ),
-            Notice::OwnTopic { topic } => write!(f, "{topic} is Millstream's own; Kafka serves it as any other topic"),
+            Notice::OwnTopic { topic } => write!(
+                f,
+                "{topic} is an internal Millstream topic; Kafka treats it as a regular topic"
+            ),
             Notice::Stray { folder } => {
                 write!(
                     f,
-                    "the metadata does not know {folder}: it is taken along, and a node sets it aside"
+                    "{folder} is not in the metadata: it is migrated, and the node marks it as stray at startup"
                 )
             }
-            Notice::FolderMissing { partition } => write!(f, "{partition} has no folder: it begins empty"),
+            Notice::FolderMissing { partition } => write!(f, "{partition} has no directory and will start empty"),
             Notice::FutureLeftOut(path) => {
-                write!(f, "{} is a replica that was on its way: left out", path.display())
+                write!(f, "{} is omitted: it is an unfinished replica move", path.display())
             }
-            Notice::UnknownLeftOut(path) => write!(f, "{} is nothing of a log directory: left out", path.display()),
-            Notice::OtherBroker(id) => write!(f, "broker {id} is registered, fenced, and holds nothing"),
-            Notice::OtherController(id) => write!(f, "controller {id} is registered and does not vote"),
+            Notice::UnknownLeftOut(path) => write!(
+                f,
+                "{} is omitted: it is not a known part of a log directory",
+                path.display()
+            ),
+            Notice::OtherBroker(id) => write!(f, "broker {id} is registered but is fenced and has no replicas"),
+            Notice::OtherController(id) => write!(f, "controller {id} is registered but is not a voter"),
             Notice::VotersIntoLog => write!(
                 f,
-                "controller.quorum.voters named the voter: from now on the metadata log does (kraft.version 1), and the \
-                 key has no more say"
+                "the voter set moves from controller.quorum.voters to the metadata log (kraft.version 1); the key no \
+                 longer has any effect"
             ),
         }
     }

@@ -1,10 +1,10 @@
-//! Whether a directory can change hands, what becomes of its metadata, and what has to be said: decided from what was
-//! read, before anything is written.
+//! Plans a migration before anything is written: validates the source, and determines the target metadata and the
+//! notices.
 
 use std::collections::BTreeMap;
 
 use metadata::MetadataVersion;
-use metadata::config_keys::{Scope, Standing, lookup};
+use metadata::config_keys::{KeySupport, Scope, lookup};
 use metadata::image::{ConfigResource, ConfigResourceType, Image};
 use model::{BrokerId, ControllerEpoch, DirectoryId, LeaderEpoch, TopicPartition, Uuid};
 use protocol::internal_records::metadata::MetadataRecord;
@@ -17,53 +17,54 @@ use super::groups::{OFFSETS_TOPIC, OtherGroups};
 use super::notice::Notice;
 use super::source::SourceMetadata;
 
-/// From this level on the log may name the voters (3.9-IV0).
+/// The lowest metadata.version that can store the voter set in the log (3.9-IV0).
 const LEAST_WITH_VOTERS: i16 = 21;
 const REMOTE_STORAGE: &str = "remote.storage.enable";
 const TRANSACTION_TOPIC: &str = "__transaction_state";
 const SHARE_TOPIC: &str = "__share_group_state";
-/// What names of topics and keys that only we have begin with.
+/// The prefixes of Millstream-specific topics and configuration keys.
 const OWN_TOPICS: &str = "__millstream_";
 const OWN_KEYS: &str = "millstream.";
 
-/// What was read of a node that is stopped.
+/// The data read from a stopped node.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
-    /// Of the log directory.
+    /// The properties of the log directory.
     pub properties: &'a MetaProperties,
-    /// Of the directory that the metadata log lies in.
+    /// The properties of the metadata log directory.
     pub metadata_properties: &'a MetaProperties,
     pub metadata: &'a SourceMetadata,
     pub inventory: &'a Inventory,
     pub groups: &'a OtherGroups,
 }
 
-/// What will be done.
+/// A migration plan.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub cluster_id: String,
     pub node_id: BrokerId,
     pub directory_id: DirectoryId,
-    /// The metadata as one snapshot at the end of the log that it is taken from.
+    /// The id of the snapshot to write, at the end offset of the source's metadata log.
     pub snapshot: SnapshotId,
     pub image: Image,
-    /// This node alone, by the log directory's id.
+    /// Contains only this node, with the id of its log directory.
     pub voters: VoterSet,
-    /// The node stands for election in the next one.
+    /// The last epoch. The node starts an election in the next one.
     pub epoch: ControllerEpoch,
     pub notices: Vec<Notice>,
     direction: Direction,
 }
 
-/// Why nothing is done.
+/// The reason why a source cannot be migrated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("the directory was not stopped in good order: start the node, let it recover, and stop it")]
+    #[error("the node was not shut down cleanly: start it, let it recover, and stop it")]
     NotClean,
     #[error("meta.properties has no {0}")]
     Identity(&'static str),
     #[error(
-        "the metadata log belongs to node {metadata} of cluster {metadata_cluster}, the directory to node {node} of {cluster}"
+        "the metadata log belongs to node {metadata} of cluster {metadata_cluster}, but the log directory belongs to \
+         node {node} of cluster {cluster}"
     )]
     OtherNode {
         node: BrokerId,
@@ -71,14 +72,14 @@ pub enum Refusal {
         metadata: BrokerId,
         metadata_cluster: String,
     },
-    #[error("nothing says who votes in the controller quorum")]
+    #[error("cannot determine the voters of the controller quorum")]
     NoVoters,
     #[error(
-        "node {node} is a broker of a cluster whose controllers are {voters}: only a node that is broker and controller \
-         for itself can be taken over"
+        "node {node} is a broker of a cluster whose controllers are {voters}: only a single node with both the \
+         broker and controller roles can be migrated"
     )]
     NotTheController { node: BrokerId, voters: String },
-    #[error("node {node} votes under directory id {voter}, its metadata directory is {directory}")]
+    #[error("node {node} is a voter with directory id {voter}, but its metadata directory has id {directory}")]
     OtherVoterDirectory {
         node: BrokerId,
         voter: DirectoryId,
@@ -86,52 +87,54 @@ pub enum Refusal {
     },
     #[error("node {0} has never registered as a broker: it is a controller only, or was never started")]
     NeverRegistered(BrokerId),
-    #[error("broker {0} belongs to the cluster and was not stopped before")]
+    #[error("broker {0} belongs to the cluster and was not stopped before this node")]
     OtherBroker(BrokerId),
     #[error(
-        "{partition} lies on brokers {replicas}: only partitions with this node as their one replica can be taken over"
+        "{partition} has replicas on brokers {replicas}: only partitions whose only replica is on this node can be \
+         migrated"
     )]
     OtherReplicas {
         partition: TopicPartition,
         replicas: String,
     },
-    #[error("{partition} lies in another log directory of the node, {directory}")]
+    #[error("{partition} is in another log directory of the node, with id {directory}")]
     OtherDirectory {
         partition: TopicPartition,
         directory: DirectoryId,
     },
-    #[error("the node has {0} log directories: only a node with one can be taken over")]
+    #[error("the node has {0} log directories: only a node with one can be migrated")]
     LogDirectories(usize),
-    #[error("the node's log directory has the id {registered}, this one has {directory}")]
+    #[error("the node's registered log directory has id {registered}, but this directory has id {directory}")]
     NotItsDirectory {
         registered: DirectoryId,
         directory: DirectoryId,
     },
     #[error(
-        "{partition} was written to in leader epoch {log}, the metadata knows of {metadata}: it is older than the log"
+        "{partition} has leader epoch {log} in its log but {metadata} in the metadata: the metadata is older than \
+         the log"
     )]
     MetadataBehind {
         partition: TopicPartition,
         log: LeaderEpoch,
         metadata: LeaderEpoch,
     },
-    #[error("topic {0} keeps segments in remote storage, which is not read here")]
+    #[error("topic {0} uses remote storage, which is not supported")]
     RemoteStorage(String),
     #[error("the metadata has no metadata.version")]
     NoMetadataVersion,
     #[error(
-        "controller.quorum.voters names the voters, and metadata.version {0} is too low for them to stand in the log: \
-         raise it to {LEAST_WITH_VOTERS} (3.9-IV0) or above with kafka-features first"
+        "metadata.version {0} is too low to move controller.quorum.voters into the metadata log: raise it to \
+         {LEAST_WITH_VOTERS} (3.9-IV0) or above with kafka-features first"
     )]
     OldMetadataVersion(i16),
-    #[error("nothing says where the controller listens")]
+    #[error("cannot determine the controller's endpoint")]
     NoEndpoint,
 }
 
-/// Decides.
+/// Validates the source and builds the plan.
 ///
 /// # Errors
-/// The first reason why the directory cannot be taken over as a whole.
+/// The first reason why the directory cannot be migrated completely.
 pub fn plan(source: &Source<'_>, direction: Direction) -> Result<Plan, Refusal> {
     let (cluster_id, node_id, directory_id) = identity(source.properties)?;
     check_metadata_directory(source, &cluster_id, node_id)?;
@@ -181,7 +184,7 @@ pub fn plan(source: &Source<'_>, direction: Direction) -> Result<Plan, Refusal> 
 }
 
 impl Plan {
-    /// Whether Kafka takes over.
+    /// Whether the target is Kafka.
     #[must_use]
     pub fn is_for_kafka(&self) -> bool {
         self.direction == Direction::Export
@@ -196,7 +199,7 @@ impl Plan {
         })
     }
 
-    /// The level that the records are written in.
+    /// Returns the metadata.version used to write the records.
     #[must_use]
     pub fn metadata_version(&self) -> MetadataVersion {
         self.image
@@ -232,7 +235,7 @@ fn check_metadata_directory(source: &Source<'_>, cluster_id: &str, node_id: Brok
     })
 }
 
-/// The node must be the one voter: nobody else has a say in what its metadata is.
+/// Checks that the node is the only voter, so that its metadata log is authoritative.
 fn check_quorum(source: &Source<'_>, node_id: BrokerId) -> Result<(), Refusal> {
     let voters = &source.metadata.voters;
     if voters.is_empty() {
@@ -266,7 +269,7 @@ fn check_brokers(
         return Err(Refusal::NeverRegistered(node_id));
     };
     match own.directories.as_slice() {
-        // Levels before directories had ids.
+        // Older metadata versions have no directory ids.
         [] => {}
         [only] if *only == directory_id => {}
         [only] => {
@@ -323,7 +326,7 @@ fn check_partitions(
                     replicas: ids.join(", "),
                 });
             }
-            // Zero and one: not known, and not assigned yet.
+            // The ids zero and one mean unknown and unassigned.
             let elsewhere = known
                 .directories
                 .iter()
@@ -357,7 +360,7 @@ fn check_partitions(
     Ok(())
 }
 
-/// Where the controller listens, as the log says or as it registered.
+/// Returns the controller's endpoints from the voter set or, failing that, from its registration.
 fn endpoints(metadata: &SourceMetadata, node_id: BrokerId) -> Result<Vec<VoterEndpoint>, Refusal> {
     let voter = metadata.voters.get(node_id).map(|voter| voter.endpoints.clone());
     if let Some(endpoints) = voter.filter(|endpoints| !endpoints.is_empty()) {
@@ -379,7 +382,7 @@ fn endpoints(metadata: &SourceMetadata, node_id: BrokerId) -> Result<Vec<VoterEn
         .ok_or(Refusal::NoEndpoint)
 }
 
-/// What this version keeps and does not act on.
+/// Adds notices for data that this version keeps but does not use.
 fn notices_of_import(source: &Source<'_>, notices: &mut Vec<Notice>) {
     let image = &source.metadata.image;
     let some = |count: usize| (count > 0).then_some(count);
@@ -391,7 +394,7 @@ fn notices_of_import(source: &Source<'_>, notices: &mut Vec<Notice>) {
         let scope = scope(resource.kind);
         let without = values
             .keys()
-            .filter(|key| lookup(scope, key).is_none_or(|it| it.standing != Standing::InEffect));
+            .filter(|key| lookup(scope, key).is_none_or(|it| it.support != KeySupport::InEffect));
         notices.extend(without.map(|key| Notice::ConfigWithoutEffect {
             resource: resource.clone(),
             key: key.to_string(),
@@ -405,7 +408,7 @@ fn notices_of_import(source: &Source<'_>, notices: &mut Vec<Notice>) {
     notices.extend(topic(SHARE_TOPIC).map(|topic| Notice::ShareState { topic }));
     for folder in &source.inventory.partitions {
         let partition = &folder.folder.partition;
-        // Whoever coordinates groups tells apart what counts.
+        // The group coordinator resolves transactions itself when it loads the partition.
         if partition.topic.as_str() == OFFSETS_TOPIC {
             continue;
         }

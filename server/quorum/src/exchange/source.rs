@@ -1,4 +1,4 @@
-//! The metadata of a stopped node, read without changing a byte: its newest snapshot and the log behind it.
+//! Reads the metadata of a stopped node without modifying it: the newest snapshot and the log after it.
 
 use std::io;
 use std::path::Path;
@@ -18,12 +18,12 @@ use crate::snapshot_file;
 
 const LOG_SUFFIX: &str = ".log";
 
-/// What a node's metadata log says at its end.
+/// The state at the end of a node's metadata log.
 #[derive(Clone, Debug)]
 pub struct SourceMetadata {
     pub image: Image,
     pub kraft_version: KRaftVersion,
-    /// Without endpoints and directories where the configuration names the voters.
+    /// Has no endpoints or directory ids if the voters come from the configuration.
     pub voters: VoterSet,
     /// The last epoch that the node has seen.
     pub epoch: ControllerEpoch,
@@ -32,19 +32,19 @@ pub struct SourceMetadata {
 /// Reads the metadata log in `log_directory`.
 ///
 /// # Errors
-/// If it is not there, is damaged, or holds what this version does not know.
+/// If the log is missing, is corrupt or holds records that this version does not support.
 pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMetadata, MetadataLogError> {
     let directory = metadata_directory(log_directory);
     let io = MetadataLogError::io;
     let entries = match disk.list(&directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(MetadataLogError::NotFormatted),
-        entries => entries.map_err(io("listing the metadata log"))?,
+        entries => entries.map_err(io("cannot list the metadata log directory"))?,
     };
     let newest = snapshot_file::among(&entries).last().copied();
     let text = match read_small_file(disk, &directory.join(QUORUM_STATE), QUORUM_STATE_BYTES_MAX) {
         Ok(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => return Err(io("reading quorum-state")(error)),
+        Err(error) => return Err(io("cannot read quorum-state")(error)),
     };
     let quorum_state = text.as_deref().map(QuorumState::parse).transpose()?.unwrap_or_default();
     let mut loaded = Loaded {
@@ -59,7 +59,7 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
         .map(|entry| entry.name.as_str())
         .filter(|name| name.ends_with(LOG_SUFFIX))
         .collect();
-    // Names have their offsets in twenty digits.
+    // File names hold the base offset padded to twenty digits, so they sort by offset.
     logs.sort_unstable();
     let mut position = Position { next: None, from };
     for name in logs {
@@ -90,7 +90,7 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
     })
 }
 
-/// Takes in the newest snapshot. Returns from where the log counts.
+/// Loads the newest snapshot. Returns the offset from which to replay the log.
 fn take_snapshot<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -100,7 +100,7 @@ fn take_snapshot<D: Disk>(
     let Some(id) = newest else { return Ok(Offset::ZERO) };
     let contents = snapshot_file::read(disk, directory, id)?;
     loaded.quorum = contents.quorum;
-    // What formatting wrote stands in the log, too.
+    // The records of the bootstrap snapshot are also in the log.
     if id == SnapshotId::BOOTSTRAP {
         return Ok(Offset::ZERO);
     }
@@ -116,9 +116,9 @@ fn take_snapshot<D: Disk>(
 
 /// How far the log has been read.
 struct Position {
-    /// The offset that follows; `None` before the first segment.
+    /// The next expected offset, or `None` before the first segment.
     next: Option<Offset>,
-    /// What is below is in the snapshot.
+    /// The snapshot covers all records below this offset.
     from: Offset,
 }
 
@@ -129,7 +129,7 @@ fn read_log<D: Disk>(
     loaded: &mut Loaded,
 ) -> Result<(), MetadataLogError> {
     let io = MetadataLogError::io;
-    let file = BatchFile::open(disk, path).map_err(io("opening a segment of the metadata log"))?;
+    let file = BatchFile::open(disk, path).map_err(io("cannot open a segment of the metadata log"))?;
     if position.next.is_none() && file.base_offset() > position.from {
         return Err(MetadataLogError::Gap {
             log_start: file.base_offset(),
@@ -155,7 +155,7 @@ fn read_log<D: Disk>(
             }
         };
         let bytes: Bytes = file.read(&batch).map_err(|error| match error {
-            ReadBatchError::Io(error) => Walk(io("reading the metadata log")(error)),
+            ReadBatchError::Io(error) => Walk(io("cannot read the metadata log")(error)),
             ReadBatchError::TooLarge { .. } => Walk(MetadataLogError::Damaged {
                 from: next,
                 to: batch.header.next_offset(),
@@ -171,11 +171,11 @@ fn read_log<D: Disk>(
     .map_err(|Walk(error)| error)
 }
 
-/// What ends a walk over a file.
+/// An error that ends the scan of a file.
 struct Walk(MetadataLogError);
 
 impl From<io::Error> for Walk {
     fn from(error: io::Error) -> Self {
-        Walk(MetadataLogError::io("reading the metadata log")(error))
+        Walk(MetadataLogError::io("cannot read the metadata log")(error))
     }
 }

@@ -1,4 +1,4 @@
-//! A node of ours on a simulated disk, stopped, taken over, and started again from what was made.
+//! Tests that stop a node on a simulated disk, migrate it and start it from the result.
 
 use std::io::IoSlice;
 
@@ -134,7 +134,7 @@ fn request(direction: Direction) -> Request {
 fn take_over(disk: &SimDisk, direction: Direction) -> Result<Plan, ExchangeError> {
     let exchange = Exchange::examine(disk.clone(), &request(direction))?;
     let plan = exchange.plan().clone();
-    let beside = [Beside {
+    let beside = [ExtraFile {
         name: "server.properties",
         text: "node.id=1\n",
     }];
@@ -152,7 +152,7 @@ fn taken() -> PathBuf {
     Path::new(TARGET).join(LOG_FOLDER)
 }
 
-/// Starts a node where the source was taken to; returns what it knows.
+/// Starts a node on the migration target and returns its metadata image.
 fn start(disk: &SimDisk, directory_id: DirectoryId) -> Image {
     let mut node = Node::open(disk.clone(), &taken(), options(directory_id, 2), at(20)).unwrap();
     node.settle(at(20)).unwrap();

@@ -1,6 +1,6 @@
-//! ApiVersions 0–5 of a controller: its APIs, the features it supports and those finalized (KIP-511, KIP-584).
+//! ApiVersions 0–5 on a controller: returns its APIs and its supported and finalized features (KIP-511, KIP-584).
 //!
-//! Versions up to 3 leave out supported features that begin at 0, which their readers refuse (KAFKA-17011).
+//! Versions up to 3 omit supported features with minimum level 0, because those clients reject them (KAFKA-17011).
 
 use std::ops::RangeInclusive;
 
@@ -14,7 +14,7 @@ use protocol::messages::api_versions_response::{
 };
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
-/// From here on supported features may begin at 0.
+/// The first version in which a supported feature may have minimum level 0.
 const FIRST_WITH_ZERO: i16 = 4;
 
 pub(crate) fn answer(

@@ -1,4 +1,5 @@
-//! DescribeCluster 0–2 of a controller: the registered controllers on the listener asked by (KIP-919).
+//! DescribeCluster 0–2 on a controller: returns the registered controllers with their endpoints for the request's
+//! listener (KIP-919).
 
 use std::ops::RangeInclusive;
 

@@ -1,5 +1,5 @@
-//! DescribeQuorum 0–2: the voters and how far they are (KIP-836, KIP-853). Only the leader knows; the leader itself
-//! counts as having fetched just now.
+//! DescribeQuorum 0–2: returns the voters and their replication progress (KIP-836, KIP-853). Only the leader can
+//! respond. It reports the current time as its own last fetch time.
 
 use std::ops::RangeInclusive;
 

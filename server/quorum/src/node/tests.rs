@@ -1,4 +1,4 @@
-//! The node on a simulated disk: what is acknowledged survives any crash, what comes back is one consistent log.
+//! Tests of the node on a simulated disk: acknowledged changes survive any crash, and the recovered log is consistent.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -118,7 +118,7 @@ pub(crate) fn create(name: &str, partitions: i32) -> CreateTopicsRequest {
     }
 }
 
-/// What is committed.
+/// Returns the committed image.
 pub(crate) fn image_of(node: &Node<SimDisk>) -> metadata::Image {
     Image::clone(&node.latest)
 }

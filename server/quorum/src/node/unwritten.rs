@@ -1,8 +1,8 @@
-//! Decisions that wait for the sync before them: they are replayed already, and will be one batch.
+//! Buffers operations until the previous sync completes. They are already replayed and will be written as one batch.
 //!
-//! The log never holds more than one batch that is not synced. A power loss can keep a later write and lose an earlier
-//! one; with one batch at stake what it leaves is a torn tail, which is cut, and never a hole with sound batches behind
-//! it, which could as well be rot in what was acknowledged.
+//! The log never holds more than one unsynced batch, because a power failure can keep a later write and lose an earlier
+//! one. With one batch, the worst case is an incomplete tail, which is truncated. A gap followed by valid batches would
+//! be indistinguishable from corruption of acknowledged records.
 
 use std::collections::VecDeque;
 
@@ -10,16 +10,16 @@ use metadata::controller::RECORDS_PER_OPERATION_MAX;
 use metadata::{Replay, SealedRecord};
 use model::Timestamp;
 
-/// A batch to be.
+/// A batch that is not written yet.
 pub(super) struct Batch {
     pub(super) records: Vec<SealedRecord>,
-    /// When the last of its decisions was made: the time that all its records will bear.
+    /// The time of the batch's last operation, used as the timestamp of all its records.
     pub(super) at: Timestamp,
-    /// The state without it, to go back to if it cannot be written.
+    /// The state to roll back to if the batch cannot be written.
     pub(super) before: Replay,
 }
 
-/// Batches in the order in which they will be written. The driver bounds them by the answers that wait for them.
+/// The batches in write order. The driver's limit on pending responses bounds them.
 #[derive(Default)]
 pub(super) struct Unwritten(VecDeque<Batch>);
 

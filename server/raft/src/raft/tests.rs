@@ -1,4 +1,4 @@
-//! Scripts: inputs, and the effects that they had.
+//! Scripted tests of inputs and the resulting effects.
 
 use model::Uuid;
 
@@ -122,7 +122,7 @@ fn a_restart_raises_the_epoch_and_writes_a_leader_change_only() {
     let mut raft = Raft::start(start, &mut effects).unwrap();
     raft.on_quorum_state_saved(ControllerEpoch::new(5), &mut effects);
     assert_eq!(raft.append_epoch(), Ok(ControllerEpoch::new(5)));
-    // What an earlier epoch synced is not committed by itself.
+    // Records synced in an earlier epoch are not committed on their own.
     raft.on_synced(Offset::new(90), &mut effects);
     assert_eq!(raft.high_watermark(), None);
     let Some(Effect::AppendControl { records, .. }) = effects.last() else {
@@ -153,7 +153,7 @@ fn a_voter_set_with_other_voters_is_refused() {
         ..fresh()
     };
     let error = Raft::start(others, &mut Vec::new()).unwrap_err();
-    assert!(error.to_string().contains("more than the one voter 1:"), "{error}");
+    assert!(error.to_string().contains("the single voter 1:"), "{error}");
     let elsewhere = Start {
         node: key(3),
         ..fresh()

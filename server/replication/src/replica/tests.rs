@@ -1,4 +1,4 @@
-//! Scripts of inputs and effects on a simulated disk.
+//! Scripted tests of inputs and effects on a simulated disk.
 
 use std::path::Path;
 

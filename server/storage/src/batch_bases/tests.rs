@@ -1,4 +1,4 @@
-//! What the list says, and what it is not taken for.
+//! Tests for reading `.bases` files and rejecting invalid ones.
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -15,7 +15,7 @@ const LOG: &str = "/t-0/log";
 const LIST: &str = "/t-0/list";
 const SEGMENT: Offset = Offset::new(1000);
 
-/// A log of batches that begin at these offsets above the segment's base, and its list.
+/// Writes a log with batches at these relative offsets, and its `.bases` file.
 fn written(relative: &[u32]) -> (SimDisk, SimFile, SimFile, u64) {
     let disk = SimDisk::new(1);
     disk.create_directory(Path::new(FOLDER)).unwrap();

@@ -1,4 +1,4 @@
-//! What becomes of one batch: which records stay, and the batch written anew without the others.
+//! Decides which records of a batch survive compaction, and rewrites the batch without the others.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use model::{Offset, Timestamp};
 use super::key_map::KeyMap;
 use crate::producer_state::LastOfProducer;
 
-/// What holds for all batches of a round.
+/// The filter state shared by all batches of a round.
 pub(super) struct BatchFilter {
     pub(super) map: KeyMap,
-    /// The map knows the dirty part up to here.
+    /// The key map covers the dirty part up to this offset.
     pub(super) mapped_to: Offset,
     pub(super) now: Timestamp,
     pub(super) delete_retention_ms: i64,
@@ -22,29 +22,29 @@ pub(super) struct BatchFilter {
     pub(super) limit: DecompressionLimit,
 }
 
-/// What is known of one batch besides its bytes.
+/// Facts about a batch that are not stored in the batch itself.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Circumstances {
-    /// Of an aborted transaction.
+pub(super) struct BatchContext {
+    /// The batch belongs to an aborted transaction.
     pub(super) aborted: bool,
     /// A marker whose transaction has no batches left.
     pub(super) bare_marker: bool,
-    /// The last one of a group of segments.
+    /// The batch is the last in its group of segments.
     pub(super) last: bool,
 }
 
-/// What becomes of a batch.
+/// The action to take for a batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Verdict {
+pub(super) enum BatchAction {
     Drop,
     KeepWhole,
-    /// Some records went, all of them, or a delete horizon was set.
+    /// Some or all records were removed, or a delete horizon was set.
     Write(Bytes),
 }
 
-/// What the records of a batch come to.
-struct Kept {
-    /// One a record.
+/// The records to keep from a batch.
+struct RetainedRecords {
+    /// One flag per record.
     records: Vec<bool>,
     count: usize,
     needs_horizon: bool,
@@ -53,31 +53,31 @@ struct Kept {
 impl BatchFilter {
     /// # Errors
     /// If the records cannot be read.
-    pub(super) fn judge(&self, batch: &Batch<'_>, circumstances: Circumstances) -> Result<Verdict, BatchError> {
+    pub(super) fn judge(&self, batch: &Batch<'_>, circumstances: BatchContext) -> Result<BatchAction, BatchError> {
         let kept = self.kept(batch, circumstances)?;
         let is_whole = kept.count == kept.records.len();
         if kept.count == 0 {
             if !circumstances.last && !self.is_last_of_producer(batch) {
-                return Ok(Verdict::Drop);
+                return Ok(BatchAction::Drop);
             }
             let emptied = batch.header.emptied();
             return Ok(if emptied == batch.header {
-                Verdict::KeepWhole
+                BatchAction::KeepWhole
             } else {
-                Verdict::Write(Bytes::copy_from_slice(&emptied.to_bytes()))
+                BatchAction::Write(Bytes::copy_from_slice(&emptied.to_bytes()))
             });
         }
         let needs_horizon = kept.needs_horizon && !batch.header.attributes.has_delete_horizon();
         if is_whole && !needs_horizon {
-            return Ok(Verdict::KeepWhole);
+            return Ok(BatchAction::KeepWhole);
         }
-        self.rewrite(batch, &kept).map(Verdict::Write)
+        self.rewrite(batch, &kept).map(BatchAction::Write)
     }
 
-    fn kept(&self, batch: &Batch<'_>, circumstances: Circumstances) -> Result<Kept, BatchError> {
+    fn kept(&self, batch: &Batch<'_>, circumstances: BatchContext) -> Result<RetainedRecords, BatchError> {
         let header = &batch.header;
         let count = usize::try_from(header.record_count).unwrap_or(0);
-        let all = |keep: bool| Kept {
+        let all = |keep: bool| RetainedRecords {
             records: vec![keep; count],
             count: if keep { count } else { 0 },
             needs_horizon: false,
@@ -85,15 +85,15 @@ impl BatchFilter {
         if circumstances.aborted {
             return Ok(all(false));
         }
-        // The horizon is a promise to those who read: tombstones and markers are there until then.
+        // Consumers rely on tombstones and markers being kept until the delete horizon.
         let is_over = header.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         if header.attributes.is_control() {
-            return Ok(Kept {
+            return Ok(RetainedRecords {
                 needs_horizon: circumstances.bare_marker,
                 ..all(!(circumstances.bare_marker && is_over))
             });
         }
-        let mut kept = Kept {
+        let mut kept = RetainedRecords {
             records: Vec::with_capacity(count.min(batch.bytes().len())),
             count: 0,
             needs_horizon: false,
@@ -103,7 +103,7 @@ impl BatchFilter {
             let keep = if record.offset >= self.mapped_to {
                 true
             } else {
-                // What has no key is of the time before the topic was compacted.
+                // A record without a key was written before compaction was enabled.
                 let is_last = record
                     .key
                     .is_some_and(|key| self.map.get(key).is_none_or(|last| record.offset >= last));
@@ -111,7 +111,8 @@ impl BatchFilter {
             };
             kept.records.push(keep);
             kept.count += usize::from(keep);
-            // Not before the key's older values go in the same round: else they and it could go at once in the next.
+            // Set the horizon only in the round that removes the key's older values. Otherwise the next round could
+            // remove those values and the tombstone together.
             kept.needs_horizon |= keep && record.value.is_none() && record.offset < self.mapped_to;
         }
         Ok(kept)
@@ -127,7 +128,7 @@ impl BatchFilter {
             })
     }
 
-    fn rewrite(&self, batch: &Batch<'_>, kept: &Kept) -> Result<Bytes, BatchError> {
+    fn rewrite(&self, batch: &Batch<'_>, kept: &RetainedRecords) -> Result<Bytes, BatchError> {
         let header = &batch.header;
         let horizon = if kept.needs_horizon {
             let from_now = self.now.millis().saturating_add(self.delete_retention_ms);
@@ -155,7 +156,7 @@ impl BatchFilter {
             control: header.attributes.is_control(),
             delete_horizon: horizon,
         });
-        // The last sequence is the first one and this.
+        // Keep the delta, because the last sequence is the base sequence plus this value.
         builder.cover(header.last_offset_delta);
         let mut reader = RecordReader::new(*batch, self.limit)?;
         let mut keep = kept.records.iter();
@@ -164,7 +165,7 @@ impl BatchFilter {
                 continue;
             }
             let delta = i32::try_from(record.offset.since(header.first_offset()))
-                .map_err(|_| BatchError::Unbuildable("offset delta is too great"))?;
+                .map_err(|_| BatchError::Unbuildable("offset delta is too large"))?;
             let headers: Vec<_> = record.headers.map(|header| (header.key, header.value)).collect();
             builder.append_at(delta, record.timestamp, record.key, record.value, headers.into_iter())?;
         }

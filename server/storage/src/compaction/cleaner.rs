@@ -1,6 +1,7 @@
-//! One round: reads the dirty part into the key map, then writes group after group anew. Works on a snapshot of the
-//! segments, without the log's lock: what is appended meanwhile lies behind, what is cut or deleted meanwhile shows when
-//! a group is swapped in.
+//! One cleaning round: reads the dirty part into the key map, then rewrites each group of segments.
+//!
+//! The round works on a snapshot of the segment list, without the log's lock. Concurrent appends are beyond the cleaned
+//! range. Concurrent truncation or deletion is detected when a group is swapped in.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use model::record_batch::{Batch, BatchHeader, RecordReader};
 use model::{Offset, Timestamp};
 
-use super::batch_filter::{BatchFilter, Circumstances, Verdict};
+use super::batch_filter::{BatchAction, BatchContext, BatchFilter};
 use super::key_map::KeyMap;
 use super::plan::{ends, group_size};
 use super::transactions::Transactions;
@@ -26,10 +27,10 @@ use crate::scan::{Check, Window};
 use crate::segment::{Indexes, Segment, Wait};
 use crate::survey::first_disorder;
 
-/// What a round did.
+/// The statistics of a round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Tally {
-    /// Bytes of the segments that were read to be written anew, and what came of them.
+    /// The size of the rewritten segments before and after cleaning.
     pub bytes_before: u64,
     pub bytes_after: u64,
     /// Bytes that were read for the key map.
@@ -40,38 +41,38 @@ pub struct Tally {
     pub map_bytes: usize,
 }
 
-/// A round under way.
+/// A cleaning round in progress.
 pub struct Cleaning<D: Disk> {
     disk: D,
     directory: PathBuf,
     options: LogOptions,
     limits: CleaningLimits,
     now: Timestamp,
-    /// What was deleted before it is not read again: it may be damaged.
+    /// Deleted records below this offset are not read, because they may be corrupt.
     log_start: Offset,
     shared: Arc<Shared<D>>,
-    /// All of the log, for the markers of transactions.
+    /// Covers the whole log, to find transaction markers.
     transactions: Transactions<D::File>,
-    /// What may be cleaned, each with the offset behind it.
+    /// The cleanable segments, each with its end offset.
     segments: Vec<(Arc<Segment<D::File>>, Offset)>,
-    /// How many of them have been written anew.
+    /// The number of segments rewritten so far.
     done: usize,
     first_dirty: Offset,
-    /// Ids of those that are remembered, ascending.
+    /// The ids of the producers in the log's producer state, ascending.
     active_producers: Vec<i64>,
     filter: BatchFilter,
     tally: Tally,
 }
 
-/// A group of segments, written anew and durable under `.cleaned` names.
+/// A rewritten group of segments, synced to `.cleaned` files.
 pub struct CleanedSegment<D: Disk> {
     pub(super) segment: Arc<Segment<D::File>>,
-    /// In whose place it comes.
+    /// The segments it replaces.
     pub(super) replaced: Vec<Arc<Segment<D::File>>>,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Begins a round over what `backlog` says. `now` is the wall clock.
+    /// Starts a round over the range in `backlog`. `now` is the wall-clock time.
     #[must_use]
     pub fn begin_cleaning(&self, backlog: &Backlog, limits: CleaningLimits, now: Timestamp) -> Cleaning<D> {
         let all = self.segments();
@@ -111,7 +112,7 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> Cleaning<D> {
-    /// Where the next round's dirty part begins, once all groups of this one are swapped in.
+    /// The first dirty offset of the next round, once all groups of this round are swapped in.
     #[must_use]
     pub fn end(&self) -> Offset {
         self.filter.mapped_to
@@ -122,13 +123,13 @@ impl<D: Disk> Cleaning<D> {
         self.tally
     }
 
-    /// Reads as much of the dirty part as the map holds the keys of.
+    /// Reads the keys of the dirty part until the map is full.
     ///
     /// # Errors
-    /// If the log cannot be read, or the map does not hold the keys of even one batch.
+    /// Fails if the log cannot be read, or if the map cannot hold the keys of even one batch.
     pub fn map_keys(&mut self, pace: &mut Pace<'_>) -> Result<(), CleanError> {
         self.remove_leftovers()?;
-        self.look_at_headers()?;
+        self.scan_headers()?;
         let bound = self.segments.last().map_or(self.first_dirty, |(_, end)| *end);
         let offsets = u64::try_from(bound.since(self.first_dirty)).unwrap_or(0);
         self.filter.map = KeyMap::new(self.limits.map_bytes, self.limits.map_load_factor, offsets);
@@ -161,10 +162,12 @@ impl<D: Disk> Cleaning<D> {
         Ok(())
     }
 
-    /// Finds out whether all batches stand where they belong, since that decides which record of a key stays and no checksum
-    /// covers it; and which is the last of each producer. That is the last of what may be cleaned, all of which is durable: the
-    /// last of the log may go with a crash, and the one before it would be gone as well.
-    fn look_at_headers(&mut self) -> Result<(), CleanError> {
+    /// Checks the base offsets of all batches and finds the last batch of each producer.
+    ///
+    /// Base offsets decide which record of a key is kept, and no checksum covers them. A producer's last batch is taken
+    /// from the cleanable range, which is durable. A later batch could be lost in a crash after its predecessor has
+    /// been removed.
+    fn scan_headers(&mut self) -> Result<(), CleanError> {
         let mut producers = ProducerStates::default();
         for (segment, end) in &self.segments {
             let disorder = first_disorder(segment, self.start_in(segment)?, *end, |header| {
@@ -180,11 +183,10 @@ impl<D: Disk> Cleaning<D> {
         Ok(())
     }
 
-    /// Writes the next group anew; `None` if there is none left. A group of one segment of which everything stays is
-    /// passed over.
+    /// Rewrites the next group, or returns `None` if none is left. Skips a group that is a single unchanged segment.
     ///
     /// # Errors
-    /// As [`Cleaning::map_keys`]. What was swapped in before stands.
+    /// See [`Cleaning::map_keys`]. Groups that were already swapped in remain.
     pub fn clean_group(&mut self, pace: &mut Pace<'_>) -> Result<Option<CleanedSegment<D>>, CleanError> {
         loop {
             let count = group_size(&self.segments[self.done..], &self.options)?;
@@ -211,8 +213,8 @@ impl<D: Disk> Cleaning<D> {
         }
     }
 
-    /// Writes the next segments anew, `group` of them and those behind them for as long as no record stays: a reader who is given
-    /// batches without any may take that for the end. Also gives how many they were, and whether anything has changed.
+    /// Rewrites the next `group` segments. Adds further segments while no record has been kept, because a consumer may
+    /// mistake empty batches for the end of the log. Also returns the number of segments and whether anything changed.
     fn write_group(
         &mut self,
         mut group: usize,
@@ -235,12 +237,12 @@ impl<D: Disk> Cleaning<D> {
             while position < size {
                 let batch = read_batch(&mut window, position, segment.base_offset)?;
                 let next = position + batch.bytes().len() as u64;
-                stop_or_go(pace(batch.bytes().len()))?;
+                fail_if_stopped(pace(batch.bytes().len()))?;
                 let is_last = last_segment == Some(index) && next == size;
                 let further = (is_last && self.tally.records_after == records_before)
                     .then(|| further(&segments, group, output.size))
                     .flatten();
-                let circumstances = Circumstances {
+                let circumstances = BatchContext {
                     aborted: self.transactions.is_aborted(&batch.header, pace)?,
                     bare_marker: batch.header.attributes.is_control() && self.is_bare_marker(&batch),
                     last: is_last && further.is_none(),
@@ -251,14 +253,14 @@ impl<D: Disk> Cleaning<D> {
                     .judge(&batch, circumstances)
                     .map_err(|_| CleanError::Damaged(batch.header.first_offset()))?;
                 self.tally.records_before += count(&batch.header);
-                changed |= verdict != Verdict::KeepWhole;
+                changed |= verdict != BatchAction::KeepWhole;
                 match verdict {
-                    Verdict::Drop => {}
-                    Verdict::KeepWhole => {
+                    BatchAction::Drop => {}
+                    BatchAction::KeepWhole => {
                         self.tally.records_after += count(&batch.header);
                         output.append(&batch.header, batch.bytes(), &self.options, pace)?;
                     }
-                    Verdict::Write(bytes) => {
+                    BatchAction::Write(bytes) => {
                         let header =
                             BatchHeader::parse(&bytes).map_err(|_| CleanError::Damaged(batch.header.first_offset()))?;
                         self.tally.records_after += count(&header);
@@ -277,7 +279,7 @@ impl<D: Disk> Cleaning<D> {
         Ok((output, group, changed))
     }
 
-    /// Where the log begins in a segment: the position and offset of its first batch, or the segment's own start.
+    /// Returns the position and offset of the batch at the log start offset, or else the start of the segment.
     fn start_in(&self, segment: &Arc<Segment<D::File>>) -> io::Result<(u64, Offset)> {
         if self.log_start <= segment.base_offset {
             return Ok((0, segment.base_offset));
@@ -299,7 +301,7 @@ impl<D: Disk> Cleaning<D> {
         self.transactions.is_bare_marker(&batch.header, control)
     }
 
-    /// What a round that did not come to its end has left.
+    /// Removes the files left by an unfinished round.
     fn remove_leftovers(&self) -> io::Result<()> {
         for entry in self.disk.list(&self.directory)? {
             if entry.name.ends_with(CLEANED_SUFFIX) {
@@ -310,8 +312,8 @@ impl<D: Disk> Cleaning<D> {
     }
 }
 
-/// How many segments a group of `count` has, of which `written` bytes stay, with the next one that has anything in it;
-/// `None` if there is none, or offsets or positions would become too large.
+/// Extends a group of `count` segments, with `written` bytes of output, to the next non-empty segment. Returns the new
+/// count, or `None` if there is no such segment or offsets or positions would overflow.
 fn further<F: File>(segments: &[(Arc<Segment<F>>, Offset)], count: usize, written: u64) -> Option<usize> {
     let base = segments.first()?.0.base_offset;
     let rest = segments.get(count..)?;
@@ -321,7 +323,7 @@ fn further<F: File>(segments: &[(Arc<Segment<F>>, Offset)], count: usize, writte
     (is_small && end.since(base) <= i64::from(i32::MAX)).then_some(count + at + 1)
 }
 
-/// Notes the keys of a segment from `first_dirty` on; true if the map is full.
+/// Adds a segment's keys from `first_dirty` on to the map. Returns true if the map is full.
 fn map_segment<F: File>(
     segment: &Segment<F>,
     first_dirty: Offset,
@@ -338,7 +340,7 @@ fn map_segment<F: File>(
     while position < size {
         let batch = read_batch(&mut window, position, segment.base_offset)?;
         let header = batch.header;
-        stop_or_go(pace(batch.bytes().len()))?;
+        fail_if_stopped(pace(batch.bytes().len()))?;
         tally.bytes_mapped += batch.bytes().len() as u64;
         if !header.attributes.is_control() && !transactions.is_aborted(&header, pace)? {
             let damaged = |_| CleanError::Damaged(header.first_offset());
@@ -375,7 +377,7 @@ fn count(header: &BatchHeader) -> u64 {
     u64::try_from(header.record_count).unwrap_or(0)
 }
 
-fn stop_or_go(pace: std::ops::ControlFlow<()>) -> Result<(), CleanError> {
+fn fail_if_stopped(pace: std::ops::ControlFlow<()>) -> Result<(), CleanError> {
     if pace.is_break() {
         return Err(CleanError::Stopped);
     }
@@ -398,7 +400,7 @@ struct Output<F> {
     active: Active<F>,
     buffer: Vec<u8>,
     buffer_bytes: usize,
-    /// What is in the file, and behind it in the buffer.
+    /// The bytes in the file plus the bytes in the buffer.
     size: u64,
     bases: batch_bases::Writer,
 }
@@ -465,14 +467,14 @@ impl<F: File> Output<F> {
         if bytes.is_empty() {
             return Ok(());
         }
-        stop_or_go(pace(bytes.len()))?;
+        fail_if_stopped(pace(bytes.len()))?;
         let segment = &self.active.segment;
         segment.log.write_all_at(&[IoSlice::new(bytes)], segment.size())?;
         segment.publish_size(segment.size() + bytes.len() as u64);
         Ok(())
     }
 
-    /// Everything to the disk; the names too.
+    /// Syncs all files and the directory.
     fn finish<D: Disk<File = F>>(mut self, disk: &D, directory: &std::path::Path) -> io::Result<Arc<Segment<F>>> {
         let [offsets, times] = self.active.finish_indexes(disk, directory)?;
         let segment = self.active.segment;

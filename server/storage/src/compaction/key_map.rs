@@ -1,19 +1,19 @@
-//! The last offset of each key, in a bounded piece of memory.
+//! A fixed-size map from each key to its last offset.
 //!
 //! ```text
-//! hash 16 bytes | offset + 1, 8 bytes      an entry; 0 in the place of the offset: free
+//! hash 16 bytes | offset + 1, 8 bytes      one entry; an offset field of 0 marks a free slot
 //! ```
-//! The key itself is not kept: of its SHA-256 the first half stands for it. Nobody can make two keys that agree in it, so
-//! nobody can make another's record go. Entries lie in one table with linear probing, full up to the load factor.
+//! The map stores the first half of the key's SHA-256 instead of the key. The hash is collision resistant, so a crafted
+//! key cannot delete another key's record. The table uses linear probing and fills up to the load factor.
 
 use model::Offset;
 use sha2::{Digest, Sha256};
 
-/// What an entry takes.
+/// The size of an entry.
 const ENTRY_BYTES: usize = HASH_BYTES + size_of::<i64>();
 const HASH_BYTES: usize = 16;
 const FREE: i64 = 0;
-/// Beyond these the table would not work at all.
+/// The table does not work with a load factor outside this range.
 const LOAD_FACTOR_MIN: f64 = 0.05;
 const LOAD_FACTOR_MAX: f64 = 0.98;
 
@@ -39,7 +39,7 @@ impl KeyMap {
         }
     }
 
-    /// Notes that `key` stands at `offset`; false if it is new and there is no room.
+    /// Sets the offset of `key`. Returns false if the key is new and the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         let hash = hash(key);
         let slot = self.slot(&hash);
@@ -54,7 +54,7 @@ impl KeyMap {
         true
     }
 
-    /// Where `key` stands last.
+    /// Returns the last offset of `key`.
     pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
         let found = self.offsets[self.slot(&hash(key))];
         (found != FREE).then(|| Offset::new(found - 1))
@@ -68,7 +68,7 @@ impl KeyMap {
         self.offsets.len() * ENTRY_BYTES
     }
 
-    /// Where `hash` is, or would be.
+    /// Returns the slot that holds `hash`, or the free slot for it.
     fn slot(&self, hash: &[u8; HASH_BYTES]) -> usize {
         let slots = self.offsets.len();
         let mut first = [0; 8];

@@ -1,4 +1,4 @@
-//! What is to be cleaned: how much of a log is dirty, whether it is time, and which segments become one.
+//! Plans compaction: measures the dirty part of a log, decides whether cleaning is due, and groups segments.
 
 use std::io;
 use std::sync::Arc;
@@ -12,34 +12,34 @@ use crate::partition_log::PartitionLog;
 use crate::scan::{Check, Window};
 use crate::segment::{Indexes, Segment, Wait};
 
-/// A log as the cleaner looks at it, without its lock.
+/// A snapshot of a log that the cleaner can use without the log's lock.
 pub struct View<D: Disk> {
     segments: Arc<Vec<Arc<Segment<D::File>>>>,
     options: CompactionOptions,
     log_start: Offset,
     log_end: Offset,
-    /// Nothing from here on is cleaned.
+    /// The first offset that must not be cleaned.
     bound: Offset,
 }
 
-/// How much of a log is dirty.
+/// The range and size of the dirty part of a log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Backlog {
-    /// Where the dirty part begins.
+    /// The first offset of the dirty part.
     pub first_dirty: Offset,
-    /// Where what may be cleaned now ends; the base of a segment.
+    /// The end of the cleanable range. Always the base offset of a segment.
     pub end: Offset,
     pub clean_bytes: u64,
     /// The bytes of the dirty segments below `end`.
     pub cleanable_bytes: u64,
-    /// The bytes from `end` on: the active segment, what is too young, not committed or of an open transaction.
+    /// The bytes from `end` on: the active segment, and data that is too recent, uncommitted or in an open transaction.
     pub held_back_bytes: u64,
     /// A record of the dirty part is older than `max.compaction.lag.ms`.
     pub overdue: bool,
 }
 
 impl Backlog {
-    /// The dirty share of what may be cleaned.
+    /// The dirty fraction of the cleanable range.
     #[must_use]
     pub fn dirty_ratio(&self) -> f64 {
         let total = self.clean_bytes + self.cleanable_bytes;
@@ -57,7 +57,8 @@ impl Backlog {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// What the cleaner needs to know to choose; `None` where the log is not for it: not compacted, offline, damaged.
+    /// Returns the snapshot that the cleaner uses to choose a log, or `None` if this log is not compacted, is offline
+    /// or is corrupt.
     #[must_use]
     pub fn compaction_view(&self, high_watermark: Offset) -> Option<View<D>> {
         if !self.options().compact || self.is_offline() || !self.damage().is_empty() {
@@ -82,11 +83,11 @@ impl<D: Disk> View<D> {
         &self.options
     }
 
-    /// How much is dirty, if everything below `cleaned_to` was cleaned before: what the checkpoint says. One that lies
-    /// outside of the log is of another life of it.
+    /// Measures the dirty part. `cleaned_to` comes from the cleaner checkpoint. A value outside the log's range is
+    /// stale and is ignored.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn backlog(&self, cleaned_to: Option<Offset>, now: Timestamp) -> io::Result<Backlog> {
         let first_dirty = cleaned_to
             .filter(|offset| *offset >= self.log_start && *offset <= self.log_end)
@@ -103,7 +104,7 @@ impl<D: Disk> View<D> {
         let mut held_back = false;
         for (segment, end) in self.segments.iter().zip(ends) {
             let is_dirty = end > first_dirty;
-            // Nothing is cleaned behind what is held back.
+            // Once a segment is held back, all later segments are too.
             held_back = held_back || end > self.bound || is_dirty && self.is_young(segment, now)?;
             if held_back {
                 backlog.held_back_bytes += segment.size();
@@ -142,14 +143,15 @@ impl<D: Disk> View<D> {
     }
 }
 
-/// The offset behind each segment.
+/// Returns the end offset of each segment.
 pub(super) fn ends<F>(segments: &[Arc<Segment<F>>], log_end: Offset) -> impl Iterator<Item = Offset> + '_ {
     let next = segments.iter().skip(1).map(|segment| segment.base_offset);
     next.chain(std::iter::once(log_end))
 }
 
-/// How many of the first of `segments` (each with the offset behind it) become one: they and their indexes are no larger
-/// than one segment may be, and offsets fit into its indexes. At least one if there is any.
+/// Returns how many of the first `segments` (each with its end offset) to merge into one. The merged log and indexes
+/// must fit the segment size limits, and the offsets must fit the indexes. Returns at least 1 unless `segments` is
+/// empty.
 pub(super) fn group_size<F: File>(segments: &[(Arc<Segment<F>>, Offset)], options: &LogOptions) -> io::Result<usize> {
     let Some((first, _)) = segments.first() else {
         return Ok(0);

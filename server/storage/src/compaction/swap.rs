@@ -1,12 +1,12 @@
-//! Puts a cleaned segment into the place of those that it was made of, and finishes after a crash what was begun.
+//! Replaces a group of segments with their cleaned segment, and completes an interrupted swap after a crash.
 //!
 //! ```text
 //! 1  00.log.cleaned, .index.cleaned, .timeindex.cleaned, .bases.cleaned  ->  .swap, the log first; directory synced
 //! 2  00.log, 10.log, 20.log with their indexes, snapshots of 10 and 20  ->  .deleted
 //! 3  00.index.swap, 00.timeindex.swap, 00.bases.swap, then 00.log.swap  ->  the segment; directory synced
 //! ```
-//! The exchange is decided when `.log.swap` is there, and over when it is not there any more. A `.log.swap` that is damaged
-//! is thrown away for as long as the log that it replaces is there.
+//! A swap is committed once `.log.swap` exists, and complete once that file is gone. A corrupt `.log.swap` is discarded
+//! if the log file that it replaces still exists.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,26 +22,26 @@ use crate::partition_log::PartitionLog;
 use crate::retention::{Removed, rename_deleted};
 use crate::scan::{self, Check};
 
-/// What is renamed last ends the exchange.
+/// The log file is renamed last, because that completes the swap.
 const LOG_LAST: [Kind; 4] = [Kind::OffsetIndex, Kind::TimeIndex, Kind::Bases, Kind::Log];
 
-/// Why a cleaned segment does not come into the log.
+/// An error swapping in a cleaned segment.
 #[derive(Debug, thiserror::Error)]
 pub enum SwapError {
-    /// Retention or a truncation was faster: what was cleaned is thrown away.
+    /// Retention or truncation changed the segments first. The cleaned segment is discarded.
     #[error("the segments have changed since they were cleaned")]
     Changed,
-    /// The log is offline if anything but the mark of the exchange was to be renamed.
-    #[error("swapping a cleaned segment in")]
+    /// The log goes offline if the error occurs after the rename that commits the swap.
+    #[error("cannot swap in the cleaned segment")]
     Io(#[from] io::Error),
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Puts a cleaned segment into its place; durable when this returns. The old segments' files are renamed and stay
-    /// readable to those who hold them.
+    /// Durably swaps in a cleaned segment. The old segment files are renamed, and readers that have them open can still
+    /// read them.
     ///
     /// # Errors
-    /// [`SwapError`]; nothing has changed if the segments have.
+    /// Returns a [`SwapError`]. The log is not modified if its segments have changed since cleaning.
     pub fn swap_in(&mut self, cleaned: CleanedSegment<D>) -> Result<Removed, SwapError> {
         if self.is_offline() {
             return Err(io::Error::other("the log is offline").into());
@@ -51,7 +51,7 @@ impl<D: Disk> PartitionLog<D> {
         let at = segments
             .iter()
             .position(|candidate| replaced.first().is_some_and(|first| Arc::ptr_eq(first, candidate)));
-        // Never the active one, whatever happened meanwhile.
+        // Never replace the active segment, even if the segment list has changed.
         let place = at.filter(|at| {
             let behind = at + replaced.len();
             behind < segments.len()
@@ -67,7 +67,7 @@ impl<D: Disk> PartitionLog<D> {
         let mut removed = Removed::default();
         let bases: Vec<Offset> = replaced.iter().map(|old| old.base_offset).collect();
         let log = Kind::Log.path(self.directory(), segment.base_offset);
-        // Until this is done nothing has changed.
+        // This rename commits the swap.
         self.disk()
             .rename(&suffixed(&log, CLEANED_SUFFIX), &suffixed(&log, SWAP_SUFFIX))?;
         if let Err(error) = exchange(self.disk(), self.directory(), &bases, &mut removed.files) {
@@ -84,7 +84,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-/// Everything behind the first rename.
+/// Performs all steps after the first rename.
 fn exchange<D: Disk>(disk: &D, directory: &Path, bases: &[Offset], files: &mut Vec<PathBuf>) -> io::Result<()> {
     let Some(base) = bases.first().copied() else {
         return Ok(());
@@ -95,7 +95,7 @@ fn exchange<D: Disk>(disk: &D, directory: &Path, bases: &[Offset], files: &mut V
     }
     disk.sync_directory(directory)?;
     for old in bases {
-        // The snapshot of the first base stays good for the new segment.
+        // The snapshot at the first base offset stays valid for the new segment.
         let snapshot = (*old != base).then_some(Kind::ProducerSnapshot);
         let kinds = Kind::OF_SEGMENT.into_iter().chain(snapshot);
         rename_deleted(disk, directory, *old, kinds, files)?;
@@ -107,8 +107,8 @@ fn exchange<D: Disk>(disk: &D, directory: &Path, bases: &[Offset], files: &mut V
     disk.sync_directory(directory)
 }
 
-/// Ends exchanges that a crash has interrupted, and removes `.swap` files that mean nothing. To be called before anything
-/// else looks at the directory. True if anything was done: the directory is to be listed anew.
+/// Completes swaps that a crash interrupted, and removes orphaned `.swap` files. Call this before anything else reads
+/// the directory. Returns true if the directory changed and must be listed again.
 pub(crate) fn complete_swaps<D: Disk>(disk: &D, directory: &Path, entries: &[DirectoryEntry]) -> io::Result<bool> {
     let mut swapped = false;
     for entry in entries {
@@ -137,14 +137,15 @@ fn complete<D: Disk>(disk: &D, directory: &Path, entries: &[DirectoryEntry], bas
     let size = file.size_bytes()?;
     let mut found = scan::scan(&file, 0, size, base, Check::Checksums, |_, _| Ok(()))?;
     if found.faulty {
-        // The first of the old logs goes first: while it is there, all of them are.
+        // The first old log file is removed first, so if it exists, all of them do.
         if entries
             .iter()
             .any(|entry| Kind::parse(&entry.name) == Some((Kind::Log, base)))
         {
             return remove_file_if_there(disk, &swap);
         }
-        // There is nothing else: its damage is found when it is read, and what it replaces are all that its headers tell.
+        // This is the only copy. Reads will detect the corruption, and the batch headers show which segments it
+        // replaces.
         found = scan::scan(&file, 0, size, base, Check::Headers, |_, _| Ok(()))?;
     }
     let end = found.next_offset;
@@ -152,7 +153,7 @@ fn complete<D: Disk>(disk: &D, directory: &Path, entries: &[DirectoryEntry], bas
         let Some((kind, of)) = Kind::parse(&entry.name) else {
             continue;
         };
-        // Whose the indexes at the base are, nobody knows: they are made again. Its snapshot stays good.
+        // The indexes at the base offset could belong to either segment, so they are rebuilt. The snapshot stays valid.
         let is_replaced = base < of && of < end || of == base && kind != Kind::ProducerSnapshot;
         if is_replaced {
             remove_file_if_there(disk, &directory.join(&entry.name))?;
@@ -161,7 +162,7 @@ fn complete<D: Disk>(disk: &D, directory: &Path, entries: &[DirectoryEntry], bas
     for kind in LOG_LAST {
         let path = kind.path(directory, base);
         match disk.rename(&suffixed(&path, SWAP_SUFFIX), &path) {
-            // Made again from the log.
+            // A missing index is rebuilt from the log.
             Err(error) if error.kind() == io::ErrorKind::NotFound && kind != Kind::Log => {}
             renamed => renamed?,
         }

@@ -1,4 +1,4 @@
-//! What a round leaves of a log, case by case; what crashes do to it is in `tests/compaction_simulation.rs`.
+//! Tests for the result of a cleaning round. Crash tests are in `tests/compaction_simulation.rs`.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -71,7 +71,7 @@ impl Bench {
         view.backlog(self.cleaned_to, Timestamp::from_millis(self.now)).unwrap()
     }
 
-    /// What replaces the first segments, before it does.
+    /// Cleans the first group without swapping it in.
     fn clean_one_group(&mut self) -> CleanedSegment<SimDisk> {
         let backlog = self.backlog();
         let now = Timestamp::from_millis(self.now);
@@ -320,7 +320,7 @@ fn the_last_durable_batch_of_a_producer_stays_although_a_later_one_is_in_memory(
     bench.roll();
     bench.append(&batch(of_producer(2), "c=5", NOW), Origin::Client);
     bench.clean();
-    // As if a crash had taken the active segment, and something the snapshots.
+    // Simulate the loss of the active segment in a crash, and the loss of the snapshots.
     let is_lost = |name: &&String| name.ends_with(".snapshot") || name.starts_with("00000000000000000004");
     for name in bench.names().iter().filter(is_lost) {
         bench.disk.remove_file(&Path::new(DIRECTORY).join(name)).unwrap();
@@ -344,7 +344,7 @@ fn aborted_records_go_and_their_marker_after_its_time() {
     bench.append(&transactional(8, 0, "b=good"), Origin::Client);
     bench.append(&end_of_transaction(8, ControlType::Commit), Origin::Coordinator);
     bench.roll();
-    // The marker is in a later segment than what it is about.
+    // The marker is in a later segment than its transaction's records.
     bench.append(&end_of_transaction(7, ControlType::Abort), Origin::Coordinator);
     for id in [7, 8] {
         bench.append(&transactional(id, 1, "x=1"), Origin::Client);
@@ -519,7 +519,7 @@ fn what_changed_meanwhile_is_not_swapped_over() {
 
 #[test]
 fn no_segment_is_left_without_records_before_one_that_has_some() {
-    // None of these fits into one with its neighbour.
+    // No two adjacent segments fit into one.
     let mut bench = Bench::new(LogOptions {
         segment_size_bytes: 200,
         ..options()
@@ -537,7 +537,7 @@ fn no_segment_is_left_without_records_before_one_that_has_some() {
     assert_eq!(bench.rows(), "6:a=3 7:b=3");
 }
 
-/// Two segments of which one was written anew, and the node died when that had been decided.
+/// Builds two segments, one of them rewritten, as left by a crash just after the swap was committed.
 fn decided(damaged: bool) -> (Bench, usize) {
     let mut bench = Bench::new(options());
     bench.write("a=1 b=1");
@@ -624,7 +624,7 @@ fn a_log_is_cleaned_again_once_the_damage_in_it_was_deleted() {
     }
 }
 
-/// What can be read if what is refused is passed over.
+/// Reads all records, skipping the offsets that fail.
 fn rows_and_refused(log: &PartitionLog<SimDisk>) -> (Vec<(i64, String)>, Vec<i64>) {
     rows_and_refused_from(log, Offset::ZERO)
 }
@@ -676,7 +676,7 @@ fn keys_but(gone: &str) -> Vec<(i64, String)> {
 #[test]
 fn a_batch_that_was_moved_within_a_gap_is_damage() {
     let path = crate::file_names::Kind::Log.path(Path::new(DIRECTORY), Offset::ZERO);
-    // Into the gap before it, and into the one behind it.
+    // Move the batch into the preceding gap, and into the following gap.
     for (index, key, refused) in [(2, "c", 2..5), (4, "e", 6..8)] {
         let mut bench = with_gaps();
         let position: usize = bench.batches()[..index].iter().map(Bytes::len).sum();
@@ -714,7 +714,7 @@ fn a_segment_that_another_program_has_cleaned_is_believed() {
     let bench = with_gaps();
     let path = |kind: crate::file_names::Kind| kind.path(Path::new(DIRECTORY), Offset::ZERO);
     let list = crate::disk::read_small_file(&bench.disk, &path(crate::file_names::Kind::Bases), 1 << 20).unwrap();
-    // As long as before, but other batches: the last two keys have changed places.
+    // The same size but different batches: the last two keys are swapped.
     let mut other = Bench::new(options());
     other.write("a=1 b=1 k=1 c=1 k=2 d=1 k=3 k=4 e=1");
     other.roll();

@@ -1,8 +1,7 @@
-//! Which batches belong to aborted transactions, and which markers have nothing left to mark.
+//! Finds the batches of aborted transactions, and the markers whose transactions have no batches left.
 //!
-//! The log's own markers tell: a transaction of a producer reaches from its first batch behind the last marker to the
-//! next one. They are looked for, in the headers of the whole log, when the first transactional batch is met; a log
-//! without such batches is spared that.
+//! A transaction extends from the producer's first batch after a marker to its next marker. The headers of the whole
+//! log are scanned for markers when the first transactional batch is seen, so a log without transactions needs no scan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,7 +15,7 @@ use crate::disk::File;
 use crate::recovery::visit_headers;
 use crate::segment::Segment;
 
-/// No log that is cleaned has more.
+/// The maximum number of aborted transactions in a log that can be cleaned.
 const ABORTED_MAX: usize = 4_000_000;
 
 pub(super) struct Transactions<F> {
@@ -24,11 +23,11 @@ pub(super) struct Transactions<F> {
     log_start: Offset,
     log_end: Offset,
     aborted: Option<Aborted>,
-    /// Producers of whose current transaction a batch was met while rewriting.
+    /// The producers whose current transaction has a batch that was seen during the rewrite.
     observed: BTreeSet<i64>,
 }
 
-/// Of each producer, first offset and marker of its aborted transactions, ascending.
+/// The first offset and marker offset of each aborted transaction, by producer, ascending.
 type Aborted = BTreeMap<i64, Vec<(Offset, Offset)>>;
 
 impl<F: File> Transactions<F> {
@@ -62,14 +61,14 @@ impl<F: File> Transactions<F> {
         }))
     }
 
-    /// Notes a batch that was met while the log is rewritten from its start.
+    /// Records a batch seen while the log is rewritten from its start.
     pub(super) fn observe(&mut self, header: &BatchHeader) {
         if header.attributes.is_transactional() && !header.attributes.is_control() {
             self.observed.insert(header.producer_id);
         }
     }
 
-    /// Whether a control batch has nothing left to mark. Its transaction is over.
+    /// Returns whether the transaction of a control batch has no batches left, and ends that transaction.
     pub(super) fn is_bare_marker(&mut self, header: &BatchHeader, marker: Option<ControlType>) -> bool {
         if header.record_count == 0 {
             return true;

@@ -1,18 +1,18 @@
-//! The disk under one log directory, watched: it notices when the disk fails and when it is full.
+//! Wraps the disk of one log directory to detect when it fails or fills up.
 //!
 //! ```text
-//!           a write is refused (EROFS)                 any other failure of the device, or of a sync
-//!  sound ───────────────────────────────▶ read-only ─────────────────────────────────────────────────▶ dead
+//!             a write fails with EROFS                 any other device failure, or a failed sync
+//!  healthy ─────────────────────────────▶ read-only ─────────────────────────────────────────────────▶ dead
 //!    └───────────────────────────────────────────────────────────────────────────────────────────────▶
 //!
-//!           ENOSPC: the reserve is let go              room for the reserve, and as much again
+//!           ENOSPC: release the reserve                free space is twice the size of the reserve
 //!  open  ───────────────────────────────▶ full      ─────────────────────────────────────────────────▶ open
 //! ```
-//! - After the first failed write or sync nothing is written any more until the directory is opened anew: pages that
-//!   could not be written count as clean afterwards, so a second sync would say what is not true.
-//! - What fails to be read harms nothing but the read; it is counted.
-//! - A full disk is no failure. The call that met it is tried again with the room of the reserve, a file that held it. What
-//!   adds records asks [`Disk::takes_growth`] first, so that the reserve is there for what deletes and keeps order.
+//! - After a failed write or sync, all writes fail until the directory is reopened. The kernel marks unwritten pages as
+//!   clean, so a second sync would falsely report success.
+//! - A read error is counted and affects only that read.
+//! - A full disk is not a failure. The reserve file is released and the call is retried. Code that adds records checks
+//!   [`Disk::accepts_new_data`] first, which keeps the released space for deletion and maintenance.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -23,48 +23,49 @@ use model::Timestamp;
 use rustix::io::Errno;
 use tracing::{error, info, warn};
 
-use super::{DirectoryEntry, Disk, File, OpenMode, Room, is_full};
+use super::{DirectoryEntry, Disk, DiskSpace, File, OpenMode, is_full};
 
-/// Holds room for the time when there is none. It lies at the root of the directory, where only folders are partitions.
+/// The file that reserves space for when the disk is full. It is in the root of the log directory, where only
+/// subdirectories count as partitions.
 pub const RESERVE_FILE: &str = ".millstream_reserve";
-/// The reserve takes at most this share of its file system.
+/// The reserve is at most the file system's capacity divided by this value.
 const CAPACITY_PER_RESERVE_MIN: u64 = 16;
 
-/// How far a directory has failed.
+/// The severity of a directory failure.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum FailureKind {
-    /// Nothing can be written; what is there is read.
+    /// Writes fail, but existing data can be read.
     ReadOnly,
-    /// What is on the disk is not known any more.
+    /// The state on disk is unknown.
     Dead,
 }
 
-/// Why nothing is written to a directory any more.
+/// The failure that stopped writes to a directory.
 #[derive(Clone, Debug)]
 pub struct DirectoryFailure {
     pub kind: FailureKind,
-    /// Which call failed, and how.
+    /// The failed operation and its error.
     pub cause: String,
 }
 
-/// What a directory's disk has done since it was opened.
+/// Disk statistics since the directory was opened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct GuardedFigures {
+pub struct DiskStatistics {
     pub read_errors: u64,
     pub write_errors: u64,
-    /// What the reserve holds.
+    /// The current size of the reserve.
     pub reserve_bytes: u64,
     pub is_full: bool,
 }
 
-/// How much room a disk has, and how much it has to have for its reserve to be whole and records to be taken.
+/// The free space on a disk, and the space needed to restore the reserve and accept records again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Shortage {
     pub available_bytes: u64,
     pub needed_bytes: u64,
 }
 
-/// A disk as one directory has it; clones share what is noticed.
+/// The monitored disk of one log directory. Clones share its state.
 pub struct GuardedDisk<D: Disk> {
     disk: D,
     guard: Arc<Guard<D>>,
@@ -85,10 +86,10 @@ struct Guard<D: Disk> {
     directory: PathBuf,
     state: AtomicU8,
     cause: Mutex<Option<String>>,
-    /// Called at each change of the state, on the thread that met the failure.
+    /// Called on each state change, on the thread that hit the failure.
     on_failure: OnceLock<Box<dyn Fn() + Send + Sync>>,
     full: AtomicBool,
-    /// How often the reserve was let go.
+    /// The number of times the reserve was released.
     releases: AtomicU64,
     reserve: Mutex<Reserve<D::File>>,
     read_errors: AtomicU64,
@@ -120,7 +121,7 @@ impl<D: Disk> Clone for GuardedFile<D> {
 }
 
 impl<D: Disk> GuardedDisk<D> {
-    /// Watches over what is done below `directory`, for as long as it is open.
+    /// Monitors operations under `directory` while it is open.
     #[must_use]
     pub fn new(disk: D, directory: &Path) -> Self {
         let guard = Guard {
@@ -150,7 +151,7 @@ impl<D: Disk> GuardedDisk<D> {
         &self.guard.directory
     }
 
-    /// Why nothing is written any more; `None` while all is well.
+    /// Returns the failure that stopped writes, or `None` if the disk is healthy.
     #[must_use]
     pub fn failure(&self) -> Option<DirectoryFailure> {
         let kind = match self.guard.state.load(Ordering::Acquire) {
@@ -174,7 +175,7 @@ impl<D: Disk> GuardedDisk<D> {
         }
     }
 
-    /// Has `act` called when the directory fails, and at once if it has. Only the first to ask is heard.
+    /// Calls `act` when the directory fails, or immediately if it already has. Only the first callback is registered.
     pub fn on_failure(&self, act: impl Fn() + Send + Sync + 'static) {
         if self.guard.on_failure.set(Box::new(act)).is_ok()
             && self.failure_kind().is_some()
@@ -184,16 +185,16 @@ impl<D: Disk> GuardedDisk<D> {
         }
     }
 
-    /// Notes that the directory is of no use, for a reason that was found elsewhere.
+    /// Marks the directory as failed for a reason detected elsewhere.
     pub fn fail(&self, kind: FailureKind, cause: &str) {
         self.guard.fail(kind, cause.to_owned());
     }
 
-    /// Holds `wanted_bytes` back, or less on a small file system, or nothing for 0. Where there is no room for it and as
-    /// much again, the directory counts as full from the start.
+    /// Reserves `wanted_bytes`, or less on a small file system. 0 disables the reserve. The directory starts out full
+    /// unless there is space for twice the reserve.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn set_reserve(&self, wanted_bytes: u64) -> io::Result<()> {
         let path = self.guard.directory.join(RESERVE_FILE);
         if wanted_bytes == 0 {
@@ -216,24 +217,24 @@ impl<D: Disk> GuardedDisk<D> {
         drop(reserve);
         if held_bytes < wanted_bytes && !self.fill_reserve() {
             self.guard.full.store(true, Ordering::Release);
-            self.tell_if_full();
+            self.warn_if_full();
         }
         Ok(())
     }
 
-    /// Whether there is room by now: looks at the file system where it was full, and fills the reserve again.
-    pub fn reopen_with_room(&self) -> bool {
+    /// Returns whether the disk has space. If it was full, checks the file system again and refills the reserve.
+    pub fn recheck_free_space(&self) -> bool {
         if !self.guard.full.load(Ordering::Acquire) {
             return true;
         }
         let has_room = self.fill_reserve();
         if has_room && self.guard.full.swap(false, Ordering::AcqRel) {
-            info!(directory = %self.guard.directory.display(), "the disk has room again");
+            info!(directory = %self.guard.directory.display(), "the disk has free space again");
         }
         has_room
     }
 
-    /// Takes the reserve if there is room for it and as much again.
+    /// Allocates the reserve if there is space for twice its size.
     fn fill_reserve(&self) -> bool {
         let mut reserve = self.guard.reserve();
         let shortage = self.guard.shortage(&reserve);
@@ -244,9 +245,9 @@ impl<D: Disk> GuardedDisk<D> {
             && let Err(error) = file.allocate(reserve.wanted_bytes)
         {
             if !is_full(&error) {
-                warn!(directory = %self.guard.directory.display(), %error, "the reserve is not filled");
+                warn!(directory = %self.guard.directory.display(), %error, "cannot allocate the disk space reserve");
             }
-            // What was taken of it is given back, lest it stands in the way.
+            // Release a partial allocation so that it does not waste space.
             let _ = file.truncate(0);
             reserve.held_bytes = 0;
             return false;
@@ -255,21 +256,21 @@ impl<D: Disk> GuardedDisk<D> {
         true
     }
 
-    /// What a full disk lacks; `None` of one that is not full.
+    /// Returns the available and required space, or `None` if the disk is not full.
     #[must_use]
     pub fn shortage(&self) -> Option<Shortage> {
         let is_full = self.guard.full.load(Ordering::Acquire);
         is_full.then(|| self.guard.shortage(&self.guard.reserve()).ok())?
     }
 
-    /// Names a full disk to the operator, and what it lacks.
-    pub fn tell_if_full(&self) {
+    /// Logs a warning with the required space if the disk is full.
+    pub fn warn_if_full(&self) {
         if let Some(shortage) = self.shortage() {
-            self.guard.tell_full(shortage);
+            self.guard.warn_full(shortage);
         }
     }
 
-    /// Whether half of the reserve is still there to be used while the disk is full.
+    /// Whether at least half of the reserve's space is still free on a full disk.
     #[must_use]
     pub fn has_half_of_reserve(&self) -> bool {
         let half = self.guard.reserve().wanted_bytes / 2;
@@ -278,8 +279,8 @@ impl<D: Disk> GuardedDisk<D> {
     }
 
     #[must_use]
-    pub fn figures(&self) -> GuardedFigures {
-        GuardedFigures {
+    pub fn figures(&self) -> DiskStatistics {
+        DiskStatistics {
             read_errors: self.guard.read_errors.load(Ordering::Relaxed),
             write_errors: self.guard.write_errors.load(Ordering::Relaxed),
             reserve_bytes: self.guard.reserve().held_bytes,
@@ -308,7 +309,7 @@ impl<D: Disk> Guard<D> {
         })
     }
 
-    fn tell_full(&self, shortage: Shortage) {
+    fn warn_full(&self, shortage: Shortage) {
         let Shortage {
             available_bytes,
             needed_bytes,
@@ -317,7 +318,7 @@ impl<D: Disk> Guard<D> {
             directory = %self.directory.display(),
             available_bytes,
             needed_bytes,
-            "the disk is full: records are refused until there is room"
+            "the disk is full: records are rejected until space is freed"
         );
     }
 
@@ -342,7 +343,7 @@ impl<D: Disk> Guard<D> {
         }
     }
 
-    /// Whether anything may be written.
+    /// Fails if the directory no longer accepts writes.
     fn check(&self) -> io::Result<()> {
         match self.state.load(Ordering::Acquire) {
             SOUND => Ok(()),
@@ -351,7 +352,7 @@ impl<D: Disk> Guard<D> {
         }
     }
 
-    /// Something that writes; once more if the disk was full and the reserve has made room.
+    /// Runs a write operation. Retries once if the disk was full and releasing the reserve freed space.
     fn write<T>(&self, what: &str, act: impl Fn() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
         let releases = self.releases.load(Ordering::Acquire);
@@ -372,7 +373,7 @@ impl<D: Disk> Guard<D> {
         result
     }
 
-    /// A failed sync leaves nothing to be relied on, whatever it says.
+    /// Any sync error fails the directory, because the state on disk is then unknown.
     fn note_sync(&self, result: io::Result<()>) -> io::Result<()> {
         if let Err(error) = &result {
             self.write_errors.fetch_add(1, Ordering::Relaxed);
@@ -386,39 +387,39 @@ impl<D: Disk> Guard<D> {
         if let Err(error) = &result
             && failure_kind(error).is_some()
         {
-            // The first and then ever fewer, lest a broken place fills the log.
+            // Log at exponentially growing intervals so that a bad block does not flood the log.
             let count = self.read_errors.fetch_add(1, Ordering::Relaxed) + 1;
             if count.is_power_of_two() {
-                error!(directory = %self.directory.display(), what, %error, count, "the disk cannot read");
+                error!(directory = %self.directory.display(), what, %error, count, "disk read failed");
             }
         }
         result
     }
 
-    /// Lets the reserve go. True if there is room that was not there at the time of `releases_seen`.
+    /// Releases the reserve. Returns true if it has been released since `releases_seen`.
     fn make_room(&self, releases_seen: u64) -> bool {
         let mut reserve = self.reserve();
         if reserve.file.is_none() {
             return false;
         }
-        // First of all, so that nobody who asks now takes of the room.
+        // Set the flag first so that new appends do not use the released space.
         let was_full = self.full.swap(true, Ordering::AcqRel);
         if reserve.held_bytes > 0 && reserve.file.as_ref().is_some_and(|file| file.truncate(0).is_ok()) {
             reserve.held_bytes = 0;
             self.releases.fetch_add(1, Ordering::AcqRel);
         }
         if !was_full && let Ok(shortage) = self.shortage(&reserve) {
-            self.tell_full(shortage);
+            self.warn_full(shortage);
         }
         self.releases.load(Ordering::Acquire) != releases_seen
     }
 }
 
-/// Whether `error` speaks of a broken device rather than of the call, and of what kind the failure is.
+/// Returns the kind of device failure that `error` indicates, or `None` if only the call failed.
 fn failure_kind(error: &io::Error) -> Option<FailureKind> {
     match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem => return Some(FailureKind::ReadOnly),
-        // ETIMEDOUT of a block device, ESTALE of a network one.
+        // ETIMEDOUT from a block device, or ESTALE from a network file system.
         io::ErrorKind::TimedOut | io::ErrorKind::StaleNetworkFileHandle => return Some(FailureKind::Dead),
         _ => {}
     }
@@ -427,7 +428,7 @@ fn failure_kind(error: &io::Error) -> Option<FailureKind> {
         Errno::NXIO,
         Errno::NODEV,
         Errno::NODATA,
-        // How file systems say that their own structures are damaged.
+        // File systems report corruption of their own structures with these codes.
         Errno::UCLEAN,
         Errno::BADMSG,
         Errno::ILSEQ,
@@ -465,7 +466,7 @@ impl<D: Disk> Disk for GuardedDisk<D> {
 
     fn create_directory(&self, directory: &Path) -> io::Result<()> {
         self.guard
-            .write("making a directory", || self.disk.create_directory(directory))
+            .write("creating a directory", || self.disk.create_directory(directory))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -488,22 +489,22 @@ impl<D: Disk> Disk for GuardedDisk<D> {
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
         self.guard.check()?;
         let synced = self.disk.sync_directory(directory);
-        // A folder may be renamed before its turn comes: that is no failure.
+        // A directory may be renamed before it is synced. That is not a disk failure.
         self.guard.note_write("syncing a directory", synced)
     }
 
-    fn room(&self, directory: &Path) -> io::Result<Room> {
+    fn room(&self, directory: &Path) -> io::Result<DiskSpace> {
         self.disk.room(directory)
     }
 
-    fn takes_growth(&self) -> bool {
-        self.reopen_with_room()
+    fn accepts_new_data(&self) -> bool {
+        self.recheck_free_space()
     }
 }
 
 impl<D: Disk> File for GuardedFile<D> {
     fn size_bytes(&self) -> io::Result<u64> {
-        self.guard.note_read("asking for a file's size", self.file.size_bytes())
+        self.guard.note_read("reading a file's size", self.file.size_bytes())
     }
 
     fn modified(&self) -> io::Result<Option<Timestamp>> {
@@ -531,17 +532,18 @@ impl<D: Disk> File for GuardedFile<D> {
     }
 
     fn truncate(&self, size_bytes: u64) -> io::Result<()> {
-        self.guard.write("cutting a file", || self.file.truncate(size_bytes))
+        self.guard.write("truncating a file", || self.file.truncate(size_bytes))
     }
 
     fn allocate(&self, size_bytes: u64) -> io::Result<()> {
-        self.guard.write("taking room", || self.file.allocate(size_bytes))
+        self.guard
+            .write("allocating disk space", || self.file.allocate(size_bytes))
     }
 
-    fn take_room(&self, position: u64, bytes: u64) {
-        // On a full disk others need it more.
+    fn preallocate(&self, position: u64, bytes: u64) {
+        // Do not preallocate on a full disk, where other writes need the space.
         if self.guard.check().is_ok() && !self.guard.full.load(Ordering::Acquire) {
-            self.file.take_room(position, bytes);
+            self.file.preallocate(position, bytes);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The machine's own disk.
+//! The disk implementation for the real file system.
 #![allow(clippy::disallowed_types, reason = "this is the one file that opens files")]
 
 use std::fs;
@@ -12,22 +12,22 @@ use std::time::{Duration, UNIX_EPOCH};
 use model::Timestamp;
 use rustix::io::ReadWriteFlags;
 
-use super::{DirectoryEntry, Disk, File, OpenMode, Room, is_out_of_files};
+use super::{DirectoryEntry, Disk, DiskSpace, File, OpenMode, is_out_of_files};
 
-/// The file system of this machine. Paths are taken as they are.
+/// The real file system. Paths are used unchanged.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealDisk;
 
-/// An open file of this machine.
+/// An open file on the real file system.
 #[derive(Clone, Debug)]
 pub struct RealFile(Arc<fs::File>);
 
-/// How many parts one call writes at most; Linux takes 1024.
+/// The maximum number of buffers per write call. Linux accepts 1024.
 const PARTS_MAX: usize = 64;
-/// What is written at a time where room cannot be taken otherwise.
+/// The block of zeroes written to allocate space if `fallocate` is unsupported.
 static FILLING: [u8; 64 << 10] = [0; 64 << 10];
 
-/// How many files this process has open, sockets among them, and how many it may have (`ulimit -n`).
+/// The number of files that this process has open, including sockets, and its limit (`ulimit -n`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OpenFiles {
     pub count: u64,
@@ -35,10 +35,10 @@ pub struct OpenFiles {
 }
 
 impl OpenFiles {
-    /// Of files that were closed since, the count may know too little: the system gives the lowest number that is free.
+    /// Estimates the count from the lowest free file descriptor, so it may be too low after files were closed.
     ///
     /// # Errors
-    /// As the system says.
+    /// Returns any I/O error.
     pub fn now() -> io::Result<Self> {
         let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
         let limit = limit.unwrap_or(u64::MAX);
@@ -51,7 +51,7 @@ impl OpenFiles {
     }
 }
 
-/// Where Linux tells one start of the machine from another.
+/// The file in which Linux reports the boot id.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 impl Disk for RealDisk {
@@ -65,7 +65,7 @@ impl Disk for RealDisk {
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<RealFile> {
         let mut options = fs::OpenOptions::new();
-        // Whoever opens a pipe or a device does not wait for its other end.
+        // Opening a pipe or device must not block.
         options.custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
         match mode {
             OpenMode::Read => options.read(true),
@@ -117,7 +117,7 @@ impl Disk for RealDisk {
     fn copy_file(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut source = fs::File::open(from)?;
         let mut target = fs::File::create(to)?;
-        // By copy_file_range: where the file system can, both share their blocks until one is written to.
+        // This uses copy_file_range, so the files share blocks copy-on-write if the file system supports it.
         io::copy(&mut source, &mut target)?;
         target.sync_data()
     }
@@ -126,9 +126,9 @@ impl Disk for RealDisk {
         fs::hard_link(from, to)
     }
 
-    fn room(&self, directory: &Path) -> io::Result<Room> {
+    fn room(&self, directory: &Path) -> io::Result<DiskSpace> {
         let found = rustix::fs::statvfs(directory)?;
-        Ok(Room {
+        Ok(DiskSpace {
             available_bytes: found.f_bavail.saturating_mul(found.f_frsize),
             capacity_bytes: found.f_blocks.saturating_mul(found.f_frsize),
         })
@@ -164,7 +164,7 @@ impl File for RealFile {
     fn read_at_nowait(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut parts = [IoSliceMut::new(buffer)];
         match rustix::io::preadv2(&*self.0, &mut parts, position, ReadWriteFlags::NOWAIT) {
-            // File systems without the flag: waiting is the shell's business.
+            // The file system does not support the flag. The caller decides where to do the blocking read.
             Err(rustix::io::Errno::OPNOTSUPP) => Err(io::ErrorKind::WouldBlock.into()),
             result => result.map_err(io::Error::from),
         }
@@ -210,12 +210,12 @@ impl File for RealFile {
         Ok(())
     }
 
-    fn take_room(&self, position: u64, bytes: u64) {
+    fn preallocate(&self, position: u64, bytes: u64) {
         let _ = rustix::fs::fallocate(&*self.0, rustix::fs::FallocateFlags::KEEP_SIZE, position, bytes);
     }
 
     fn lock(&self) -> io::Result<()> {
-        // Ours among each other by flock; the record lock is the one that a JVM takes and sees.
+        // flock excludes other Millstream nodes. The record lock excludes a JVM, which uses that kind of lock.
         rustix::fs::flock(&*self.0, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
         rustix::fs::fcntl_lock(&*self.0, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
         Ok(())

@@ -1,8 +1,8 @@
-//! A disk in memory that forgets what was not synced, tears, flips bits and refuses, all by seed.
+//! An in-memory disk that simulates lost and torn writes, bit flips and I/O errors, deterministically from a seed.
 //!
-//! Each file holds its bytes as programs see them and as they are durable; each directory its names likewise. A crash
-//! keeps the durable state plus, drawn from the seed, a part of what came after: of a file's writes a prefix with the
-//! last one torn (or, with [`SimDisk::reorder_on_crash`], any of them), of the changes of names a prefix.
+//! Each file and directory has a visible state and a durable state. A crash keeps the durable state plus a random part
+//! of the later changes. A file keeps a prefix of its writes with the last one torn, or any subset with
+//! [`SimDisk::reorder_on_crash`]. A directory keeps a prefix of the changes to its entries.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use model::Timestamp;
 
-use super::{DirectoryEntry, Disk, File, OpenMode, Room};
+use super::{DirectoryEntry, Disk, DiskSpace, File, OpenMode};
 
-/// What writes are torn at.
+/// The sector size for torn writes.
 const SECTOR_BYTES: usize = 512;
 
 /// A kind of call, for [`Fault`]s.
@@ -29,7 +29,7 @@ pub enum Operation {
     SyncDirectory,
 }
 
-/// Lets calls fail: those of `operation` from the `skip`-th on, once or for ever.
+/// Makes `operation` fail after `skip` calls, once or permanently.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fault {
     pub operation: Operation,
@@ -99,7 +99,7 @@ enum Change {
 }
 
 impl SimDisk {
-    /// An empty disk whose misfortunes follow from `seed`.
+    /// Creates an empty disk whose random behaviour is determined by `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let state = State {
@@ -129,7 +129,7 @@ impl SimDisk {
         self.lock().calls
     }
 
-    /// Lets the machine lose power at the `call`-th call from the beginning: it and all later ones fail.
+    /// Simulates a power loss at call number `call`. That call and all later calls fail.
     pub fn crash_at_call(&self, call: u64) {
         self.lock().crash_at_call = Some(call);
     }
@@ -139,12 +139,12 @@ impl SimDisk {
         self.lock().reorder = reorder;
     }
 
-    /// Whether reads that must not wait are refused, as on a machine with a cold cache.
+    /// Makes non-blocking reads fail, as with a cold page cache.
     pub fn nowait_blocks(&self, blocks: bool) {
         self.lock().nowait_blocks = blocks;
     }
 
-    /// Bounds what all files together may hold; `None` for no bound. Names and directories take nothing.
+    /// Limits the total size of all files. `None` means no limit. Directories and their entries use no space.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.lock().capacity_bytes = bytes;
     }
@@ -163,13 +163,13 @@ impl SimDisk {
         self.lock().crashed
     }
 
-    /// Power comes back (after it is taken away, if that has not happened): what was not synced is partly gone, files
-    /// opened before are of no use.
+    /// Restarts the simulated machine, crashing it first if needed. Some unsynced changes are lost, and open files
+    /// become invalid.
     pub fn restart(&self) {
         self.lock().restart();
     }
 
-    /// Flips one bit of what is stored in the file at `path`, for good. False if there is no such byte.
+    /// Permanently flips one bit in the file at `path`. Returns false if the byte does not exist.
     pub fn flip_bit(&self, path: &Path, byte: usize, bit: u8) -> bool {
         let mut state = self.lock();
         let Some(Entry::File(node)) = state.names.get(path).copied() else {
@@ -201,7 +201,7 @@ impl State {
         usize::try_from(bits % (below.max(1) as u64)).unwrap_or(0)
     }
 
-    /// Counts a call and tells whether it may happen.
+    /// Counts a call and applies any planned crash or fault.
     fn enter(&mut self, operation: Operation) -> io::Result<()> {
         self.calls += 1;
         if self.crash_at_call.is_some_and(|call| self.calls >= call) {
@@ -225,7 +225,7 @@ impl State {
         failed.map_or(Ok(()), |kind| Err(kind.into()))
     }
 
-    /// The bytes of the files that have names.
+    /// The total size of all linked files.
     fn used_bytes(&self) -> u64 {
         let files = self.names.values().filter_map(|entry| match entry {
             Entry::File(node) => self.nodes.get(node),
@@ -288,7 +288,7 @@ impl State {
             }
         }
         self.names = self.durable_names.clone();
-        // What lies in a folder is gone with it.
+        // Losing a directory also loses its contents.
         let folders = self.durable_names.clone();
         let is_there = |path: &Path| path.parent().is_none() || folders.contains_key(path);
         self.names.retain(|path, _| path.ancestors().skip(1).all(is_there));
@@ -498,11 +498,11 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn room(&self, _directory: &Path) -> io::Result<Room> {
+    fn room(&self, _directory: &Path) -> io::Result<DiskSpace> {
         let mut state = self.lock();
         state.enter(Operation::Read)?;
         let capacity_bytes = state.capacity_bytes.unwrap_or(u64::MAX);
-        Ok(Room {
+        Ok(DiskSpace {
             available_bytes: capacity_bytes.saturating_sub(state.used_bytes()),
             capacity_bytes,
         })
@@ -567,7 +567,7 @@ impl File for SimFile {
             node.pending.push(change);
         });
         if result.is_err() && had_power {
-            // What failed may have been written in part.
+            // A failed write may be partial.
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
             let kept = state.draw(written.len() + 1);
             if let Some(node) = state.nodes.get_mut(&self.node) {

@@ -1,4 +1,4 @@
-//! One suite for every disk, and what only the simulated one can show.
+//! Tests that run on every disk implementation, and tests specific to the simulated disk.
 
 use std::io::{ErrorKind, IoSlice};
 use std::path::Path;

@@ -1,12 +1,12 @@
-//! The batches of one file from front to back, sound or not, and the bytes between them that are none.
+//! Iterates over the batches of a file, valid or not, and the unreadable bytes between them.
 //!
 //! ```text
 //! |batch|batch|broken batch|batch|~~~~~~~~~~~|batch|~~~~|
 //!                           ^ follows: so the ^ found by its   ^ the end of the file
 //!                             length is right   checksum
 //! ```
-//! A batch whose checksum is wrong is passed over by its length if that leads to a batch or to the file's end; all else
-//! by a search for the next sound one.
+//! A batch with a bad checksum is skipped by its length if that leads to another batch or the end of the file.
+//! Otherwise the reader searches for the next valid batch.
 
 use std::io;
 use std::ops::Range;
@@ -20,7 +20,7 @@ use crate::disk::{Disk, File, OpenMode, read_exact_at};
 use crate::file_names::Kind;
 use crate::scan::{CANDIDATES_MAX, Check, Window};
 
-/// No larger batch is read into memory.
+/// The size of the largest batch that is read into memory.
 pub const BATCH_BYTES_MAX: usize = 128 << 20;
 
 /// An open file of batches: a segment's log, or a snapshot of the metadata log.
@@ -31,15 +31,15 @@ pub struct BatchFile<F> {
     base_offset: Offset,
 }
 
-/// What comes next in a file.
+/// The next item in a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
     Batch(BatchAt),
-    Unreadable(Stretch),
+    Unreadable(UnreadableRange),
 }
 
 impl Step {
-    /// Where in the file it stands.
+    /// The byte range of the item in the file.
     #[must_use]
     pub fn bytes(&self) -> Range<u64> {
         match self {
@@ -49,7 +49,7 @@ impl Step {
     }
 }
 
-/// A batch and where it stands.
+/// A batch header and its position.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchAt {
     pub header: BatchHeader,
@@ -58,37 +58,37 @@ pub struct BatchAt {
     pub is_sound: bool,
 }
 
-/// Bytes that are no batch.
+/// A byte range that is not a batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Stretch {
+pub struct UnreadableRange {
     pub from: u64,
-    /// Where a sound batch follows, or the end of the file.
+    /// The position of the next valid batch, or the end of the file.
     pub to: u64,
     pub reason: Unreadable,
 }
 
-/// Why the bytes at a position are no batch.
+/// The reason that bytes cannot be read as a batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
     #[error("{0}")]
     Header(BatchError),
-    #[error("a batch of {needed} bytes begins {available} bytes before the end of the file")]
+    #[error("the batch needs {needed} bytes, but only {available} remain in the file")]
     Cut { needed: u64, available: u64 },
-    #[error("its checksum is wrong and its length leads to no batch")]
+    #[error("the checksum is wrong and the length does not point to another batch")]
     Checksum,
 }
 
-/// Why a batch cannot be had whole.
+/// An error reading a complete batch.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadBatchError {
-    #[error("the batch has {size} bytes, more than {BATCH_BYTES_MAX} are not read at a time")]
+    #[error("the batch of {size} bytes exceeds the read limit of {BATCH_BYTES_MAX} bytes")]
     TooLarge { size: usize },
-    #[error("reading the batch")]
+    #[error("cannot read the batch")]
     Io(#[from] io::Error),
 }
 
 impl BatchAt {
-    /// The first byte behind it.
+    /// The position after the batch.
     #[must_use]
     pub fn end(&self) -> u64 {
         self.position + self.header.size_bytes() as u64
@@ -96,10 +96,10 @@ impl BatchAt {
 }
 
 impl<F: File> BatchFile<F> {
-    /// Opens a file for reading. Its size is taken now: what a running node appends later is not seen.
+    /// Opens a file for reading and records its size. Later appends by a running node are not visible.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn open<D: Disk<File = F>>(disk: &D, path: &Path) -> io::Result<Self> {
         let file = disk.open(path, OpenMode::Read)?;
         let size = file.size_bytes()?;
@@ -130,7 +130,7 @@ impl<F: File> BatchFile<F> {
         &self.file
     }
 
-    /// Looks again how large the file is. True if it has grown.
+    /// Refreshes the file size. Returns true if the file has grown.
     pub(crate) fn grow(&mut self) -> io::Result<bool> {
         let size = self.file.size_bytes()?;
         let grown = size > self.size;
@@ -138,11 +138,11 @@ impl<F: File> BatchFile<F> {
         Ok(grown)
     }
 
-    /// Visits what is in the file from `position` on until `visit` says that it is enough. Every batch's checksum is
-    /// taken, piecewise.
+    /// Visits each item from `position` on until `visit` returns false. Verifies every batch checksum, reading in
+    /// chunks.
     ///
     /// # Errors
-    /// As the disk says, and those of `visit`.
+    /// Returns any I/O error or error from `visit`.
     pub fn walk<E: From<io::Error>>(
         &self,
         position: u64,
@@ -185,25 +185,25 @@ impl<F: File> BatchFile<F> {
                     position,
                     is_sound: window.is_sound(&header, position)?,
                 };
-                if batch.is_sound || self.leads_on(window, &batch)? {
+                if batch.is_sound || self.is_length_plausible(window, &batch)? {
                     return Ok(Step::Batch(batch));
                 }
                 Unreadable::Checksum
             }
         };
-        // An offset that a flipped bit has moved far away must not hide what follows.
+        // A base offset made huge by a bit flip must not hide the following batches.
         let near = (0..i64::from(i32::MAX)).contains(&next_offset.since(self.base_offset));
         let expected = if near { next_offset } else { self.base_offset };
         let found = find_batch_after(&self.file, position, self.size, expected)?;
-        Ok(Step::Unreadable(Stretch {
+        Ok(Step::Unreadable(UnreadableRange {
             from: position,
             to: found.map_or(self.size, |(_, position)| position),
             reason,
         }))
     }
 
-    /// Whether the length of a batch with a wrong checksum can be believed.
-    fn leads_on(&self, window: &mut Window<'_, F>, batch: &BatchAt) -> io::Result<bool> {
+    /// Whether the length of a batch with a bad checksum can be trusted.
+    fn is_length_plausible(&self, window: &mut Window<'_, F>, batch: &BatchAt) -> io::Result<bool> {
         if batch.end() == self.size {
             return Ok(true);
         }
@@ -211,10 +211,10 @@ impl<F: File> BatchFile<F> {
         Ok(next.is_some_and(|next| next.base_offset > batch.header.base_offset))
     }
 
-    /// The whole of a batch that [`BatchFile::walk`] has found.
+    /// Reads a complete batch found by [`BatchFile::walk`].
     ///
     /// # Errors
-    /// If it is too large, or the disk fails.
+    /// Fails if the batch is too large, or on an I/O error.
     pub fn read(&self, batch: &BatchAt) -> Result<Bytes, ReadBatchError> {
         let size = batch.header.size_bytes();
         if size > BATCH_BYTES_MAX {
@@ -226,7 +226,7 @@ impl<F: File> BatchFile<F> {
     }
 }
 
-/// The first sound batch behind `position` that could follow `expected`, and where it is.
+/// Finds the first valid batch after `position` that could follow `expected`, and its position.
 fn find_batch_after<F: File>(
     file: &F,
     position: u64,

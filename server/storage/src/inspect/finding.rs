@@ -1,4 +1,4 @@
-//! What can be wrong with the files of a log: each fault with what it means and what to do about it.
+//! The faults that verification can find in log files, each with an explanation and a remedy.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -8,12 +8,12 @@ use model::{LeaderEpoch, Offset, ProducerId};
 
 use super::batch_file::Unreadable;
 
-/// How bad a fault is.
+/// The severity of a fault.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Severity {
-    /// Nothing is wrong with the log: something lies about.
+    /// The log is intact, but an unused file or directory remains.
     Leftover,
-    /// The log is whole, something beside it is not and can be made anew from it.
+    /// The log is intact, but an auxiliary file must be rebuilt from it.
     Repairable,
     /// Records are damaged or missing.
     Damage,
@@ -35,33 +35,33 @@ pub struct Finding {
     pub path: PathBuf,
     /// The first byte in the file.
     pub position: Option<u64>,
-    /// The offsets it concerns: the first, and the one after the last.
+    /// The affected offsets: start (inclusive) and end (exclusive).
     pub offsets: Option<(Offset, Offset)>,
     pub fault: Fault,
 }
 
-/// What is wrong.
+/// A problem in the files of a log.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Fault {
     #[error("the batch's checksum is wrong")]
     Checksum,
-    #[error("{bytes} bytes are no batch: {reason}")]
+    #[error("{bytes} bytes are not a valid batch: {reason}")]
     Unreadable { bytes: u64, reason: Unreadable },
-    #[error("the last {bytes} bytes are no whole batch")]
+    #[error("the last {bytes} bytes are an incomplete batch")]
     TornTail { bytes: u64 },
-    #[error("the batch begins at an offset below {expected}, where the log had come to")]
+    #[error("the batch starts below the expected offset {expected}")]
     OffsetsGoBack { expected: Offset },
     #[error("the batch was not written at this offset")]
     OffsetMoved,
-    #[error("{count} offsets are not there")]
+    #[error("{count} offsets are missing")]
     OffsetGap { count: i64 },
     #[error("the records in the batch cannot be read: {0}")]
     Records(BatchError),
-    #[error("the batch is too large to look into")]
+    #[error("the batch is too large to inspect")]
     TooLargeToRead,
-    #[error("the leader epoch goes back from {before} to {found}")]
+    #[error("the leader epoch decreases from {before} to {found}")]
     EpochGoesBack { before: LeaderEpoch, found: LeaderEpoch },
-    #[error("the log ends at offset {end}, but everything below {recorded} was recorded as being on the disk")]
+    #[error("the log ends at offset {end}, below the recovery point {recorded}")]
     EndBelowRecoveryPoint { end: Offset, recorded: Offset },
 
     #[error("the file is missing")]
@@ -70,59 +70,60 @@ pub enum Fault {
     IndexEmpty { log_bytes: u64 },
     #[error("the size of the file, {bytes} bytes, is not a multiple of {entry_bytes}")]
     IndexSize { bytes: u64, entry_bytes: usize },
-    #[error("entry {entry} is not above the one before it")]
+    #[error("entry {entry} is out of order")]
     IndexOrder { entry: u64 },
-    #[error("entry {entry} points behind the end of the log")]
+    #[error("entry {entry} points past the end of the log")]
     IndexBeyondLog { entry: u64 },
     #[error(
-        "entry {entry} says position {position} for offset {offset}, which is not where the batch is that ends there"
+        "entry {entry} maps offset {offset} to position {position}, but the batch that ends at this offset is not \
+         there"
     )]
     OffsetIndexEntry { entry: u64, offset: Offset, position: u32 },
     #[error(
-        "entry {entry} says that timestamp {timestamp} is the greatest up to offset {offset}, the log says otherwise"
+        "entry {entry} lists {timestamp} as the largest timestamp up to offset {offset}, which does not match the log"
     )]
     TimeIndexEntry { entry: u64, offset: Offset, timestamp: i64 },
-    #[error("the last entry is not the greatest timestamp of the segment, {timestamp}")]
+    #[error("the last entry does not have the segment's largest timestamp, {timestamp}")]
     TimeIndexIncomplete { timestamp: i64 },
-    #[error("entry {entry} is no aborted transaction of this segment")]
+    #[error("entry {entry} is not an aborted transaction of this segment")]
     TransactionIndexEntry { entry: u64 },
-    #[error("the list of where batches begin is damaged, or of another segment")]
+    #[error("the list of batch base offsets is corrupt or belongs to another segment")]
     Bases,
 
     #[error("the producer snapshot cannot be read: {0}")]
     SnapshotUnreadable(String),
-    #[error("the producer snapshot is of an offset above the log's end, {end}")]
+    #[error("the producer snapshot is past the log end offset {end}")]
     SnapshotAboveEnd { end: Offset },
-    #[error("the producer snapshot and the log do not say the same of producer {producer}")]
+    #[error("the producer snapshot does not match the log for producer {producer}")]
     SnapshotDiffers { producer: ProducerId },
 
-    #[error("the leader epochs cannot be read, or do not ascend")]
+    #[error("the leader epochs are malformed or out of order")]
     EpochsMalformed,
-    #[error("the file is missing, and the log has leader epochs")]
+    #[error("the file is missing although the log has leader epochs")]
     EpochsMissing,
-    #[error("the batch is of leader epoch {found}, {listed} is listed for its offset")]
+    #[error("the batch has leader epoch {found}, but the checkpoint lists {listed} for its offset")]
     EpochNotListed { found: LeaderEpoch, listed: ListedEpoch },
-    #[error("leader epoch {epoch} begins above the log's end, {end}")]
+    #[error("leader epoch {epoch} starts past the log end offset {end}")]
     EpochAboveEnd { epoch: LeaderEpoch, end: Offset },
 
     #[error("{0}")]
     CheckpointMalformed(String),
-    #[error("the log start offset {recorded} lies above the log's end, {end}")]
+    #[error("the log start offset {recorded} is past the log end offset {end}")]
     LogStartAboveEnd { recorded: Offset, end: Offset },
-    #[error("the high watermark {recorded} lies above the log's end, {end}")]
+    #[error("the high watermark {recorded} is past the log end offset {end}")]
     HighWatermarkAboveEnd { recorded: Offset, end: Offset },
-    #[error("the log is recorded as compacted up to {recorded}, above its end, {end}")]
+    #[error("the cleaner checkpoint {recorded} is past the log end offset {end}")]
     CleanedAboveEnd { recorded: Offset, end: Offset },
     #[error("{0}")]
     MetaProperties(String),
     #[error("the topic's id cannot be read")]
     PartitionMetadata,
 
-    #[error("the file was on its way out of the log")]
+    #[error("the file is marked for deletion")]
     DeletedFile,
-    #[error("the file is of a compaction that did not end")]
+    #[error("the file belongs to an unfinished compaction")]
     CleanedFile,
-    #[error("the file is of a compaction that was being put into the log")]
+    #[error("the file belongs to a compacted segment that was being swapped in")]
     SwapFile,
     #[error("the file was being written to replace another")]
     TemporaryFile,
@@ -152,11 +153,11 @@ impl fmt::Display for ListedEpoch {
     }
 }
 
-const REBUILD: &str = "millstream log rebuild-index makes it anew";
-const NEXT_START: &str = "The next start of the node sees to it";
+const REBUILD: &str = "Rebuild it with millstream log rebuild-index";
+const NEXT_START: &str = "The node rebuilds the file at its next start";
 
 impl Fault {
-    /// A name for programs.
+    /// A machine-readable name.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -234,69 +235,65 @@ impl Fault {
         }
     }
 
-    /// What it means, in a sentence.
+    /// A short explanation of the fault.
     #[must_use]
     pub fn meaning(&self) -> &'static str {
         match self {
             Fault::Checksum | Fault::Unreadable { .. } => {
-                "The bytes changed after they were written, and the records are not served any more. What can still be read of them, \
-                 `log dump --print-records` shows"
+                "The data changed after it was written, and these records are no longer served. `log dump \
+                 --print-records` shows any that are still readable"
             }
-            Fault::TornTail { .. } => {
-                "A crash has cut a write short: nothing of it was acknowledged as being on the disk"
-            }
+            Fault::TornTail { .. } => "A crash interrupted a write. None of it was acknowledged as durable",
             Fault::OffsetsGoBack { .. } => {
-                "The base offset lies outside of the checksum and is wrong, or the same offsets were written twice"
+                "The base offset, which the checksum does not cover, is wrong, or the same offsets were written twice"
             }
-            Fault::OffsetMoved => "The base offset lies outside of the checksum and is wrong",
+            Fault::OffsetMoved => "The base offset, which the checksum does not cover, is wrong",
             Fault::OffsetGap { .. } => {
-                "Records are missing between two batches; only in a compacted log is that as it should be"
+                "Records are missing between two batches. This is expected only in a compacted log"
             }
-            Fault::Records(_) => "The bytes are as the producer sent them, but they are no records",
-            Fault::TooLargeToRead => "The checksum is right, the records were not looked at",
+            Fault::Records(_) => "The data is stored as the producer sent it, but it does not contain valid records",
+            Fault::TooLargeToRead => "The checksum is valid, but the records were not checked",
             Fault::EpochGoesBack { .. } => {
-                "The leader epoch lies outside of the checksum and is wrong, or a replica has two histories"
+                "The leader epoch, which the checksum does not cover, is wrong, or the replica's history has diverged"
             }
-            Fault::EndBelowRecoveryPoint { .. } => "The end of the log is gone: files were removed or replaced",
+            Fault::EndBelowRecoveryPoint { .. } => "The end of the log is missing: files were removed or replaced",
             Fault::IndexMissing
             | Fault::IndexEmpty { .. }
             | Fault::IndexSize { .. }
             | Fault::IndexOrder { .. }
             | Fault::IndexBeyondLog { .. }
-            | Fault::OffsetIndexEntry { .. } => {
-                "Nothing is lost: reads take longer, as they find their place in the log"
-            }
+            | Fault::OffsetIndexEntry { .. } => "No data is lost. Reads are slower because they scan the log",
             Fault::TimeIndexEntry { .. } | Fault::TimeIndexIncomplete { .. } => {
-                "Nothing is lost: look-ups by time take longer, and another broker may answer them wrongly"
+                "No data is lost. Timestamp lookups are slower, and another broker may return wrong results"
             }
-            Fault::Bases => "Nothing is lost: a batch that is moved within a gap of compaction is not found out",
-            Fault::TransactionIndexEntry { .. } => "Nothing is lost: another broker may show aborted records",
+            Fault::Bases => "No data is lost. A corrupt base offset within a compaction gap cannot be detected",
+            Fault::TransactionIndexEntry { .. } => "No data is lost. Another broker may return aborted records",
             Fault::SnapshotUnreadable(_) | Fault::SnapshotDiffers { .. } => {
-                "What is known of idempotent producers may be wrong: repeated batches could be taken for new ones"
+                "The state of idempotent producers may be wrong, so retried batches could be accepted as new"
             }
-            Fault::SnapshotAboveEnd { .. } => "It is of a tail of the log that is gone",
+            Fault::SnapshotAboveEnd { .. } => "The snapshot covers records that are no longer in the log",
             Fault::EpochsMalformed
             | Fault::EpochsMissing
             | Fault::EpochNotListed { .. }
-            | Fault::EpochAboveEnd { .. } => "Replicas compare these epochs to find where they part",
-            Fault::CheckpointMalformed(_) => "What it says of all partitions is not known",
+            | Fault::EpochAboveEnd { .. } => "Replicas compare these epochs to find where their logs diverge",
+            Fault::CheckpointMalformed(_) => "The checkpointed offsets of all partitions are unknown",
             Fault::LogStartAboveEnd { .. } | Fault::HighWatermarkAboveEnd { .. } | Fault::CleanedAboveEnd { .. } => {
-                "The checkpoint is of another life of the log, or the end of the log is gone"
+                "The checkpoint belongs to an earlier log of the same name, or the end of the log is missing"
             }
-            Fault::MetaProperties(_) => "Whose the directory is, is not known: no node starts with it",
-            Fault::PartitionMetadata => "Whose the partition is, is not known: it is not served",
+            Fault::MetaProperties(_) => "The directory's cluster and node are unknown, so no node can start with it",
+            Fault::PartitionMetadata => "The partition's topic is unknown, so the partition is not served",
             Fault::DeletedFile | Fault::CleanedFile | Fault::TemporaryFile | Fault::OrphanIndex => {
-                "It takes room and is never read"
+                "It uses disk space and is never read"
             }
-            Fault::SwapFile => "A crash came between two steps: the log and what replaces it are both there",
-            Fault::DeletedFolder => "It takes room and is never read",
-            Fault::StrayFolder => "The node keeps it for you to look at",
-            Fault::FutureFolder => "The move had not ended",
-            Fault::Io(_) => "The disk or the rights to the file are at fault",
+            Fault::SwapFile => "A crash interrupted the swap, so both the segment and its replacement exist",
+            Fault::DeletedFolder => "It uses disk space and is never read",
+            Fault::StrayFolder => "The node keeps it so that you can inspect it",
+            Fault::FutureFolder => "The move did not finish",
+            Fault::Io(_) => "The disk has failed or the file permissions are wrong",
         }
     }
 
-    /// What to do, in a sentence.
+    /// A short description of the remedy.
     #[must_use]
     pub fn advice(&self) -> &'static str {
         match self {
@@ -306,15 +303,16 @@ impl Fault {
             | Fault::OffsetMoved
             | Fault::EpochGoesBack { .. }
             | Fault::EndBelowRecoveryPoint { .. } => {
-                "Replace the disk if it is at fault. Consumers go on if they seek beyond these offsets; to have the records again, \
-                 stop the node and restore the file from a backup"
+                "Replace the disk if it is faulty. Consumers can continue by seeking past these offsets. To recover \
+                 the records, stop the node and restore the file from a backup"
             }
             Fault::OffsetGap { .. } => {
-                "If the topic was ever compacted, nothing is to do; else stop the node and restore the files from a backup"
+                "If the topic was ever compacted, no action is needed. Otherwise stop the node and restore the files \
+                 from a backup"
             }
-            Fault::Records(_) => "Consumers stop here: let them seek beyond, or trim the topic up to it",
+            Fault::Records(_) => "Consumers stop at this batch. Seek past it, or trim the topic to remove it",
             Fault::TooLargeToRead => "Read it with a consumer",
-            Fault::TornTail { .. } => "Start the node: it cuts the tail off",
+            Fault::TornTail { .. } => "Start the node, which truncates the incomplete batch",
             Fault::IndexMissing
             | Fault::IndexEmpty { .. }
             | Fault::IndexSize { .. }
@@ -324,25 +322,27 @@ impl Fault {
             | Fault::TimeIndexEntry { .. }
             | Fault::TimeIndexIncomplete { .. }
             | Fault::SnapshotUnreadable(_) => REBUILD,
-            Fault::TransactionIndexEntry { .. } => "Remove the file; Apache Kafka makes it anew after an unclean stop",
-            Fault::SnapshotDiffers { .. } => {
-                "With the node stopped, remove the snapshot; then millstream log rebuild-index makes it anew"
+            Fault::TransactionIndexEntry { .. } => {
+                "Remove the file. Apache Kafka rebuilds it after an unclean shutdown"
             }
-            Fault::SnapshotAboveEnd { .. } | Fault::Bases => "With the node stopped, remove the file",
+            Fault::SnapshotDiffers { .. } => {
+                "Stop the node, remove the snapshot, and rebuild it with millstream log rebuild-index"
+            }
+            Fault::SnapshotAboveEnd { .. } | Fault::Bases => "Stop the node and remove the file",
             Fault::EpochsMalformed | Fault::EpochsMissing => NEXT_START,
             Fault::EpochNotListed { .. } | Fault::EpochAboveEnd { .. } => {
-                "With the node stopped, remove leader-epoch-checkpoint: it is made anew from the log"
+                "Stop the node and remove leader-epoch-checkpoint. It is rebuilt from the log"
             }
             Fault::CheckpointMalformed(_) => {
-                "With the node stopped, remove the file: the logs are then read whole at the next start. Of the log start \
-                 offsets there is no other copy: trim again what had been trimmed"
+                "Stop the node and remove the file. The next start then reads the logs in full. Log start offsets \
+                 have no other copy, so repeat any earlier trims"
             }
             Fault::LogStartAboveEnd { .. } | Fault::HighWatermarkAboveEnd { .. } | Fault::CleanedAboveEnd { .. } => {
-                "If the partition's files were replaced on purpose, nothing is to do, else restore them"
+                "If the partition's files were replaced on purpose, no action is needed. Otherwise restore them"
             }
             Fault::MetaProperties(_) => "Restore the file from a backup",
             Fault::PartitionMetadata => {
-                "Write two lines into it, `version: 0` and `topic_id: ID`; the topic's description has the id"
+                "Write two lines to the file: `version: 0` and `topic_id: ID`. Describe the topic to find its id"
             }
             Fault::DeletedFile
             | Fault::CleanedFile
@@ -351,8 +351,8 @@ impl Fault {
             | Fault::OrphanIndex
             | Fault::DeletedFolder
             | Fault::FutureFolder => "The node removes it, after file.delete.delay.ms or when it starts",
-            Fault::StrayFolder => "Move it away or remove it once you know that nobody misses it",
-            Fault::Io(_) => "Look at the rights and at the system's log; replace the disk if it is at fault",
+            Fault::StrayFolder => "Move or remove it once you are sure that it is not needed",
+            Fault::Io(_) => "Check the file permissions and the system log. Replace the disk if it is faulty",
         }
     }
 }

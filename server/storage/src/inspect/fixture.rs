@@ -1,4 +1,4 @@
-//! A log directory on the simulated disk, for the tests of what looks at it.
+//! A log directory on the simulated disk, used by the inspection tests.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -18,18 +18,18 @@ use crate::{AppendAs, LogOptions, Origin, PartitionLog, Start};
 
 pub(super) const DIRECTORY: &str = "/d";
 pub(super) const PARTITION: &str = "/d/first-0";
-/// The names of the segments: of four batches each, but the last.
+/// The segment names. Every segment except the last has four batches.
 pub(super) const FIRST: &str = "00000000000000000000";
 pub(super) const SECOND: &str = "00000000000000000012";
 pub(super) const LAST: &str = "00000000000000000024";
-/// Of eleven batches of three records.
+/// The end offset after eleven batches of three records.
 pub(super) const END: i64 = 33;
 pub(super) const INTERVAL_BYTES: u32 = 100;
 
 const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 const ID: Uuid = Uuid::from_bytes([7; 16]);
 
-/// What was found, in the order in which it was.
+/// The findings, in the order reported.
 #[derive(Default)]
 pub(super) struct Notes {
     pub(super) findings: Vec<Finding>,
@@ -78,7 +78,7 @@ fn batch(number: i32) -> Bytes {
     builder.build().unwrap()
 }
 
-/// A directory that was closed in good order: one partition of three segments.
+/// Builds a cleanly closed directory with one partition of three segments.
 pub(crate) fn directory() -> SimDisk {
     let disk = SimDisk::new(1);
     let properties = MetaProperties {
@@ -102,7 +102,7 @@ pub(crate) fn directory() -> SimDisk {
     }
     let end = log.close().unwrap();
     assert_eq!(end.get(), END);
-    // Which is left to the operating system, and would not survive a crash now.
+    // This is not synced otherwise, and would not survive a crash.
     let checkpoint = disk.open(&path.join(LEADER_EPOCH_CHECKPOINT), OpenMode::Read).unwrap();
     checkpoint.sync().unwrap();
     disk.sync_directory(&path).unwrap();
@@ -119,7 +119,7 @@ pub(super) fn open(disk: &SimDisk, path: &Path, start: Start) -> PartitionLog<Si
     PartitionLog::open(disk.clone(), path, options(), start, NOW).unwrap().0
 }
 
-/// As a crash leaves it: nothing says that the end was in good order.
+/// Makes the directory look as if it was not shut down cleanly.
 pub(super) fn forget_the_end(disk: &SimDisk) {
     disk.remove_file(&Path::new(DIRECTORY).join(".kafka_cleanshutdown"))
         .unwrap();
@@ -148,7 +148,7 @@ pub(super) fn change(disk: &SimDisk, name: &str, change: impl FnOnce(&mut Vec<u8
     put(disk, &at(name), &bytes);
 }
 
-/// Where the batches of a segment begin.
+/// Returns the position and header of each batch in a segment.
 pub(super) fn batches(disk: &SimDisk, segment: &str) -> Vec<(usize, BatchHeader)> {
     let bytes = content(disk, &at(&format!("{segment}.log")));
     let mut position = 0;

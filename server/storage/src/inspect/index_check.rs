@@ -1,6 +1,6 @@
-//! Index files against the log, in step with a walk over it: each entry is looked at when its batch comes by.
+//! Checks index files against the log. Each entry is checked when the scan reaches its batch.
 //!
-//! At most one fault is told of an index: the whole file is made anew whatever the number.
+//! At most one fault is reported per index, because any fault requires rebuilding the whole file.
 
 use std::io;
 
@@ -81,7 +81,7 @@ impl<'f, F: File> OffsetIndexCheck<'f, F> {
         entries.before.is_none() && entries.current.is_none() && entries.fault.is_none()
     }
 
-    /// A batch whose header can be believed.
+    /// Checks the entries up to a batch whose header is trusted.
     pub(super) fn visit(&mut self, header: &BatchHeader, position: u64) -> io::Result<()> {
         while let Some((number, entry)) = self
             .entries
@@ -103,7 +103,7 @@ impl<'f, F: File> OffsetIndexCheck<'f, F> {
         Ok(())
     }
 
-    /// Bytes up to `position` that say nothing: entries that point there are passed over.
+    /// Skips the entries that point into unreadable bytes before `position`.
     pub(super) fn pass_over(&mut self, position: u64) -> io::Result<()> {
         while self
             .entries
@@ -115,7 +115,7 @@ impl<'f, F: File> OffsetIndexCheck<'f, F> {
         Ok(())
     }
 
-    /// The log is at its end: what is wrong, and where in the file.
+    /// Finishes at the end of the log. Returns any fault and its position in the index file.
     pub(super) fn finish(mut self) -> Option<(u64, Fault)> {
         if let Some((number, _)) = self.entries.current {
             self.entries.fail(number, Fault::IndexBeyondLog { entry: number });
@@ -129,7 +129,7 @@ pub(super) struct TimeIndexCheck<'f, F> {
     entries: Entries<'f, F, time_index::Entry, { time_index::ENTRY_BYTES }>,
     base: Offset,
     largest_timestamp: i64,
-    /// After damage it is not known what the greatest timestamp was, nor where what was damaged ended.
+    /// After corruption, the largest timestamp and the end of the corrupt range are unknown.
     after_damage: bool,
 }
 
@@ -146,7 +146,7 @@ impl<'f, F: File> TimeIndexCheck<'f, F> {
         })
     }
 
-    /// A sound batch.
+    /// Checks the entries up to a valid batch.
     pub(super) fn visit(&mut self, header: &BatchHeader) -> io::Result<()> {
         self.largest_timestamp = self.largest_timestamp.max(header.max_timestamp);
         while let Some((number, entry)) = self.entries.current {
@@ -176,8 +176,8 @@ impl<'f, F: File> TimeIndexCheck<'f, F> {
         self.after_damage = true;
     }
 
-    /// The log is at its end: what is wrong, and where in the file. Of a segment that is not written to any more, the last
-    /// entry is its greatest timestamp.
+    /// Finishes at the end of the log. Returns any fault and its position in the index file. The last entry of a sealed
+    /// segment must have its largest timestamp.
     pub(super) fn finish(mut self, is_sealed: bool) -> Option<(u64, Fault)> {
         if let Some((number, _)) = self.entries.current {
             if !self.after_damage {
@@ -196,7 +196,7 @@ impl<'f, F: File> TimeIndexCheck<'f, F> {
     }
 }
 
-/// The aborted transactions of a segment: within it, in the order of their ends.
+/// Checks that the aborted transactions end within the segment and are ordered by last offset.
 pub(super) fn check_transaction_index<F: File>(
     file: &F,
     size: u64,

@@ -1,10 +1,11 @@
-//! Makes the indexes of a partition anew from its log, and the producer snapshots that are missing or of no use.
+//! Rebuilds a partition's indexes, and any missing or invalid producer snapshots, from its log.
 //!
 //! ```text
 //! BASE.log ──read──▶ BASE.index.tmp, BASE.timeindex.tmp ──sync──▶ renamed ──▶ directory synced
 //! ```
-//! The log is only read. What cannot be read of it has no entries; cutting a torn tail is the next start's business.
-//! A crash leaves of each file the old or the new one. `.txnindex` files are left as they are: this log writes none.
+//! The log is never modified. Unreadable ranges get no entries, and a torn tail is left for the next start to truncate.
+//! A crash leaves either the old or the new version of each file. `.txnindex` files are not touched, because this crate
+//! writes none.
 
 use std::io;
 use std::ops::Range;
@@ -28,45 +29,45 @@ use crate::segment::{Indexes, Segment};
 
 const COMPARE_BYTES: usize = 64 << 10;
 
-/// How the indexes are to be.
+/// The settings for rebuilding indexes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RebuildOptions {
     /// `index.interval.bytes`
     pub index_interval_bytes: u32,
 }
 
-/// What became of a file.
+/// The result of rebuilding one file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Rebuilt {
     pub path: PathBuf,
-    /// Whether it was not the same before.
+    /// Whether the file changed.
     pub changed: bool,
 }
 
-/// What was done.
+/// The statistics of a rebuild.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Tally {
     pub partitions: u64,
     pub segments: u64,
     pub files_changed: u64,
-    /// Bytes of logs that are no sound batches.
+    /// The number of log bytes that are not valid batches.
     pub bytes_unreadable: u64,
 }
 
-/// Hears what is done.
-pub trait Audience: Watcher {
+/// Receives the result for each rebuilt file.
+pub trait RebuildObserver: Watcher {
     fn rebuilt(&mut self, file: Rebuilt);
 }
 
-/// Makes the indexes at `target` anew, under the directory's lock.
+/// Rebuilds the indexes at `target` while holding the directory's lock.
 ///
 /// # Errors
-/// If a node runs there, or the disk fails; what was done so far stays.
+/// Fails if a node is using the directory, or on an I/O error. Files already rebuilt are kept.
 pub fn rebuild<D: Disk>(
     disk: &D,
     target: &Target,
     options: RebuildOptions,
-    audience: &mut dyn Audience,
+    audience: &mut dyn RebuildObserver,
 ) -> Result<Tally, TargetError> {
     let _lock = lock(disk, target)?;
     let mut tally = Tally::default();
@@ -109,14 +110,14 @@ struct Rebuilding<'a, D: Disk> {
     disk: &'a D,
     directory: &'a Path,
     options: LogOptions,
-    audience: &'a mut dyn Audience,
+    audience: &'a mut dyn RebuildObserver,
     tally: &'a mut Tally,
     producers: ProducerStates,
-    /// Not behind damage: what is lost there may be a producer's last.
+    /// False after corruption, which may have destroyed a producer's last batch.
     knows_producers: bool,
-    /// Where the log has come to.
+    /// The end offset scanned so far.
     end: Option<Offset>,
-    /// Logs without any have neither indexes nor snapshots.
+    /// A log without batches has no indexes or snapshots.
     has_batches: bool,
 }
 
@@ -136,7 +137,7 @@ impl<D: Disk> Rebuilding<'_, D> {
             offsets
         };
         let bases = of_kind(Kind::Log);
-        // Each is adopted when the walk comes to its offset.
+        // Each snapshot is loaded when the scan reaches its offset.
         let mut snapshots = of_kind(Kind::ProducerSnapshot);
         snapshots.extend(bases.iter().skip(1));
         snapshots.sort();
@@ -146,7 +147,7 @@ impl<D: Disk> Rebuilding<'_, D> {
             self.segment(*base, &mut snapshots)?;
         }
         if let Some(end) = self.end.filter(|_| self.has_batches) {
-            // As a node leaves it that stops in good order.
+            // Write a snapshot at the log end, as a clean shutdown does.
             self.snapshots_up_to(end, &mut snapshots)?;
             self.snapshot(end)?;
         }
@@ -220,7 +221,7 @@ impl<D: Disk> Rebuilding<'_, D> {
         self.audience.read(bytes);
     }
 
-    /// Puts the temporary file into the place of the one at `path`, if they differ.
+    /// Replaces the file at `path` with the temporary file if they differ.
     fn put(&mut self, path: &Path) -> io::Result<()> {
         let temporary = suffixed(path, TEMPORARY_SUFFIX);
         let changed = !self.same(path, &temporary)?;
@@ -277,13 +278,13 @@ impl<D: Disk> Rebuilding<'_, D> {
         Ok(())
     }
 
-    /// Believes the snapshot of `offset`, which the walk has come to; writes it if there is none that can be believed.
+    /// Loads the snapshot at `offset`, which the scan has reached. Writes it if it is missing or invalid.
     fn snapshot(&mut self, offset: Offset) -> io::Result<()> {
         let path = Kind::ProducerSnapshot.path(self.directory, offset);
         let is_there = match read_small_file(self.disk, &path, SNAPSHOT_BYTES_MAX) {
             Ok(bytes) => {
                 if let Ok(producers) = ProducerStates::from_snapshot(&bytes) {
-                    // It may know of batches that were deleted since.
+                    // The snapshot may cover batches that have since been deleted.
                     self.producers = producers;
                     self.knows_producers = true;
                     return Ok(());

@@ -1,4 +1,4 @@
-//! The entries of index files, read in large pieces. Slots of zeroes are room that was set aside, not entries.
+//! Reads index file entries in large chunks. All-zero slots are preallocated space, not entries.
 
 use std::io;
 use std::path::Path;
@@ -23,12 +23,12 @@ pub struct OffsetIndexEntry {
 /// An entry of a `.timeindex` file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TimeIndexEntry {
-    /// Milliseconds; as it stands in the file.
+    /// Milliseconds, as stored in the file.
     pub timestamp: i64,
     pub offset: Offset,
 }
 
-/// An aborted transaction: an entry of a `.txnindex` file, as it stands there.
+/// An aborted transaction, as stored in a `.txnindex` file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TransactionIndexEntry {
     pub version: i16,
@@ -54,8 +54,8 @@ impl<'f, F: File, const N: usize> Slots<'f, F, N> {
         }
     }
 
-    /// The next entry and its number; `None` behind the last. A first slot of zeroes is passed over: the offset index has
-    /// no such entry, and in the time index it says nothing.
+    /// Returns the next entry and its number, or `None` at the end. Skips an all-zero first slot, which is not a valid
+    /// offset index entry and carries no information in a time index.
     pub(super) fn next(&mut self) -> io::Result<Option<(u64, [u8; N])>> {
         while self.next < self.count {
             let number = self.next;
@@ -89,10 +89,11 @@ fn visit<D: Disk, const N: usize>(
     Ok(size % N as u64)
 }
 
-/// Visits the entries of a `.index` file; the offsets are absolute. Returns how many bytes at its end are no entry.
+/// Visits the entries of a `.index` file, with absolute offsets. Returns the number of trailing bytes that do not form
+/// an entry.
 ///
 /// # Errors
-/// As the disk says, and those of `each`.
+/// Returns any I/O error or error from `each`.
 pub fn visit_offset_index<D: Disk>(
     disk: &D,
     path: &Path,
@@ -107,10 +108,10 @@ pub fn visit_offset_index<D: Disk>(
     })
 }
 
-/// Visits the entries of a `.timeindex` file, as [`visit_offset_index`].
+/// Like [`visit_offset_index`], for a `.timeindex` file.
 ///
 /// # Errors
-/// As the disk says, and those of `each`.
+/// Returns any I/O error or error from `each`.
 pub fn visit_time_index<D: Disk>(
     disk: &D,
     path: &Path,
@@ -125,10 +126,10 @@ pub fn visit_time_index<D: Disk>(
     })
 }
 
-/// Visits the entries of a `.txnindex` file, as [`visit_offset_index`].
+/// Like [`visit_offset_index`], for a `.txnindex` file.
 ///
 /// # Errors
-/// As the disk says, and those of `each`.
+/// Returns any I/O error or error from `each`.
 pub fn visit_transaction_index<D: Disk>(
     disk: &D,
     path: &Path,
@@ -152,7 +153,7 @@ pub(super) fn transaction_entry(slot: [u8; TRANSACTION_ENTRY_BYTES]) -> Transact
     }
 }
 
-/// The offset of an entry; what passes the greatest offset stays there.
+/// Returns the absolute offset of an entry, saturating at the maximum offset.
 pub(super) fn absolute(base: Offset, relative: u32) -> Offset {
     let offset = base.get().saturating_add(i64::from(relative));
     Offset::from_wire(offset).unwrap_or(Offset::MAX)

@@ -1,7 +1,7 @@
-//! Producer snapshots against the log: what a snapshot says of a producer's last batch must be what the log had come to.
+//! Checks that each producer's last batch in a snapshot matches the log at the snapshot's offset.
 //!
-//! The log may know less than a snapshot (its oldest batches were deleted) and more (Kafka forgets silent producers);
-//! both are as they should be. In a compacted log the two cannot be compared.
+//! The log may have fewer producers than a snapshot, because old batches are deleted. It may have more, because Kafka
+//! expires idle producers. Neither is a fault. The snapshots of a compacted log cannot be compared.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,31 +16,31 @@ use crate::disk::{Disk, read_small_file};
 use crate::file_names::Kind;
 use crate::producer_state::{ProducerStates, SNAPSHOT_BYTES_MAX};
 
-/// Above so many producers snapshots are only read, not compared.
+/// With more producers than this, snapshots are parsed but not compared.
 const PRODUCERS_MAX: usize = 1_000_000;
 
 /// # Errors
-/// Why the bytes are no producer snapshot.
+/// Returns the reason if the bytes are not a valid producer snapshot.
 pub fn check_snapshot(bytes: &[u8]) -> Result<(), String> {
     ProducerStates::from_snapshot(bytes)
         .map(|_| ())
         .map_err(|error| error.to_string())
 }
 
-/// The snapshots of a partition, looked at while a walk over the log comes to their offsets.
+/// Checks each snapshot of a partition when the scan reaches its offset.
 pub(super) struct SnapshotChecks<'a, D> {
     disk: &'a D,
     directory: &'a Path,
     waiting: VecDeque<Offset>,
     producers: ProducerStates,
-    /// Where the walk began.
+    /// The offset at which the scan started.
     from: Option<Offset>,
-    /// Whether what was read so far tells all that the log ever held from there on.
+    /// Whether the scan has seen every batch ever written from that offset on.
     comparable: bool,
 }
 
 impl<'a, D: Disk> SnapshotChecks<'a, D> {
-    /// `offsets` ascend.
+    /// `offsets` must be in ascending order.
     pub(super) fn new(disk: &'a D, directory: &'a Path, offsets: Vec<Offset>, comparable: bool) -> Self {
         SnapshotChecks {
             disk,
@@ -52,7 +52,7 @@ impl<'a, D: Disk> SnapshotChecks<'a, D> {
         }
     }
 
-    /// The log has a batch next that begins at `offset`.
+    /// Checks the snapshots up to `offset`, the base offset of the next batch.
     pub(super) fn before(&mut self, offset: Offset, watcher: &mut dyn Watcher) {
         self.from.get_or_insert(offset);
         while let Some(next) = self.waiting.front().copied().filter(|next| *next <= offset) {
@@ -70,7 +70,7 @@ impl<'a, D: Disk> SnapshotChecks<'a, D> {
         }
     }
 
-    /// The log has gaps: what it says of producers is not all.
+    /// Stops comparing, because a log with gaps yields incomplete producer state.
     pub(super) fn stop_comparing(&mut self) {
         self.comparable = false;
         self.producers = ProducerStates::default();
@@ -78,7 +78,7 @@ impl<'a, D: Disk> SnapshotChecks<'a, D> {
 
     pub(super) fn finish(mut self, end: Offset, watcher: &mut dyn Watcher) {
         self.before(end, watcher);
-        // Of what lies above the log says nothing.
+        // Snapshots past the log end cannot be compared with the log.
         self.stop_comparing();
         for offset in std::mem::take(&mut self.waiting) {
             self.check(offset, watcher);
@@ -117,7 +117,7 @@ impl<'a, D: Disk> SnapshotChecks<'a, D> {
         }
     }
 
-    /// A producer of whose last batch snapshot and log do not say the same.
+    /// Returns a producer whose last batch differs between the snapshot and the log.
     fn differs(&self, snapshot: &ProducerStates, of: Offset) -> Option<ProducerId> {
         let mut in_log = self.producers.last_of_each().peekable();
         for (id, last) in snapshot.last_of_each() {
@@ -126,7 +126,7 @@ impl<'a, D: Disk> SnapshotChecks<'a, D> {
             if data_offset >= of {
                 return producer;
             }
-            // Both come in the order of their ids.
+            // Both are sorted by producer id.
             while in_log.next_if(|(other, _)| *other < id).is_some() {}
             let read_all = self.comparable && self.from.is_some_and(|from| data_offset >= from);
             if !read_all {

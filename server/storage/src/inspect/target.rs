@@ -1,4 +1,4 @@
-//! What a path is, a log directory or one partition's folder, and the lock that keeps a node away from it.
+//! Identifies a path as a log directory or a partition directory, and locks it against use by a node.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,31 +8,31 @@ use crate::disk::{DirectoryEntry, Disk, File, OpenMode};
 use crate::file_names::{Kind, LEADER_EPOCH_CHECKPOINT};
 use crate::log_directory::{Folder, LOCK_FILE, META_PROPERTIES, PARTITION_METADATA};
 
-/// Where a node keeps its log directory within its data directory.
+/// The name of the log directory inside a node's data directory.
 const LOG_FOLDER: &str = "log";
 
-/// What an operator has named.
+/// The directory that the operator specified.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Target {
     /// One of `log.dirs`.
     Directory(PathBuf),
     Partition {
         path: PathBuf,
-        /// The log directory it lies in, if it does.
+        /// The log directory that contains the partition, if any.
         directory: Option<PathBuf>,
     },
 }
 
-/// Why a path is of no use.
+/// An error using a target path.
 #[derive(Debug, thiserror::Error)]
 pub enum TargetError {
-    #[error("{} is neither a log directory nor a partition's folder", .0.display())]
+    #[error("{} is neither a log directory nor a partition directory", .0.display())]
     NoLogs(PathBuf),
-    #[error("{} is a file: name the folder of its partition", .0.display())]
+    #[error("{} is a file: specify its partition directory", .0.display())]
     File(PathBuf),
-    #[error("{} is in use by a running node or another command: end that first", .0.display())]
+    #[error("{} is in use by a running node or another command: stop it first", .0.display())]
     InUse(PathBuf),
-    #[error("looking at {}", .path.display())]
+    #[error("cannot access {}", .path.display())]
     Io {
         path: PathBuf,
         #[source]
@@ -49,7 +49,7 @@ impl TargetError {
     }
 }
 
-/// Keeps nodes out of a log directory for as long as it lives.
+/// Holds the lock of a log directory until dropped.
 #[derive(Debug)]
 pub struct LockedDirectory<F> {
     _lock: Option<F>,
@@ -57,13 +57,13 @@ pub struct LockedDirectory<F> {
 
 impl Target {
     /// # Errors
-    /// If there is nothing of a log at `path`, or the disk fails.
+    /// Fails if `path` contains no log files, or on an I/O error.
     pub fn of<D: Disk>(disk: &D, path: &Path) -> Result<Target, TargetError> {
         let entries = disk.list(path).map_err(|error| match error.kind() {
             io::ErrorKind::NotADirectory => TargetError::File(path.to_owned()),
             _ => TargetError::io(path)(error),
         })?;
-        // The metadata log's folder has a meta.properties of its own.
+        // Check this first, because the metadata log's directory has its own meta.properties.
         if is_partition(&entries) {
             let directory = parent(path).filter(|parent| {
                 let entries = disk.list(parent);
@@ -87,7 +87,7 @@ impl Target {
         Err(TargetError::NoLogs(path.to_owned()))
     }
 
-    /// The log directory, whose lock it is.
+    /// The log directory to lock.
     #[must_use]
     pub fn directory(&self) -> Option<&Path> {
         match self {
@@ -99,7 +99,7 @@ impl Target {
 
 fn parent(path: &Path) -> Option<PathBuf> {
     let parent = path.parent()?;
-    // The parent of a relative path of one name is where we are.
+    // The parent of a single-component relative path is the current directory.
     Some(if parent.as_os_str().is_empty() {
         PathBuf::from(".")
     } else {
@@ -107,7 +107,7 @@ fn parent(path: &Path) -> Option<PathBuf> {
     })
 }
 
-/// By the files of its own, or, where those are lost, by what lies in the folders that could be partitions.
+/// Recognizes a log directory by its own files or, if they are missing, by its partition directories.
 fn is_log_directory<D: Disk>(disk: &D, path: &Path, entries: &[DirectoryEntry]) -> bool {
     let has_files = entries
         .iter()
@@ -129,10 +129,10 @@ fn is_partition(entries: &[DirectoryEntry]) -> bool {
     })
 }
 
-/// Takes the lock that a node takes. A partition's folder outside of any log directory needs none.
+/// Takes the same lock as a node. A partition directory outside a log directory needs no lock.
 ///
 /// # Errors
-/// [`TargetError::InUse`] if a node of ours or of Apache Kafka's runs there.
+/// Returns [`TargetError::InUse`] if a Millstream or Apache Kafka node is using the directory.
 pub fn lock<D: Disk>(disk: &D, target: &Target) -> Result<LockedDirectory<D::File>, TargetError> {
     let Some(directory) = target.directory() else {
         return Ok(LockedDirectory { _lock: None });

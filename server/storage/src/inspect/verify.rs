@@ -1,7 +1,7 @@
-//! Whether the files of a log directory, or of one partition, hold together: every fault that shows from outside.
+//! Verifies a log directory or one partition, and reports every fault that is visible in the files.
 //!
-//! Nothing is written, so a running node may be looked at, too. What it is about to write may then be told as a torn tail
-//! only if the file does not grow.
+//! Verification is read-only, so it also works while a node is running. An incomplete last batch is reported as a torn
+//! tail only if the file is not growing.
 
 mod partition;
 mod segment;
@@ -24,12 +24,12 @@ use crate::log_directory::{CLEAN_SHUTDOWN_FILE, Folder, FolderKind, META_PROPERT
 
 use partition::PartitionCheck;
 
-/// How thoroughly to look.
+/// The settings for verification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct VerifyOptions {
-    /// Open the batches and read their records, too.
+    /// Whether to decode the records in each batch too.
     pub records: bool,
-    /// `index.interval.bytes`: a log that is much larger has an index with entries.
+    /// `index.interval.bytes`. A segment much larger than this must have index entries.
     pub index_interval_bytes: u32,
 }
 
@@ -42,23 +42,23 @@ impl Default for VerifyOptions {
     }
 }
 
-/// What was looked at.
+/// The amount of data verified.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Looked {
+pub struct VerifyTotals {
     pub partitions: u64,
     pub segments: u64,
     pub batches: u64,
     pub bytes: u64,
 }
 
-/// What the directory's checkpoints say of a partition.
+/// The checkpointed offsets of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Recorded {
     recovery_point: Option<Offset>,
     log_start: Option<Offset>,
     high_watermark: Option<Offset>,
     cleaned_to: Option<Offset>,
-    /// Whether the node was stopped in good order.
+    /// Whether the last shutdown was clean.
     clean: bool,
 }
 
@@ -72,21 +72,21 @@ struct Checkpoints {
     clean: bool,
 }
 
-/// Looks at everything at `target`.
+/// Verifies everything at `target`.
 ///
 /// # Errors
-/// If the folder itself cannot be listed; all else is a finding.
+/// Fails if the target directory cannot be listed. All other problems are reported as findings.
 pub fn verify<D: Disk>(
     disk: &D,
     target: &Target,
     options: VerifyOptions,
     watcher: &mut dyn Watcher,
-) -> Result<Looked, TargetError> {
-    let mut looked = Looked::default();
+) -> Result<VerifyTotals, TargetError> {
+    let mut looked = VerifyTotals::default();
     let checked = match target {
         Target::Directory(directory) => verify_directory(disk, directory, options, watcher, &mut looked),
         Target::Partition { path, directory } => {
-            // What is wrong with the directory's own files is not the partition's fault.
+            // Faults in the log directory's own files are not reported for a single partition.
             let checkpoints = directory
                 .as_ref()
                 .map(|directory| Checkpoints::read(disk, directory, &mut |_| {}));
@@ -107,10 +107,10 @@ pub fn verify<D: Disk>(
     Ok(looked)
 }
 
-/// How many bytes of logs there are at `target`.
+/// Returns the total size of the `.log` files at `target`.
 ///
 /// # Errors
-/// As the disk says.
+/// Returns any I/O error.
 pub fn size_bytes<D: Disk>(disk: &D, target: &Target) -> io::Result<u64> {
     match target {
         Target::Partition { path, .. } => logs_size_bytes(disk, path),
@@ -149,7 +149,7 @@ pub(super) fn folders<D: Disk>(disk: &D, directory: &Path) -> io::Result<Vec<Fol
         .collect())
 }
 
-/// Whose a partition's folder is, by its name.
+/// Parses the name of a partition directory.
 fn folder_of(path: &Path) -> Option<Folder> {
     Folder::parse(path.file_name()?.to_str()?)
 }
@@ -159,7 +159,7 @@ fn verify_directory<D: Disk>(
     directory: &Path,
     options: VerifyOptions,
     watcher: &mut dyn Watcher,
-    looked: &mut Looked,
+    looked: &mut VerifyTotals,
 ) -> io::Result<()> {
     let finding = |name: &str, fault: Fault| Finding {
         path: directory.join(name),
@@ -195,7 +195,7 @@ fn verify_directory<D: Disk>(
 }
 
 impl Checkpoints {
-    /// Those that can be read; of the others `found` is told.
+    /// Reads the checkpoints, and reports unreadable ones to `found`.
     fn read<D: Disk>(disk: &D, directory: &Path, found: &mut dyn FnMut(Finding)) -> Checkpoints {
         let mut read = |name: &str| {
             read_checkpoint(disk, directory, name).unwrap_or_else(|error| {

@@ -11,7 +11,7 @@ use std::path::Path;
 use model::Offset;
 use tracing::{error, warn};
 
-use super::{DirectoryError, read_if_sound};
+use super::{DirectoryError, read_checkpoint_or_empty};
 use crate::checkpoint::{
     CLEANER_CHECKPOINT, CheckpointError, LOG_START_CHECKPOINT, Offsets, read_checkpoint, read_copy,
 };
@@ -48,7 +48,7 @@ fn epochs_start<D: Disk>(disk: &D, partition_path: &Path) -> Option<Offset> {
 
 /// Reads the cleaner offsets. An entry that differs from the copy is dropped, and that log is cleaned from its start.
 pub(super) fn cleaned_to<D: Disk>(disk: &D, path: &Path) -> Result<Offsets, DirectoryError> {
-    let mut offsets = read_if_sound(disk, path, CLEANER_CHECKPOINT)?;
+    let mut offsets = read_checkpoint_or_empty(disk, path, CLEANER_CHECKPOINT)?;
     if let Some(copy) = read_copy(disk, path, CLEANER_CHECKPOINT)? {
         offsets.retain(|partition, offset| copy.get(partition) == Some(offset));
     }

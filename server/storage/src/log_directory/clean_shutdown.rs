@@ -1,5 +1,5 @@
-//! The file that says that a stop was clean: `{"version":0,"brokerEpoch":17}`, by which the controller knows that the
-//! broker lost nothing (KIP-966).
+//! The clean shutdown marker file: `{"version":0,"brokerEpoch":17}`. The controller uses the epoch to confirm that the
+//! broker lost no data (KIP-966).
 
 use std::io;
 use std::path::Path;
@@ -18,7 +18,7 @@ struct Content {
     broker_epoch: i64,
 }
 
-/// Takes the file away. `None` if it was not there; -1 if it does not say the epoch.
+/// Removes the file and returns its broker epoch. Returns `None` if the file is missing, or -1 if it has no epoch.
 pub(super) fn take<D: Disk>(disk: &D, directory: &Path) -> io::Result<Option<i64>> {
     let path = directory.join(CLEAN_SHUTDOWN_FILE);
     let Some(bytes) = read_file_if_there(disk, &path, SMALL_FILE_BYTES_MAX)? else {

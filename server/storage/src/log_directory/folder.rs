@@ -1,11 +1,11 @@
-//! The names of partition folders: `TOPIC-N`, and with a suffix when they are out of use.
+//! Partition directory names: `TOPIC-N`, with a suffix if the directory is not in use.
 
 use model::{PartitionIndex, TopicName, TopicPartition, Uuid};
 
-/// Kafka cuts the topic's name so that a folder's name has at most this many characters.
+/// The maximum length of a directory name. Kafka truncates the topic name to fit.
 const NAME_LENGTH_MAX: usize = 255;
 
-/// What a folder is.
+/// The kind of a partition directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FolderKind {
     /// A partition's log in use.
@@ -14,7 +14,7 @@ pub enum FolderKind {
     Deleted,
     /// Not known to the metadata; kept.
     Stray,
-    /// A replica on its way from another directory of the node.
+    /// A replica being moved from another log directory of the node.
     Future,
 }
 
@@ -29,17 +29,17 @@ impl FolderKind {
     }
 }
 
-/// A folder of a log directory.
+/// A partition directory inside a log directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Folder {
     pub name: String,
-    /// For folders out of use the topic's name may be cut short.
+    /// The topic name may be truncated if the directory is not in use.
     pub partition: TopicPartition,
     pub kind: FolderKind,
 }
 
 impl Folder {
-    /// `None` for names of other things.
+    /// Returns `None` if `name` is not a partition directory name.
     #[must_use]
     pub fn parse(name: &str) -> Option<Folder> {
         let set_aside = [FolderKind::Deleted, FolderKind::Stray, FolderKind::Future]

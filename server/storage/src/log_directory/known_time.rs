@@ -1,5 +1,6 @@
-//! The file that says what time it was when the node last knew it: `{"version":0,"millis":1796000000000,"doubtedForMillis":0}`.
-//! A start holds the machine's clock against it. It can be lost: the clock is believed then.
+//! The file with the node's last known time: `{"version":0,"millis":1796000000000,"doubtedForMillis":0}`.
+//!
+//! The node compares the system clock with it at startup. If the file is lost, the clock is trusted.
 
 use std::io;
 use std::path::Path;
@@ -15,7 +16,7 @@ pub const KNOWN_TIME_FILE: &str = ".millstream_time";
 
 const VERSION: i32 = 0;
 
-/// What time it was, and for how long the wall clock had been doubted by then.
+/// The last known time, and how long the wall clock had been distrusted by then.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KnownTime {
     pub time: Timestamp,
@@ -30,7 +31,7 @@ struct Content {
     doubted_for_millis: u64,
 }
 
-/// `None` if the file is not there or says nothing sound.
+/// Returns `None` if the file is missing or invalid.
 pub(super) fn read<D: Disk>(disk: &D, directory: &Path) -> io::Result<Option<KnownTime>> {
     let bytes = read_file_if_there(disk, &directory.join(KNOWN_TIME_FILE), SMALL_FILE_BYTES_MAX)?;
     let content: Option<Content> = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());

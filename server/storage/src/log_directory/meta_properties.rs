@@ -11,26 +11,27 @@ use crate::disk::{Disk, read_small_file, replace_file};
 
 pub const META_PROPERTIES: &str = "meta.properties";
 
-/// Whose a log directory is.
+/// The identity of a log directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MetaProperties {
-    /// 1; 0 in directories of old, in which the node's id stands under another name.
+    /// 1, or 0 in legacy directories, which store the node id as `broker.id`.
     pub version: i32,
     pub cluster_id: Option<String>,
     pub node_id: Option<BrokerId>,
     pub directory_id: Option<DirectoryId>,
 }
 
-/// Why the identity of a directory is of no use.
+/// An error reading or writing `meta.properties`.
 #[derive(Debug, thiserror::Error)]
 pub enum MetaPropertiesError {
-    #[error("{} has no meta.properties: it was not formatted; one that joins others takes theirs, without the line directory.id", .0.display())]
+    #[error("{} has no meta.properties: it was not formatted; to add it to existing log directories, copy their \
+         meta.properties without the directory.id line", .0.display())]
     Missing(PathBuf),
-    #[error("{} is formatted already", .0.display())]
+    #[error("{} is already formatted", .0.display())]
     AlreadyFormatted(PathBuf),
     #[error("meta.properties of {} has no valid {key}", .path.display())]
     Invalid { path: PathBuf, key: &'static str },
-    #[error("using meta.properties of {}", .path.display())]
+    #[error("cannot access meta.properties in {}", .path.display())]
     Io {
         path: PathBuf,
         #[source]
@@ -79,7 +80,7 @@ impl MetaProperties {
         let id_key = if version == 0 { "broker.id" } else { "node.id" };
         let node_id = match values.get(id_key) {
             Some(text) => Some(text.parse().ok().and_then(BrokerId::from_wire).ok_or(id_key)?),
-            // A file that is cut short would pass for one of the first version.
+            // Require the id, or a truncated file would be accepted as version 0.
             None => return Err(id_key),
         };
         let directory_id: Option<DirectoryId> = match values.get("directory.id") {
@@ -101,10 +102,10 @@ impl MetaProperties {
         })
     }
 
-    /// Puts the file into `directory`; durable when this returns.
+    /// Durably writes the file to `directory`.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn write<D: Disk>(&self, disk: &D, directory: &Path) -> Result<(), MetaPropertiesError> {
         replace_file(disk, &directory.join(META_PROPERTIES), self.to_text().as_bytes()).map_err(|error| {
             MetaPropertiesError::Io {

@@ -1,4 +1,4 @@
-//! A directory's life on the simulated disk.
+//! Tests for the life cycle of a log directory on the simulated disk.
 
 use model::{BrokerId, PartitionIndex, TopicName};
 

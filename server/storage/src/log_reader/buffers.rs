@@ -1,33 +1,33 @@
-//! Memory that reads are made into, kept for the next read instead of being given back, zeroed and faulted in again.
+//! A pool of read buffers, which avoids freeing, zeroing and faulting in memory for every read.
 //!
-//! A consumer that catches up asks for a MiB at a time, which is also what clients ask for by default. A buffer goes out as
-//! [`Bytes`] and comes back when the last slice of it is dropped, on whichever thread that is. Its old bytes are never
-//! seen: a read that does not fill what it asked for is an error.
+//! A consumer that is catching up fetches 1 MiB at a time, the client default. A buffer is handed out as [`Bytes`] and
+//! returns to the pool when its last slice is dropped, on any thread. Old contents are never exposed, because a short
+//! read is an error.
 
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 
-/// What one kept buffer holds: `max.partition.fetch.bytes` and its like by default.
+/// The size of a pooled buffer: the default of `max.partition.fetch.bytes` and similar settings.
 const KEPT_BUFFER_BYTES: usize = 1 << 20;
-/// Smaller reads take memory of their size: they would hold a whole buffer for as long as their answer is unsent.
+/// Smaller reads allocate their exact size, so they do not hold a whole buffer until the response is sent.
 const KEPT_READ_BYTES_MIN: usize = KEPT_BUFFER_BYTES / 4;
-/// How many buffers are kept while nobody uses them.
+/// The maximum number of idle buffers in the pool.
 const KEPT_BUFFERS_MAX: usize = 8;
 
 static KEPT: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
-/// A buffer of [`KEPT_BUFFER_BYTES`] that is on loan.
-struct Kept(Vec<u8>);
+/// A buffer of [`KEPT_BUFFER_BYTES`] borrowed from the pool.
+struct PooledBuffer(Vec<u8>);
 
-impl AsRef<[u8]> for Kept {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl Drop for Kept {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
         let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.len() < KEPT_BUFFERS_MAX {
@@ -47,7 +47,7 @@ pub(super) fn filled(size: usize, fill: impl FnOnce(&mut [u8]) -> io::Result<()>
         return Ok(buffer.into());
     }
     let kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner).pop();
-    let mut buffer = Kept(kept.unwrap_or_else(|| vec![0; KEPT_BUFFER_BYTES]));
+    let mut buffer = PooledBuffer(kept.unwrap_or_else(|| vec![0; KEPT_BUFFER_BYTES]));
     fill(&mut buffer.0[..size])?;
     Ok(Bytes::from_owner(buffer).slice(..size))
 }

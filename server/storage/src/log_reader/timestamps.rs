@@ -1,4 +1,4 @@
-//! Looks offsets up by time (ListOffsets): batches by their header, the record within the one that matters.
+//! Looks up offsets by timestamp (ListOffsets). Finds the batch by its header, then the record within that batch.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use model::record_batch::{Batch, DecompressionLimit, RecordReader};
 use model::{LeaderEpoch, Offset, Timestamp};
 
-use super::{LogReader, ReadError, Trouble, fill, sound};
+use super::{LogReader, LookupFailure, ReadError, fill, sound};
 use crate::disk::Disk;
 use crate::segment::{Found, Segment, Wait};
 
@@ -15,7 +15,7 @@ use crate::segment::{Found, Segment, Wait};
 pub struct TimestampOffset {
     pub offset: Offset,
     pub timestamp: Timestamp,
-    /// The epoch that wrote it; `None` where no leader stamped the batch.
+    /// The leader epoch of the batch, or `None` if it is not set.
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
@@ -39,14 +39,14 @@ impl<D: Disk> LogReader<D> {
         timestamp: Timestamp,
         limit: DecompressionLimit,
         wait: Wait,
-    ) -> Result<Option<TimestampOffset>, Trouble<D::File>> {
+    ) -> Result<Option<TimestampOffset>, LookupFailure<D::File>> {
         let log_start = self.log_start_offset();
         let mut from = log_start;
         for segment in self.shared.segments.load_full().iter() {
             if self.ends_below(segment, from, wait)? || self.is_older(segment, timestamp, wait)? {
                 continue;
             }
-            // A batch may have its late records below the log's start: then the next one is asked.
+            // The matching records of a batch may be below the log start offset. If so, try the next batch.
             while let Some(found) = sound(segment, segment.find_timestamp(timestamp.millis(), from, wait))? {
                 let hit = self.record_in(segment, found, limit, wait, |record_offset, record_timestamp| {
                     record_timestamp >= timestamp && record_offset >= log_start
@@ -60,11 +60,11 @@ impl<D: Disk> LogReader<D> {
         Ok(None)
     }
 
-    /// The record with the greatest timestamp, the earliest of them if there are several (KIP-734). It may lie below the
-    /// log's start for as long as its segment is there, as at Kafka.
+    /// Finds the first record with the largest timestamp (KIP-734). As in Kafka, the record may be below the log start
+    /// offset while its segment exists.
     ///
     /// # Errors
-    /// As [`LogReader::read`].
+    /// See [`LogReader::read`].
     pub fn offset_of_max_timestamp(
         &self,
         limit: DecompressionLimit,
@@ -77,7 +77,7 @@ impl<D: Disk> LogReader<D> {
         &self,
         limit: DecompressionLimit,
         wait: Wait,
-    ) -> Result<Option<TimestampOffset>, Trouble<D::File>> {
+    ) -> Result<Option<TimestampOffset>, LookupFailure<D::File>> {
         let segments = self.shared.segments.load_full();
         let mut best: Option<(Timestamp, &Arc<Segment<D::File>>)> = None;
         for segment in segments.iter() {
@@ -93,25 +93,25 @@ impl<D: Disk> LogReader<D> {
         };
         let base = segment.base_offset;
         let Some(found) = sound(segment, segment.find_timestamp(timestamp.millis(), base, wait))? else {
-            // The batch that had it is damaged.
-            return self.greatest_left(limit, wait);
+            // The batch with the largest timestamp is corrupt.
+            return self.scan_for_max_timestamp(limit, wait);
         };
         let hit = self.record_in(segment, found, limit, wait, |_, record_timestamp| {
             record_timestamp >= timestamp
         })?;
         match hit {
-            // The cleaner has emptied the batch that has it: batch by batch, then.
-            None if found.header.record_count == 0 => self.greatest_left(limit, wait),
+            // The cleaner has emptied that batch, so scan all batches.
+            None if found.header.record_count == 0 => self.scan_for_max_timestamp(limit, wait),
             hit => Ok(hit),
         }
     }
 
-    /// As [`LogReader::offset_of_max_timestamp`], by the headers of all batches that have records.
-    fn greatest_left(
+    /// Like [`LogReader::offset_of_max_timestamp`], but scans the headers of all non-empty batches.
+    fn scan_for_max_timestamp(
         &self,
         limit: DecompressionLimit,
         wait: Wait,
-    ) -> Result<Option<TimestampOffset>, Trouble<D::File>> {
+    ) -> Result<Option<TimestampOffset>, LookupFailure<D::File>> {
         let segments = self.shared.segments.load_full();
         let mut best: Option<(Found, &Arc<Segment<D::File>>)> = None;
         for segment in segments.iter() {
@@ -134,7 +134,12 @@ impl<D: Disk> LogReader<D> {
         })
     }
 
-    fn ends_below(&self, segment: &Arc<Segment<D::File>>, from: Offset, wait: Wait) -> Result<bool, Trouble<D::File>> {
+    fn ends_below(
+        &self,
+        segment: &Arc<Segment<D::File>>,
+        from: Offset,
+        wait: Wait,
+    ) -> Result<bool, LookupFailure<D::File>> {
         Ok(segment.base_offset < from && sound(segment, segment.find(from, wait))?.is_none())
     }
 
@@ -143,7 +148,7 @@ impl<D: Disk> LogReader<D> {
         segment: &Arc<Segment<D::File>>,
         timestamp: Timestamp,
         wait: Wait,
-    ) -> Result<bool, Trouble<D::File>> {
+    ) -> Result<bool, LookupFailure<D::File>> {
         Ok(largest(segment, wait)?.is_none_or(|largest| largest < timestamp))
     }
 
@@ -154,9 +159,9 @@ impl<D: Disk> LogReader<D> {
         limit: DecompressionLimit,
         wait: Wait,
         is_wanted: impl Fn(Offset, Timestamp) -> bool,
-    ) -> Result<Option<TimestampOffset>, Trouble<D::File>> {
-        let suspect = || Trouble::Suspect(segment.clone());
-        // Sound on the disk, but nothing that can be opened.
+    ) -> Result<Option<TimestampOffset>, LookupFailure<D::File>> {
+        let suspect = || LookupFailure::Suspect(segment.clone());
+        // For a batch that has a valid checksum but cannot be decoded.
         let corrupt = || ReadError::Corrupt(found.header.first_offset());
         let mut buffer = BytesMut::zeroed(found.header.size_bytes());
         fill(&segment.log, &mut buffer, found.position, wait).map_err(ReadError::from)?;
@@ -180,6 +185,6 @@ impl<D: Disk> LogReader<D> {
     }
 }
 
-fn largest<F: crate::disk::File>(segment: &Arc<Segment<F>>, wait: Wait) -> Result<Option<Timestamp>, Trouble<F>> {
+fn largest<F: crate::disk::File>(segment: &Arc<Segment<F>>, wait: Wait) -> Result<Option<Timestamp>, LookupFailure<F>> {
     sound(segment, segment.largest_timestamp(wait))
 }

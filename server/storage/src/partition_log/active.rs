@@ -1,4 +1,4 @@
-//! The segment that is written to: its index entries as they fall due, and when it is full.
+//! The active segment: adds index entries and decides when to roll.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -13,20 +13,20 @@ use crate::options::LogOptions;
 use crate::segment::{Indexes, Segment};
 use crate::{offset_index, time_index};
 
-/// So many entries may wait in memory for the next sync, which writes them.
+/// The maximum number of index entries buffered in memory until the next sync.
 const ENTRIES_UNWRITTEN_MAX: usize = 64;
-/// Of a segment that grows, room is taken ahead for this part of what it has: a write and its sync cost a fifth less where the
-/// file's blocks are there, and those of one log lie together.
+/// A growing segment preallocates its size divided by this value. Preallocation makes a write and its sync 20% cheaper,
+/// and keeps a log's blocks together.
 const ROOM_AHEAD_PART: u64 = 8;
-/// Not worth a call for less.
+/// A smaller preallocation is not worth a system call.
 const ROOM_AHEAD_BYTES_MIN: u64 = 1 << 20;
 const ROOM_AHEAD_BYTES_MAX: u64 = 8 << 20;
 
 pub(crate) struct Active<F> {
     pub(crate) segment: Arc<Segment<F>>,
-    /// Opened when the first entry is written: most partitions never come to that.
+    /// Opened when the first entry is written, which most partitions never need.
     index_files: Option<(F, F)>,
-    /// The files hold all entries and the one for the end; or there is nothing to hold.
+    /// The index files contain all entries including the final one, or there are no entries.
     is_finished: bool,
     offsets_written: usize,
     times_written: usize,
@@ -35,15 +35,15 @@ pub(crate) struct Active<F> {
     largest_timestamp_offset: Offset,
     first_timestamp: Option<i64>,
     created: Timestamp,
-    /// Up to where room was taken.
+    /// The end of the preallocated space.
     room_end: u64,
-    /// There may be room behind the last batch that no other file can have.
+    /// Whether space may be preallocated after the last batch.
     has_room: bool,
 }
 
 impl<F: File> Active<F> {
-    /// Makes an empty segment; leftovers of the same names are emptied. Its index files are made with its first batch: many
-    /// logs never come to that.
+    /// Creates an empty segment, truncating leftover files of the same names. The index files are created with the
+    /// first batch, because many logs stay empty.
     pub(crate) fn create<D: Disk<File = F>>(
         disk: &D,
         directory: &Path,
@@ -60,7 +60,7 @@ impl<F: File> Active<F> {
         Ok(active)
     }
 
-    /// Makes the index files that [`Active::create`] has left out.
+    /// Creates the index files that [`Active::create`] deferred.
     pub(crate) fn make_index_files<D: Disk<File = F>>(&self, disk: &D, directory: &Path) -> io::Result<()> {
         for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
             disk.open(&kind.path(directory, self.base_offset()), OpenMode::Replace)?;
@@ -68,8 +68,8 @@ impl<F: File> Active<F> {
         Ok(())
     }
 
-    /// Takes a segment over whose indexes are in memory and, as far as they go, in the files; batches behind the last
-    /// entry are to be noted by [`Active::note`].
+    /// Makes an existing segment active. Its index entries must be in memory and in the files. Pass the batches after
+    /// the last entry to [`Active::note`].
     pub(crate) fn resume(segment: Arc<Segment<F>>, now: Timestamp) -> Self {
         let base_offset = segment.base_offset;
         let (offsets_written, times_written, last_time) = segment.with_indexes(|indexes| match indexes {
@@ -88,13 +88,13 @@ impl<F: File> Active<F> {
             first_timestamp: None,
             created: now,
             room_end: 0,
-            // From before a crash.
+            // Preallocated space may remain from before a crash.
             has_room: room_ahead(segment.size()).is_some(),
             segment,
         }
     }
 
-    /// Lets the entries go to these files, whatever they are called.
+    /// Writes the index entries to these files instead of the default paths.
     pub(crate) fn with_index_files(mut self, offsets: F, times: F) -> Self {
         self.index_files = Some((offsets, times));
         self
@@ -116,29 +116,29 @@ impl<F: File> Active<F> {
         self.first_timestamp.get_or_insert(timestamp);
     }
 
-    /// Marks the entries in memory as not in the files, so that they are written anew.
+    /// Marks all in-memory entries as unwritten so that they are written again.
     pub(crate) fn rewrite_indexes(&mut self) {
         self.offsets_written = 0;
         self.times_written = 0;
     }
 
-    /// Takes room ahead where a segment that ends at `end` after the next write has used up what was taken.
-    pub(crate) fn take_room(&mut self, end: u64) {
+    /// Preallocates more space if the next write, which ends at `end`, exceeds the current allocation.
+    pub(crate) fn preallocate(&mut self, end: u64) {
         if end > self.room_end
             && let Some(ahead) = room_ahead(end)
         {
             let position = self.segment.size();
-            self.segment.log.take_room(position, end - position + ahead);
+            self.segment.log.preallocate(position, end - position + ahead);
             self.room_end = end + ahead;
             self.has_room = true;
         }
     }
 
-    /// Lets others have the room that was taken and not used.
+    /// Releases unused preallocated space.
     ///
     /// # Errors
-    /// As the disk says.
-    pub(crate) fn give_back_room(&mut self) -> io::Result<()> {
+    /// Returns any I/O error.
+    pub(crate) fn release_preallocation(&mut self) -> io::Result<()> {
         if self.has_room {
             self.segment.log.truncate(self.segment.size())?;
             (self.room_end, self.has_room) = (0, false);
@@ -146,7 +146,7 @@ impl<F: File> Active<F> {
         Ok(())
     }
 
-    /// Notes a batch that stands at `position`.
+    /// Indexes the batch at `position`.
     #[inline]
     pub(crate) fn note(&mut self, header: &BatchHeader, position: u64, options: &LogOptions) {
         self.is_finished = false;
@@ -197,7 +197,7 @@ impl<F: File> Active<F> {
         });
     }
 
-    /// Whether so many entries are in memory only that they are to be written before the next sync.
+    /// Whether enough entries are buffered to write them before the next sync.
     pub(crate) fn indexes_are_due(&self) -> bool {
         let offsets = self.segment.with_indexes(|indexes| match indexes {
             Indexes::Memory { offsets, .. } => offsets.len(),
@@ -256,7 +256,7 @@ impl<F: File> Active<F> {
         Ok((offsets, times))
     }
 
-    /// Completes the index files: the last time entry, nothing behind the last entries. Returns them to be synced.
+    /// Writes the final time index entry and trims both index files. Returns the files to sync.
     pub(crate) fn finish_indexes<D: Disk<File = F>>(&mut self, disk: &D, directory: &Path) -> io::Result<[F; 2]> {
         self.note_largest_timestamp();
         self.write_indexes(disk, directory)?;
@@ -267,7 +267,7 @@ impl<F: File> Active<F> {
         Ok([offset_file, time_file])
     }
 
-    /// Nothing of an empty segment is to be in index files; leftovers go when they are made.
+    /// An empty segment needs no index entries. Leftover files are truncated when the indexes are created.
     pub(crate) fn finish_empty(&mut self) {
         self.is_finished = self.is_empty();
     }
@@ -277,7 +277,8 @@ impl<F: File> Active<F> {
         self.is_finished
     }
 
-    /// Whether files with these entries are what [`Active::finish_indexes`] would leave. If so nothing has to be written.
+    /// Marks the indexes as finished if the files already contain what [`Active::finish_indexes`] would write. Returns
+    /// whether they do.
     pub(crate) fn finish_if_same(&mut self, in_files: &(Vec<offset_index::Entry>, Vec<time_index::Entry>)) -> bool {
         self.note_largest_timestamp();
         self.is_finished = self.segment.with_indexes(|indexes| match indexes {
@@ -290,12 +291,12 @@ impl<F: File> Active<F> {
         self.is_finished
     }
 
-    /// Lets go of the index files; they are opened again when they are needed.
+    /// Closes the index files. They are reopened on demand.
     pub(crate) fn release_index_files(&mut self) {
         self.index_files = None;
     }
 
-    /// Whether a batch set of this size, ending at `last_offset` with this greatest timestamp, begins a new segment.
+    /// Whether batches with this total size, last offset and largest timestamp require a new segment.
     pub(crate) fn is_full_for(
         &self,
         size_bytes: usize,
@@ -323,12 +324,12 @@ impl<F: File> Active<F> {
         size > u64::from(options.segment_size_bytes)
             || self.waited_ms(max_timestamp, now) > options.segment_ms.saturating_sub(options.segment_jitter_ms)
             || offsets >= index_bytes_max / offset_index::ENTRY_BYTES
-            // One slot stays free for the entry that is written when the segment is left.
+            // Keep one slot free for the entry that is written when the segment rolls.
             || times + 1 >= index_bytes_max / time_index::ENTRY_BYTES
             || !relative_fits
     }
 
-    /// How old the segment is: by the times of the records where they have some, else by the clock.
+    /// The age of the segment, from record timestamps if available and otherwise from the clock.
     fn waited_ms(&self, max_timestamp: i64, now: Timestamp) -> i64 {
         match self.first_timestamp {
             Some(first) if first >= 0 && max_timestamp >= 0 => max_timestamp.saturating_sub(first),
@@ -337,7 +338,7 @@ impl<F: File> Active<F> {
     }
 }
 
-/// How much room is taken behind so many bytes of a segment.
+/// Returns the number of bytes to preallocate for a segment of this size.
 fn room_ahead(size_bytes: u64) -> Option<u64> {
     let ahead = (size_bytes / ROOM_AHEAD_PART).min(ROOM_AHEAD_BYTES_MAX);
     (ahead >= ROOM_AHEAD_BYTES_MIN).then_some(ahead)

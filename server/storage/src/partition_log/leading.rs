@@ -1,8 +1,9 @@
-//! What a leader appends: batches that came together are written by one call.
+//! Leader appends. Batches that arrive together are written in one call.
 //!
-//! By fifteen, batches of 16 KiB cost a third of what a call for each costs: the file system takes memory in larger pieces
-//! for more bytes. So batches that are sound are gathered until there are enough, or until one would begin a segment or cannot
-//! be judged before those of its producer are in the log. Then they are written, and noted as if each had come alone.
+//! Writing fifteen 16 KiB batches in one call costs a third as much as separate calls, because the file system
+//! allocates memory in larger pieces. Valid batches are collected until there are enough, one needs a new segment, or
+//! one cannot be checked until its producer's earlier batches are in the log. They are then written together and
+//! tracked as if appended one by one.
 
 use std::borrow::Cow;
 use std::io::IoSlice;
@@ -14,36 +15,35 @@ use super::validation::{IncomingBatch, Prepared};
 use super::{AppendError, Appended, Note, Origin, PartitionLog, marker};
 use crate::disk::Disk;
 
-/// With so many bytes gathered more would make the write hardly cheaper, and what is to be written would leave the core's
-/// cache.
+/// The target size of a write. Larger writes are barely cheaper and no longer fit in the CPU core's cache.
 const ENOUGH_BYTES: usize = 96 << 10;
 
 /// Batches that have their offsets and are not written yet.
 #[derive(Default)]
-struct Gathered<'a> {
+struct PendingBatches<'a> {
     batches: Vec<([u8; HEADER_BYTES], Cow<'a, [u8]>)>,
     notes: Vec<Note>,
-    /// Where the outcomes of these batches stand.
+    /// The indexes of these batches in the list of results.
     places: Vec<usize>,
     size_bytes: usize,
 }
 
-/// How a batch stands to those of its producer that are not written yet.
-enum Sequel {
-    /// There are none: the log knows whether it may be appended.
-    OfTheLog,
-    /// It is the next.
-    OfGathered,
-    /// A repeated one, say, or one of another epoch.
+/// The relation of a batch to its producer's pending batches.
+enum PendingSequence {
+    /// The producer has no pending batches, so the log's producer state decides.
+    NonePending,
+    /// The batch is the next in sequence.
+    FollowsPending,
+    /// Any other case, such as a duplicate or a different epoch.
     Unclear,
 }
 
-impl Gathered<'_> {
-    fn sequel(&self, header: &BatchHeader) -> Sequel {
+impl PendingBatches<'_> {
+    fn sequel(&self, header: &BatchHeader) -> PendingSequence {
         let is_same = |earlier: &BatchHeader| earlier.producer_id() == header.producer_id();
         let earlier = self.notes.iter().rev().find(|(earlier, _)| is_same(earlier));
         let (Some((earlier, _)), Some(_)) = (earlier, header.producer_id()) else {
-            return Sequel::OfTheLog;
+            return PendingSequence::NonePending;
         };
         let next = earlier.last_sequence().map(|last| last.plus(1));
         let is_control = earlier.attributes.is_control() || header.attributes.is_control();
@@ -52,16 +52,16 @@ impl Gathered<'_> {
             && earlier.producer_epoch() == header.producer_epoch()
             && !is_control
         {
-            Sequel::OfGathered
+            PendingSequence::FollowsPending
         } else {
-            Sequel::Unclear
+            PendingSequence::Unclear
         }
     }
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Appends batches in their order, as their leader, and gives an outcome for each. One that is refused takes no other with
-    /// it; a write that fails takes all that were in it.
+    /// Appends batches in order as the leader, and returns one result per batch. A rejected batch does not affect the
+    /// others. A failed write fails all batches in that write.
     pub fn append_all<'a>(
         &mut self,
         batches: impl IntoIterator<Item = impl Into<IncomingBatch<'a>>>,
@@ -70,7 +70,7 @@ impl<D: Disk> PartitionLog<D> {
         now: Timestamp,
     ) -> Vec<Result<Appended, AppendError>> {
         let mut outcomes = Vec::new();
-        let mut gathered = Gathered::default();
+        let mut gathered = PendingBatches::default();
         for batch in batches {
             let batch = batch.into();
             let outcome = loop {
@@ -92,11 +92,12 @@ impl<D: Disk> PartitionLog<D> {
         outcomes
     }
 
-    /// What becomes of a batch once it is written, or was written before; `None` where the others are to be written first.
+    /// Queues a batch and returns its result, or the original result for a duplicate. Returns `None` if the pending
+    /// batches must be written first.
     fn gather<'a>(
         &self,
         batch: IncomingBatch<'a>,
-        gathered: &mut Gathered<'a>,
+        gathered: &mut PendingBatches<'a>,
         epoch: LeaderEpoch,
         origin: Origin,
         now: Timestamp,
@@ -109,9 +110,9 @@ impl<D: Disk> PartitionLog<D> {
         } = batch.validate(&self.options, origin, now)?;
         if origin != Origin::Quorum {
             match gathered.sequel(&header) {
-                Sequel::OfGathered => {}
-                Sequel::Unclear => return Ok(None),
-                Sequel::OfTheLog => {
+                PendingSequence::FollowsPending => {}
+                PendingSequence::Unclear => return Ok(None),
+                PendingSequence::NonePending => {
                     if let Some(duplicate) = self.producers.check(&header)? {
                         let stamped = self.options.timestamp_type == TimestampType::LogAppendTime;
                         return Ok(Some(Appended {
@@ -147,8 +148,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(Some(appended(&header)))
     }
 
-    /// Whether a batch goes to the segment of those gathered, which are of so many bytes with it. An empty segment takes its
-    /// first batch whatever its size is, and so takes it alone.
+    /// Whether a batch fits in the same segment as the pending batches. `size_bytes` is their combined size. An empty
+    /// segment accepts a first batch of any size, so that batch is written alone.
     fn shares_segment(&self, header: &BatchHeader, size_bytes: usize, now: Timestamp) -> bool {
         let (last_offset, max_timestamp) = (header.last_offset(), header.max_timestamp);
         !self.active.is_empty()
@@ -159,11 +160,11 @@ impl<D: Disk> PartitionLog<D> {
 
     fn write_gathered(
         &mut self,
-        gathered: &mut Gathered<'_>,
+        gathered: &mut PendingBatches<'_>,
         outcomes: &mut [Result<Appended, AppendError>],
         now: Timestamp,
     ) {
-        let Gathered {
+        let PendingBatches {
             batches, notes, places, ..
         } = std::mem::take(gathered);
         if notes.is_empty() {

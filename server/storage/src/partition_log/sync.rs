@@ -1,7 +1,7 @@
-//! Group commit: one sync makes everything durable that was written before it began.
+//! Group commit: one sync makes all earlier writes durable.
 //!
-//! The log hands out at most one [`SyncHandle`] at a time, with all files that need it: a segment that was left since,
-//! with its indexes, comes before the active one. The shell runs it anywhere and reports the [`SyncDone`].
+//! The log issues at most one [`SyncHandle`] at a time. It contains all files to sync, with rolled segments and their
+//! indexes before the active segment. The caller runs it on any thread and reports the [`SyncDone`].
 
 use std::io;
 use std::path::PathBuf;
@@ -13,10 +13,10 @@ use super::PartitionLog;
 use crate::disk::{Disk, File, OpenMode};
 use crate::log_directory::PARTITION_METADATA;
 
-/// After so many synced bytes the synced offset is worth recording.
+/// The number of synced bytes after which the recovery point should be checkpointed.
 const RECOVERY_POINT_STEP_BYTES: u64 = 8 << 20;
 
-/// What has to reach the disk.
+/// The files to make durable in one sync.
 #[derive(Debug)]
 pub struct SyncHandle<D: Disk> {
     up_to: Offset,
@@ -24,12 +24,12 @@ pub struct SyncHandle<D: Disk> {
     directory: Option<Folder<D>>,
 }
 
-/// The log's folder, whose names have changed since the last sync.
+/// The log's directory, whose entries have changed since the last sync.
 #[derive(Debug)]
 struct Folder<D> {
     disk: D,
     path: PathBuf,
-    /// Whether its own name and what it says of its topic may not be on the disk yet.
+    /// Whether the directory itself and its `partition.metadata` may not be durable yet.
     is_new: bool,
 }
 
@@ -38,7 +38,7 @@ impl<D: Disk> Folder<D> {
         if self.is_new {
             match self.disk.open(&self.path.join(PARTITION_METADATA), OpenMode::Read) {
                 Ok(file) => file.sync()?,
-                // The controllers' log need not have one.
+                // The metadata log may not have this file.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }
@@ -67,14 +67,14 @@ impl SyncDone {
 }
 
 impl<D: Disk> SyncHandle<D> {
-    /// Everything below is durable when this has run well.
+    /// The offset below which all records are durable once this sync succeeds.
     #[must_use]
     pub fn up_to(&self) -> Offset {
         self.up_to
     }
 
-    /// Syncs; blocks for as long as the disk takes. It is not tried again: after a failed sync the kernel may have dropped
-    /// what it could not write.
+    /// Runs the sync, blocking until it completes. A failed sync is not retried, because the kernel may have dropped
+    /// the unwritten pages.
     pub fn run(self) -> SyncDone {
         let mut result = self.files.iter().try_for_each(File::sync);
         if let (Ok(()), Some(directory)) = (&result, &self.directory) {
@@ -89,12 +89,12 @@ impl<D: Disk> SyncHandle<D> {
 
 #[derive(Debug)]
 pub(crate) struct SyncState<F> {
-    /// Files of segments that were left and not synced since.
+    /// The unsynced files of rolled segments.
     files: Vec<F>,
     directory_changed: bool,
     is_new: bool,
     in_flight: bool,
-    /// A sync that is on its way counts up to here at most: a truncation may have put other records behind it.
+    /// The highest offset that the running sync can confirm. A truncation may have replaced the records after it.
     cap: Offset,
     unsynced_since: Option<Timestamp>,
     unrecorded_bytes: u64,
@@ -103,7 +103,8 @@ pub(crate) struct SyncState<F> {
 }
 
 impl<F> SyncState<F> {
-    /// Of a log of which all is synced up to `recorded`, but for these files. Where nothing is, the folder itself may be new.
+    /// Creates the state of a log that is synced up to `recorded`, except for `files`. If nothing is synced, the
+    /// directory itself may be new.
     pub(crate) fn new(recorded: Offset, files: Vec<F>, directory_changed: bool) -> Self {
         SyncState {
             files,
@@ -118,7 +119,7 @@ impl<F> SyncState<F> {
         }
     }
 
-    /// Whether anything but what was appended, or a folder that nothing was written to, awaits a sync.
+    /// Whether a sync is pending for anything other than appended records or a new, unused directory.
     pub(super) fn is_pending(&self) -> bool {
         self.in_flight || self.directory_changed || !self.files.is_empty()
     }
@@ -133,14 +134,14 @@ impl<F> SyncState<F> {
         self.note_files(others);
     }
 
-    /// Files beside the active segment's log that are to be synced with it, and were made just now.
+    /// Adds newly created files to the next sync of the active segment.
     pub(super) fn note_files(&mut self, files: Vec<F>) {
         self.files.extend(files);
         self.directory_changed = true;
         self.rolled = true;
     }
 
-    /// The file that vouches for a new leader epoch, which may be a new name in the folder.
+    /// Adds the checksummed epoch file to the next sync. Its directory entry may be new.
     pub(super) fn note_epochs(&mut self, file: F) {
         self.files.push(file);
         self.directory_changed = true;
@@ -157,13 +158,13 @@ impl<F> SyncState<F> {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// The names in the folder have changed.
+    /// Adds the directory to the next sync.
     pub(crate) fn note_names(&mut self) {
         self.sync.directory_changed = true;
     }
 
-    /// What has to be synced so that everything appended so far is durable; `None` if it is, or if a sync is running:
-    /// call again when that has been reported.
+    /// Starts a sync of all records appended so far. Returns `None` if they are already durable or a sync is running.
+    /// Call again after reporting the running sync.
     pub fn begin_sync(&mut self) -> Option<SyncHandle<D>> {
         if self.sync.in_flight || self.is_offline() || self.synced_offset() >= self.log_end_offset() {
             return None;
@@ -172,7 +173,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn take_sync(&mut self) -> SyncHandle<D> {
-        // Not synced here, but there for tools that look at the files of a running node.
+        // The indexes are written but not synced, for tools that read a running node's files.
         self.write_indexes();
         let mut files = std::mem::take(&mut self.sync.files);
         files.push(self.active.segment.log.clone());
@@ -192,10 +193,10 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Takes in how a sync went. Returns the synced offset.
+    /// Applies the result of a sync and returns the synced offset.
     ///
     /// # Errors
-    /// The sync's error; the log is offline then.
+    /// Returns the sync's error and takes the log offline.
     pub fn synced(&mut self, done: SyncDone) -> io::Result<Offset> {
         self.sync.in_flight = false;
         if let Err(error) = done.result {
@@ -207,10 +208,10 @@ impl<D: Disk> PartitionLog<D> {
         Ok(self.synced_offset())
     }
 
-    /// Syncs here and now, on this thread.
+    /// Syncs on the current thread.
     ///
     /// # Errors
-    /// As [`PartitionLog::synced`]; also if a sync is running elsewhere.
+    /// See [`PartitionLog::synced`]. Also fails if another sync is running.
     pub fn sync_now(&mut self) -> io::Result<()> {
         if self.is_offline() {
             return Err(io::Error::other("the log is offline"));
@@ -222,7 +223,7 @@ impl<D: Disk> PartitionLog<D> {
         self.synced(done).map(|_| ())
     }
 
-    /// Whether `flush.messages` or `flush.ms` ask for a sync although nobody waits for one.
+    /// Whether `flush.messages` or `flush.ms` requires a sync, even if no request is waiting for one.
     #[must_use]
     pub fn sync_is_due(&self, now: Timestamp) -> bool {
         let unsynced = self.log_end_offset().since(self.synced_offset());
@@ -230,7 +231,7 @@ impl<D: Disk> PartitionLog<D> {
             .sync
             .unsynced_since
             .map_or(0, |since| match now.millis().saturating_sub(since.millis()) {
-                // The clock was set back: how long it was is not known.
+                // The clock moved backwards, so the elapsed time is unknown.
                 waited if waited < 0 => i64::MAX,
                 waited => waited,
             });
@@ -243,14 +244,15 @@ impl<D: Disk> PartitionLog<D> {
         self.synced_offset()
     }
 
-    /// Whether the recovery point has moved far enough to be recorded: a segment was left, or some megabytes were synced.
+    /// Whether the recovery point should be checkpointed, because a segment has rolled or several megabytes were
+    /// synced.
     #[must_use]
     pub fn recovery_point_due(&self) -> bool {
         self.synced_offset() > self.sync.recorded
             && (self.sync.rolled || self.sync.unrecorded_bytes >= RECOVERY_POINT_STEP_BYTES)
     }
 
-    /// Notes that the checkpoint on the disk says `point`.
+    /// Records that `point` was written to the checkpoint.
     pub fn recovery_point_recorded(&mut self, point: Offset) {
         self.sync.recorded = point;
         self.sync.rolled = false;

@@ -1,4 +1,4 @@
-//! What a log does, on the real and on the simulated disk.
+//! Tests for the partition log on the real and the simulated disk.
 
 use std::path::Path;
 
@@ -210,7 +210,7 @@ fn reopen_suite<D: Disk>(disk: &D, path: &Path) {
     assert_eq!(values(&log, 0), before);
     assert_eq!(log.synced_offset(), end);
     drop(log);
-    // The same without knowing that it was closed well.
+    // The result is the same if the log is opened as unclean.
     let (mut log, recovery) = open(disk, path, small_segments(), Start { clean: false, ..clean });
     assert_eq!((recovery.bytes_cut, recovery.damage.len()), (0, 0));
     assert_eq!(values(&log, 0), before);
@@ -322,7 +322,7 @@ fn truncate_suite<D: Disk>(disk: &D, path: &Path) {
     assert_eq!(log.log_end_offset(), Offset::new(12));
     assert_eq!(values(&log, 0).len(), 12);
     assert_eq!(log.latest_epoch(), Some(LeaderEpoch::new(1)));
-    // The producer goes on where the log ends now.
+    // The producer continues at the new log end.
     let role = AppendAs::Leader {
         epoch: LeaderEpoch::new(9),
         origin: Origin::Client,
@@ -417,7 +417,7 @@ fn retention_suite<D: Disk>(disk: &D, path: &Path) {
     let held = log.segments();
     let total = log.size_bytes();
     let segment = held[0].size();
-    // By size: what remains is at least the limit, less than a segment more.
+    // By size: the remaining log exceeds the limit by less than one segment.
     log.set_options(LogOptions {
         retention_bytes: Some(total - segment - 1),
         retention_ms: None,
@@ -440,7 +440,7 @@ fn retention_suite<D: Disk>(disk: &D, path: &Path) {
         held[0].find(Offset::ZERO, Wait::Allowed).unwrap().is_some(),
         "whoever holds a segment still reads it"
     );
-    // By hand.
+    // By explicit deletion.
     let middle = held[3].base_offset.plus(1);
     assert!(log.delete_records_before(Offset::new(21), Offset::new(20)).is_err());
     assert_eq!(log.delete_records_before(middle, Offset::new(20)).unwrap(), middle);
@@ -451,7 +451,7 @@ fn retention_suite<D: Disk>(disk: &D, path: &Path) {
     });
     assert_eq!(log.enforce_retention(at(0), Offset::new(20)).unwrap().segments, 2);
     assert_eq!(log.log_start_offset(), middle);
-    // By time: the youngest record of a segment counts.
+    // By time: the newest record of a segment decides.
     log.set_options(LogOptions {
         retention_ms: Some(1500),
         ..small_segments()
@@ -527,7 +527,7 @@ fn a_failed_sync_takes_the_log_offline_for_good() {
     assert_eq!(values(&log, 0).len(), 1, "reads go on");
 }
 
-/// Lets the next write find no room.
+/// Makes the next write fail with a full disk.
 fn fill_up_once(disk: &SimDisk) {
     disk.inject(Fault {
         operation: Operation::Write,
@@ -661,17 +661,17 @@ fn a_log_on_a_full_disk_goes_on_with_the_reserve_and_a_dead_one_is_not_asked_aga
     let used = 32_000 - disk.room(Path::new("/log")).unwrap().available_bytes;
     let stuffing = disk.open(Path::new("/log/stuffing"), OpenMode::Create).unwrap();
     stuffing.allocate(32_000 - used - 10).unwrap();
-    // Rolls, too: indexes and snapshots have their room.
+    // A roll also needs space, for indexes and snapshots.
     for index in 0..6 {
         log.append(&batch(&[&format!("v{index}")]), CLIENT, NOW).unwrap();
     }
     log.sync_now().unwrap();
-    assert!(!disk.takes_growth() && log.segments().len() > 1);
+    assert!(!disk.accepts_new_data() && log.segments().len() > 1);
     let full = (0..100).find_map(|_| log.append(&batch(&["more"]), CLIENT, NOW).err());
     assert!(matches!(full, Some(AppendError::DiskFull)), "{full:?}");
     assert!(!log.is_offline());
     stuffing.truncate(0).unwrap();
-    assert!(disk.takes_growth());
+    assert!(disk.accepts_new_data());
     log.append(&batch(&["again"]), CLIENT, NOW).unwrap();
     log.sync_now().unwrap();
 
@@ -687,7 +687,7 @@ fn a_log_on_a_full_disk_goes_on_with_the_reserve_and_a_dead_one_is_not_asked_aga
     let calls = sim.calls();
     assert!(matches!(refused(&mut log, &batch(&["lost"])), AppendError::Offline));
     assert_eq!(sim.calls(), calls);
-    // What is acknowledged is there when the disk has been looked after.
+    // Acknowledged records are present after the disk recovers.
     sim.restart();
     sim.set_capacity(None);
     let again = GuardedDisk::new(sim, Path::new("/log"));
@@ -711,13 +711,13 @@ fn a_time_that_producers_may_not_name_does_not_keep_a_segment() {
     assert_eq!(log.segments().len(), 6);
     let end = log.log_end_offset();
     let now = at(RETENTION_MS + 1);
-    // Where any time is allowed it counts, and is told of.
+    // If any timestamp is allowed, a future timestamp is used and reported.
     let removed = log.enforce_retention(now, end).unwrap();
     assert_eq!((removed.segments, removed.future_segments), (0, 1));
     let mut options = log.options().clone();
     options.timestamp_after_max_ms = 3_600_000;
     log.set_options(options);
-    // Not before what is behind it has expired.
+    // The segment is kept until the next one has expired.
     let removed = log.enforce_retention(at(RETENTION_MS - 1), end).unwrap();
     assert_eq!((removed.segments, removed.future_segments), (0, 2));
     let removed = log.enforce_retention(now, end).unwrap();
@@ -770,7 +770,7 @@ fn a_segment_that_grows_takes_room_ahead_and_gives_it_back_when_it_is_left() {
     }
     assert!(ahead(0) > 100_000, "{}", ahead(0));
     drop(log);
-    // As after a crash: nobody remembers the room.
+    // As after a crash, the preallocation is no longer tracked.
     let (mut log, _) = open(&RealDisk, &path, LogOptions::default(), Start::default());
     log.roll(NOW).unwrap();
     assert!(ahead(0) < 100_000, "{}", ahead(0));

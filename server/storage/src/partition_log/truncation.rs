@@ -1,4 +1,4 @@
-//! Takes records back from the end of the log: only ever those that were not committed.
+//! Truncates uncommitted records from the end of the log.
 
 use std::io;
 use std::sync::Arc;
@@ -13,16 +13,14 @@ use crate::recovery;
 use crate::segment::{Segment, Wait};
 
 impl<D: Disk> PartitionLog<D> {
-    /// Cuts the log so that it ends at or below `target`: at the start of the batch that holds it. Blocks until the disk
-    /// has it.
+    /// Truncates the log to the start of the batch that contains `target`, and returns the new log end offset. Blocks
+    /// until the truncation is durable.
     ///
-    /// `record` is called before anything is cut if the recorded recovery point lies above the new end: it must make the
-    /// given lower point durable, or a restart would take the missing records for lost ones.
-    ///
-    /// Returns the new end.
+    /// If the checkpointed recovery point is above the new end, `record` is called first. It must durably store the
+    /// lower point, or a restart would report the truncated records as lost.
     ///
     /// # Errors
-    /// If `record` fails nothing has changed; if the disk fails the log is offline.
+    /// If `record` fails, nothing changes. If the disk fails, the log goes offline.
     pub fn truncate_to(
         &mut self,
         target: Offset,
@@ -46,7 +44,7 @@ impl<D: Disk> PartitionLog<D> {
         let segment = segments[kept].clone();
         let found = segment.find(target, Wait::Allowed)?;
         let (position, end) = match found {
-            // In a gap behind the segment's last batch nothing of it has to go.
+            // The target is in a gap after the segment's last batch, so the whole segment is kept.
             None => (segment.size(), target),
             Some(found) => (found.position, found.header.first_offset().min(target)),
         };
@@ -58,10 +56,10 @@ impl<D: Disk> PartitionLog<D> {
         cut.map(|()| end)
     }
 
-    /// Drops everything and begins again, empty, at `start`: when a leader's log begins above this one's end.
+    /// Deletes all records and restarts the log at `start`. Used when the leader's log starts above this log's end.
     ///
     /// # Errors
-    /// As [`PartitionLog::truncate_to`].
+    /// See [`PartitionLog::truncate_to`].
     pub fn restart_at(
         &mut self,
         start: Offset,
@@ -96,9 +94,9 @@ impl<D: Disk> PartitionLog<D> {
         end: Offset,
         now: Timestamp,
     ) -> io::Result<()> {
-        // Readers first: what is about to go is not to be found any more.
+        // Hide the records from readers before removing them.
         self.shared.log_end.store(end.get(), Ordering::Release);
-        // The start may have lain within the batch that goes.
+        // The log start offset may be inside the removed batch.
         self.shared.log_start.fetch_min(end.get(), Ordering::AcqRel);
         self.shared.truncations.fetch_add(1, Ordering::AcqRel);
         self.sync.note_truncation(end);
@@ -107,15 +105,15 @@ impl<D: Disk> PartitionLog<D> {
         for gone in segments[kept + 1..].iter().rev() {
             self.remove_segment_files(gone.base_offset)?;
         }
-        // The later segments have to be gone before this one is cut: after a crash in between, records behind a gap
-        // would be taken for a sign of damage.
+        // Removal of the later segments must be durable before this one is truncated. Otherwise a crash could leave
+        // records after a gap, which looks like corruption.
         self.disk.sync_directory(&self.directory)?;
         segment.publish_size(position);
         segment.log.truncate(position)?;
         segment.log.sync()?;
-        // Only now, so that the epochs of whatever is there are known at any time.
+        // Truncate the epochs last, so they always cover the records on disk.
         self.change_epochs(|epochs| epochs.truncate_from_end(end))?;
-        // The segment's file stays the same one, but its indexes come back to memory: the log is written here again.
+        // The segment becomes active again. It keeps its file, and its indexes are loaded into memory.
         let reopened = recovery::reopen_segment(&self.disk, &self.directory, segment, position, &self.options, now)?;
         self.active = reopened;
         self.active.segment.publish(position, end);
@@ -176,7 +174,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-/// Empties and truncates the index files of a segment to what is in memory.
+/// Rewrites the index files of a segment from the entries in memory.
 pub(crate) fn rewrite_index_files<D: Disk>(
     disk: &D,
     directory: &std::path::Path,

@@ -1,7 +1,7 @@
-//! What a leader checks and changes of a produced batch before it goes to the log.
+//! Validates a produced batch on the leader and prepares it for the log.
 //!
-//! The payload is not touched unless the topic wants another compression: base offset, leader epoch and (where it
-//! differs) the greatest timestamp change in the header alone.
+//! The payload changes only if the topic requires a different compression. The base offset, leader epoch and, if
+//! needed, maximum timestamp are updated in the header.
 
 use std::borrow::Cow;
 
@@ -18,10 +18,10 @@ use crate::disk;
 use crate::options::{CompressionPolicy, LogOptions};
 use crate::producer_state::ProducerError;
 
-/// Why a batch is not appended.
+/// An error appending a batch.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    #[error("the batch is damaged")]
+    #[error("the batch is corrupt")]
     Corrupt(#[source] BatchError),
     #[error("record batch of {size_bytes} bytes exceeds the limit of {size_bytes_max} bytes (max.message.bytes)")]
     TooLarge { size_bytes: usize, size_bytes_max: usize },
@@ -33,25 +33,25 @@ pub enum AppendError {
     InvalidTimestamp { records: Vec<i32> },
     #[error("a producer must not set the timestamp type to LogAppendTime")]
     InvalidTimestampType { records: Vec<i32> },
-    #[error("the producer's batch is refused")]
+    #[error("the producer's batch was rejected")]
     Producer(#[from] ProducerError),
-    #[error("offset {first} does not follow the log's end {log_end}")]
+    #[error("offset {first} is below the log end offset {log_end}")]
     OffsetsGoBack {
         first: model::Offset,
         log_end: model::Offset,
     },
-    #[error("the offsets are used up")]
+    #[error("the log has reached the maximum offset")]
     OffsetsExhausted,
     #[error("the log's disk has failed")]
     Offline,
     #[error("the disk is full")]
     DiskFull,
-    #[error("writing the log")]
+    #[error("cannot write to the log")]
     Io(#[source] std::io::Error),
 }
 
 impl AppendError {
-    /// What a client is told.
+    /// The error code returned to the client.
     #[must_use]
     pub fn error_code(&self) -> ErrorCode {
         match self {
@@ -79,7 +79,7 @@ impl AppendError {
         }
     }
 
-    /// What a write that failed means for another batch that was in it.
+    /// Copies the error for another batch of the same failed write.
     pub(super) fn for_another(&self) -> Self {
         match self {
             AppendError::DiskFull => AppendError::DiskFull,
@@ -125,7 +125,7 @@ impl<'a> IncomingBatch<'a> {
         now: Timestamp,
     ) -> Result<Prepared<'a>, AppendError> {
         match self {
-            IncomingBatch::Raw(records) => prepare(&sound_batch(records, options, origin)?, options, origin, now),
+            IncomingBatch::Raw(records) => prepare(&parse_valid_batch(records, options, origin)?, options, origin, now),
             IncomingBatch::Validated(batch) => Ok(Prepared {
                 header: batch.header,
                 payload: Cow::Borrowed(&batch.payload),
@@ -174,15 +174,15 @@ impl ValidatedBatch {
     }
 }
 
-/// A batch ready to be written but for its offset and epoch.
+/// A batch that needs only its offset and epoch before it is written.
 pub(super) struct Prepared<'a> {
     pub(super) header: BatchHeader,
     pub(super) payload: Cow<'a, [u8]>,
     inspected_bytes: usize,
 }
 
-/// The one batch in `records`, its header and checksum checked: what every later step relies on.
-fn sound_batch<'a>(records: &'a [u8], options: &LogOptions, origin: Origin) -> Result<Batch<'a>, AppendError> {
+/// Parses the single batch in `records` and validates its header and checksum. All later steps rely on this.
+fn parse_valid_batch<'a>(records: &'a [u8], options: &LogOptions, origin: Origin) -> Result<Batch<'a>, AppendError> {
     let (batch, rest) = Batch::split_first(records)?;
     let header = &batch.header;
     if !rest.is_empty() {
@@ -211,7 +211,7 @@ fn sound_batch<'a>(records: &'a [u8], options: &LogOptions, origin: Origin) -> R
     }
     if origin == Origin::Client {
         if header.attributes.is_control() {
-            return Err(AppendError::InvalidBatch("clients do not write control batches"));
+            return Err(AppendError::InvalidBatch("clients cannot write control batches"));
         }
         if header.producer_id().is_some() && (header.base_sequence().is_none() || header.producer_epoch().is_none()) {
             return Err(AppendError::InvalidBatch("a producer's batch has no sequence or epoch"));
@@ -223,7 +223,7 @@ fn sound_batch<'a>(records: &'a [u8], options: &LogOptions, origin: Origin) -> R
     Ok(batch)
 }
 
-/// Applies the topic's rules to a sound batch.
+/// Applies the topic's configuration to a valid batch.
 fn prepare<'a>(
     batch: &Batch<'a>,
     options: &LogOptions,
@@ -260,7 +260,7 @@ fn prepare<'a>(
         Some(_) => DecompressionLimit::bytes(options.decompression_limit.get().min(DecompressionLimit::DEFAULT.get())),
         None => options.decompression_limit,
     };
-    // Some clients send no greatest timestamp; then only the records know it.
+    // Some clients do not set the maximum timestamp, so it must be computed from the records.
     let unstamped = header.max_timestamp < header.base_timestamp;
     let is_opened = compression == Compression::None
         || options.validate_records
@@ -301,8 +301,8 @@ fn prepare<'a>(
     })
 }
 
-/// `message.timestamp.before.max.ms` and `.after.max.ms`: how far from the broker's clock a producer's times may lie.
-/// Records without a timestamp pass.
+/// Checks record timestamps against the broker's clock, using `message.timestamp.before.max.ms` and `.after.max.ms`.
+/// Records without a timestamp are accepted.
 fn check_timestamps(
     batch: &Batch<'_>,
     found: Option<&Walk>,

@@ -1,24 +1,25 @@
-//! The `.snapshot` file: all producers as of the offset in its name.
+//! The `.snapshot` file: the state of all producers at the offset in its name.
 //!
 //! ```text
 //! version i16 = 1 | crc u32 (CRC-32C of what follows) | count i32 | entries
 //! entry = producer id i64 | epoch i16 | last sequence i32 | last offset i64 | offset delta i32 | timestamp i64
 //!       | coordinator epoch i32 | first offset of the open transaction i64
 //! ```
-//! Only the last batch of each producer is kept, as Kafka does: after a restart an older one is out of order.
+//! As in Kafka, only the last batch of each producer is stored. After a restart, a retry of an older batch is rejected
+//! as out of order.
 
 use super::{BatchRange, Producer, ProducerStates};
 
 const VERSION: i16 = 1;
 const PREFIX_BYTES: usize = 6;
 const ENTRY_BYTES: usize = 46;
-/// No file above this is read: a million producers.
+/// The size of the largest snapshot that is read, enough for a million producers.
 pub(crate) const SNAPSHOT_BYTES_MAX: usize = 64 << 20;
 
-/// Why bytes are no snapshot.
+/// An error parsing a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SnapshotError {
-    #[error("producer snapshot is cut short or too long")]
+    #[error("producer snapshot is truncated or too long")]
     Size,
     #[error("producer snapshot version {0} is not 1")]
     Version(i16),

@@ -1,4 +1,4 @@
-//! Sequences, duplicates, fencing, and the file form.
+//! Tests for sequences, duplicates, fencing and the snapshot format.
 
 use model::record_batch::{Attributes, BatchHeader};
 
@@ -49,7 +49,7 @@ fn a_repeated_batch_gets_the_offset_of_the_first_time() {
         assert_eq!(found.first_offset.get(), i64::try_from(i).unwrap() * 100);
         assert_eq!(found.last_offset.since(found.first_offset), 9);
     }
-    // The sixth last is forgotten.
+    // Only the last five batches are tracked.
     assert!(matches!(
         states.check(&batches[0]),
         Err(ProducerError::OutOfOrder { .. })

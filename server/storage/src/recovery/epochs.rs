@@ -1,4 +1,4 @@
-//! The leader epochs of a log that is opened: which of its two files is right, what the batches say, and where the log begins.
+//! Recovers the leader epochs and the log start offset from the two epoch files and the batches.
 
 use std::io;
 use std::sync::Arc;
@@ -15,37 +15,38 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::scan::{Check, Window};
 use crate::segment::{Segment, Wait};
 
-/// What is known of them while the log is opened.
+/// The leader epoch state during recovery.
 #[derive(Default)]
 pub(super) struct Epochs {
-    /// Those of the log.
+    /// The recovered epochs of the log.
     pub(super) all: LeaderEpochs,
-    /// Those of the files.
+    /// The epochs read from the files.
     pub(super) known: LeaderEpochs,
-    /// A checksum vouches for them, so that a batch that says otherwise is damaged.
+    /// A checksum confirms the epochs, so a batch that contradicts them is corrupt.
     pub(super) are_trusted: bool,
-    /// Nothing that was written after them can be there without them.
+    /// The files were written during this boot, so they cannot be older than the log.
     pub(super) are_of_this_boot: bool,
-    /// Both files say the same.
+    /// The two files match.
     agree: bool,
-    /// The first of them begins where the log does, whatever the directory's checkpoint says.
+    /// The first epoch starts at the log start offset, regardless of the log start offset checkpoint.
     know_start: bool,
-    /// Those of the checkpoint where the copy says otherwise.
+    /// The epochs in the checkpoint, if they differ from the copy.
     others: Option<LeaderEpochs>,
-    /// Those of the log are not what the files say.
+    /// The recovered epochs differ from the files.
     are_changed: bool,
 }
 
 impl<D: Disk> Opening<'_, D> {
-    /// Where the log begins. Sound epochs, which are cut at the same place and before, know it as well as the checkpoint: no
-    /// records are hidden, and none that were deleted come back, because of a flipped digit there.
+    /// Determines the log start offset. The epochs are truncated to that offset before it is checkpointed, so valid
+    /// epochs are a second source. A corrupt digit in the checkpoint therefore cannot hide records or restore deleted
+    /// ones.
     pub(super) fn log_start(&self, opened: &Opened<D::File>) -> io::Result<Offset> {
         let first = opened
             .segments
             .first()
             .map_or(Offset::ZERO, |segment| segment.base_offset);
         let recorded = self.start.log_start_offset;
-        // One that lies outside of the log is of another life of it.
+        // An offset outside the log's range is stale.
         let recorded = if recorded > opened.end {
             first
         } else {
@@ -60,7 +61,7 @@ impl<D: Disk> Opening<'_, D> {
             return Ok(recorded);
         };
         if oldest > recorded {
-            // No leader has stamped the batches before it; others were deleted.
+            // Batches before the first epoch count as deleted, unless they have no leader epoch.
             let before = batch_before(&opened.segments, recorded, oldest)?;
             if oldest > opened.end || before.is_some_and(|it| it.leader_epoch().is_none()) {
                 return Ok(recorded);
@@ -70,11 +71,11 @@ impl<D: Disk> Opening<'_, D> {
         if log_start == recorded {
             return Ok(recorded);
         }
-        warn!(%directory, %recorded, %log_start, "the recorded start of the log is not that of its epochs");
+        warn!(%directory, %recorded, %log_start, "the checkpointed log start offset does not match the leader epochs");
         Ok(log_start)
     }
 
-    /// The epochs of the checkpoint, if their checksum or the batches below `end` bear them out.
+    /// Returns the checkpointed epochs if their checksum or the batches below `end` confirm them.
     pub(super) fn fitting(
         &mut self,
         epochs: Option<LeaderEpochs>,
@@ -87,7 +88,7 @@ impl<D: Disk> Opening<'_, D> {
         };
         if self.epochs.know_start && self.begin_behind_segments(&epochs, segments) {
             let directory = self.directory.display();
-            warn!(%directory, "there are segments from before the leader epochs begin, which were not there when these were written");
+            warn!(%directory, "found segments before the first leader epoch that were absent when the epoch checkpoint was written");
             (self.epochs.are_trusted, self.epochs.know_start) = (false, false);
         }
         if self.epochs.are_trusted {
@@ -106,12 +107,12 @@ impl<D: Disk> Opening<'_, D> {
             return Ok(Some(others));
         }
         let directory = self.directory.display();
-        warn!(%directory, "the checkpoint of the leader epochs is not that of the log: made again from its batches");
+        warn!(%directory, "the leader epoch checkpoint does not match the log: rebuilding it from the batches");
         Ok(None)
     }
 
-    /// Whether a whole segment lies before the epochs, though not before the recorded start. Somebody has put it back: what is
-    /// deleted in order leaves such a segment only for as long as the recorded start says so, too.
+    /// Whether a whole segment precedes the first epoch but not the checkpointed log start offset. Such a segment was
+    /// restored by hand, because normal deletion leaves it only below the checkpointed offset.
     fn begin_behind_segments(&self, epochs: &LeaderEpochs, segments: &[Arc<Segment<D::File>>]) -> bool {
         let Some(first) = epochs.entries().first().map(|first| first.start_offset) else {
             return false;
@@ -122,10 +123,10 @@ impl<D: Disk> Opening<'_, D> {
         })
     }
 
-    /// Whether the batches below `end` are of the epochs that are listed for them, as far as a few of them tell.
+    /// Checks a sample of the batches below `end` against their listed epochs.
     fn is_fitting(&self, epochs: &LeaderEpochs, segments: &[Arc<Segment<D::File>>], end: Offset) -> io::Result<bool> {
         if let Some(first) = epochs.entries().first().filter(|_| !self.epochs.know_start) {
-            // Kafka begins anew with the latest where it has lost its checkpoint.
+            // If Kafka loses its checkpoint, it starts a new one with only the latest epoch.
             let base = segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
             let log_start = self.start.log_start_offset.max(base);
             let before = batch_before(segments, log_start, first.start_offset)?;
@@ -141,13 +142,13 @@ impl<D: Disk> Opening<'_, D> {
                 break;
             }
             let first = header_at(segments, start)?.filter(|first| first.last_offset() < end);
-            // Of an epoch whose batches were compacted away, it is of a later one.
+            // If compaction removed all batches of an epoch, the batch found has a later epoch.
             let is_first = first.is_none_or(|first| {
                 let listed = epochs.epoch_of(first.last_offset());
                 first.leader_epoch().is_none_or(|epoch| Some(epoch) == listed)
                     && (first.first_offset() >= start || index == 0)
             });
-            // A later start would give the epoch's first batches to the one before.
+            // A start offset that is too high would assign the epoch's first batches to the previous epoch.
             let before = match Offset::from_wire(start.get() - 1) {
                 Some(last) if index > 0 => header_at(segments, last)?,
                 _ => None,
@@ -158,7 +159,7 @@ impl<D: Disk> Opening<'_, D> {
                 return Ok(false);
             }
         }
-        // Of an earlier time, it lacks the last.
+        // A stale checkpoint lacks the last epoch.
         let last = Offset::from_wire(end.get() - 1);
         let header = last.map_or(Ok(None), |last| header_at(segments, last))?;
         let header = header.filter(|header| header.last_offset() < end);
@@ -168,7 +169,7 @@ impl<D: Disk> Opening<'_, D> {
         }))
     }
 
-    /// The epochs of the files; `None` if they are of no use, or the checkpoint was removed so that it is made anew.
+    /// Reads the epoch files. Returns `None` if they are invalid, or if the checkpoint was removed to force a rebuild.
     pub(super) fn read_epochs(&mut self, bases: &[Offset]) -> io::Result<Option<LeaderEpochs>> {
         let path = self.directory.join(LEADER_EPOCH_CHECKPOINT);
         let Some(text) = read_file_if_there(self.disk, &path, CHECKPOINT_BYTES_MAX)? else {
@@ -178,7 +179,7 @@ impl<D: Disk> Opening<'_, D> {
         if let Some(copy) = epoch_files::read_copy(self.disk, self.directory)? {
             match epochs {
                 Some(checkpoint) if checkpoint != copy.epochs => {
-                    // Both are sound in themselves, so the batches decide. After a loss of power the copy is the later one.
+                    // Both files are well formed, so the batches decide. After a power loss, the copy is the newer one.
                     let start = |epochs: &LeaderEpochs| epochs.entries().first().map(|first| first.start_offset);
                     self.epochs.know_start = !copy.is_of_this_boot && start(&checkpoint) <= start(&copy.epochs);
                     self.epochs.others = Some(checkpoint);
@@ -193,14 +194,14 @@ impl<D: Disk> Opening<'_, D> {
         if let Some(epochs) = epochs.as_ref().filter(|_| self.epochs.are_trusted)
             && self.is_of_another_log(epochs, bases)?
         {
-            warn!(path = %path.display(), "no batch is of the leader epoch that is listed for it: the file is of another log");
+            warn!(path = %path.display(), "no batch matches its listed leader epoch: the checkpoint belongs to another log");
             (self.epochs.are_trusted, self.epochs.know_start) = (false, false);
         }
         Ok(epochs)
     }
 
-    /// Whether no batch is of the epoch that is listed for it. A single one may be damaged itself. Of a log that the epochs are of
-    /// hardly more than one header is read.
+    /// Whether no batch has its listed epoch. One mismatch is not enough, because that batch may be corrupt. If the
+    /// epochs match the log, this usually reads a single header.
     fn is_of_another_log(&self, epochs: &LeaderEpochs, bases: &[Offset]) -> io::Result<bool> {
         let mut others = 0;
         for base in bases.iter().rev() {
@@ -232,8 +233,8 @@ impl<D: Disk> Opening<'_, D> {
         })
     }
 
-    /// The epochs of a log that ends at `end`: those of the checkpoint, and behind them those of the batches that were read.
-    /// Where no checksum vouches for the checkpoint, what it says from `known_to` on may be of a tail that is gone.
+    /// Combines the checkpointed epochs with those of the scanned batches, for a log that ends at `end`. Without a
+    /// checksum, checkpoint entries from `known_to` on may describe a lost tail.
     pub(super) fn finish_epochs(&mut self, on_disk: Option<LeaderEpochs>, known_to: Offset, end: Offset) {
         let mut epochs = on_disk.clone().unwrap_or_default();
         match (&on_disk, self.epochs.are_trusted) {
@@ -247,7 +248,7 @@ impl<D: Disk> Opening<'_, D> {
             }
             (Some(_), false) => {
                 epochs.truncate_from_end(end);
-                if !self.replay.bears_out(&epochs) {
+                if !self.replay.confirms(&epochs) {
                     epochs.truncate_from_end(known_to.min(end));
                     self.replay.assign_to(&mut epochs, known_to.min(end));
                 }
@@ -259,7 +260,7 @@ impl<D: Disk> Opening<'_, D> {
         self.epochs.all = epochs;
     }
 
-    /// Lets the epochs begin where the log does, and brings their files up to date.
+    /// Aligns the first epoch with the log start offset and updates the epoch files.
     pub(super) fn write_epochs(&mut self, log_start: Offset, segments: &[Arc<Segment<D::File>>]) -> io::Result<()> {
         self.epochs.are_changed |= self.epochs.all.truncate_from_start(log_start);
         let first = self.epochs.all.entries().first().map(|first| first.start_offset);
@@ -294,7 +295,8 @@ fn batch_before<F: File>(segments: &[Arc<Segment<F>>], start: Offset, end: Offse
     Ok(header_at(segments, start)?.filter(|header| header.first_offset() < end))
 }
 
-/// Whether the last two batches below `end` are of an epoch later than any of `epochs`. A single one may be damaged.
+/// Whether the last two batches below `end` have a later epoch than any in `epochs`. A single such batch could be
+/// corrupt.
 fn is_outdated<F: File>(epochs: &LeaderEpochs, segments: &[Arc<Segment<F>>], end: Offset) -> io::Result<bool> {
     let mut end = end;
     for _ in 0..2 {

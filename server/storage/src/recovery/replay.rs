@@ -1,4 +1,5 @@
-//! Makes the producers and epochs of a log again: the producers from the latest snapshot and the batches behind it.
+//! Rebuilds the producer state and leader epochs of a log. Producer state comes from the latest snapshot and the
+//! batches after it.
 
 use std::io;
 use std::path::Path;
@@ -17,10 +18,10 @@ use crate::scan::Check;
 use crate::segment::{Segment, Wait};
 use crate::survey::{Rules, survey};
 
-/// Only batches up to this size are looked into for a transaction marker; real ones are 78 bytes.
+/// The size of the largest batch that is parsed as a transaction marker. Real markers are 78 bytes.
 const MARKER_BATCH_BYTES_MAX: usize = 4096;
 
-/// What the batches of a log say while they are read again, so that each is read once.
+/// The state collected during the recovery scan, so that each batch is read only once.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
     pub(super) producers: ProducerStates,
@@ -38,7 +39,7 @@ struct Run {
 }
 
 impl Replay {
-    /// Takes the batch at `position` of `file` in.
+    /// Records the batch at `position` in `file`.
     #[inline]
     pub(super) fn note<F: File>(&mut self, file: &F, header: &BatchHeader, position: u64) -> io::Result<()> {
         self.producers.note(header, read_marker(file, header, position)?);
@@ -64,22 +65,22 @@ impl Replay {
         }
     }
 
-    /// Whether all batches are of the epochs that are listed for them.
-    pub(super) fn bears_out(&self, epochs: &LeaderEpochs) -> bool {
+    /// Whether every batch has the epoch listed for it.
+    pub(super) fn confirms(&self, epochs: &LeaderEpochs) -> bool {
         self.epochs.iter().all(|run| {
             let last = Offset::from_wire(run.end.get() - 1).unwrap_or(run.start);
             epochs.epoch_of(run.start) == Some(run.epoch) && epochs.epoch_of(last) == Some(run.epoch)
         })
     }
 
-    /// Puts the epochs of the batches that end above `from` behind those that are known.
+    /// Appends the epochs of the batches that end above `from` to `epochs`.
     pub(super) fn assign_to(&self, epochs: &mut LeaderEpochs, from: Offset) {
         for run in self.runs().iter().filter(|run| run.end > from) {
             epochs.assign(run.epoch, run.start);
         }
     }
 
-    /// Puts those behind the epochs that are known that are later.
+    /// Appends only the epochs that are later than all in `epochs`.
     pub(super) fn assign_later(&self, epochs: &mut LeaderEpochs) {
         for run in self.runs() {
             if epochs.latest().is_some_and(|latest| latest.epoch < run.epoch) {
@@ -88,7 +89,7 @@ impl Replay {
         }
     }
 
-    /// Epochs ascend: where they do not, the shorter run is a damaged batch.
+    /// Returns the runs in ascending epoch order. If two runs are out of order, the shorter one is treated as corrupt.
     fn runs(&self) -> Vec<Run> {
         let mut runs: Vec<Run> = Vec::new();
         for run in &self.epochs {
@@ -111,7 +112,8 @@ impl Replay {
     }
 }
 
-/// The producers of the latest readable snapshot at or below `end`, and its offset; none and 0 if there is none.
+/// Loads the latest valid snapshot at or below `end`, and returns its offset too. Returns empty state and 0 if there is
+/// none.
 pub(crate) fn load_snapshot<D: Disk>(disk: &D, directory: &Path, end: Offset) -> io::Result<(ProducerStates, Offset)> {
     let mut offsets: Vec<Offset> = disk
         .list(directory)?
@@ -125,7 +127,7 @@ pub(crate) fn load_snapshot<D: Disk>(disk: &D, directory: &Path, end: Offset) ->
     load_latest(disk, directory, offsets.into_iter())
 }
 
-/// As [`load_snapshot`], where the snapshots are known, ascending.
+/// Like [`load_snapshot`], given the snapshot offsets in ascending order.
 pub(super) fn load_latest<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -137,7 +139,7 @@ pub(super) fn load_latest<D: Disk>(
         match ProducerStates::from_snapshot(&bytes) {
             Ok(producers) => return Ok((producers, offset)),
             Err(error) => {
-                warn!(path = %path.display(), %error, "producer snapshot is of no use");
+                warn!(path = %path.display(), %error, "removing an invalid producer snapshot");
                 disk.remove_file(&path)?;
             }
         }
@@ -145,7 +147,7 @@ pub(super) fn load_latest<D: Disk>(
     Ok((ProducerStates::default(), Offset::ZERO))
 }
 
-/// Notes the producers of the batches from `from` up to `end`.
+/// Applies the batches from `from` up to `end` to the producer state.
 pub(crate) fn replay_producers<F: File>(
     segments: &[Arc<Segment<F>>],
     from: Offset,
@@ -158,7 +160,7 @@ pub(crate) fn replay_producers<F: File>(
     })
 }
 
-/// Visits the headers of the batches that end at or above `from` and below `end`. Damaged stretches are passed over.
+/// Visits the headers of the batches that end at or above `from` and below `end`. Skips corrupt ranges.
 pub(crate) fn visit_headers<F: File>(
     segments: &[Arc<Segment<F>>],
     from: Offset,
@@ -203,7 +205,7 @@ pub(crate) fn visit_headers<F: File>(
     Ok(())
 }
 
-/// What the control batch at `position` of `file` says about its producer's transaction.
+/// Reads the transaction marker from the control batch at `position` in `file`.
 #[inline]
 pub(crate) fn read_marker<F: File>(
     file: &F,

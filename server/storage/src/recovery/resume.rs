@@ -1,4 +1,4 @@
-//! Takes a segment over to be written to: its indexes from the files as far as they are of use, the rest from its batches.
+//! Reopens a segment for writing. Loads the usable index entries from the files and rebuilds the rest from the batches.
 
 use std::io;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::scan::{self, Check};
 use crate::segment::{Indexes, Segment, Wait};
 use crate::{offset_index, time_index};
 
-/// Takes a segment over to be written to, after a truncation.
+/// Reopens a segment for writing after a truncation.
 pub(crate) fn reopen_segment<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -36,7 +36,7 @@ pub(crate) fn reopen_segment<D: Disk>(
     if end.faulty {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            "no batch where one should begin",
+            "no valid batch at the expected position",
         ));
     }
     rewrite_index_files(disk, directory, &mut active)?;
@@ -46,7 +46,7 @@ pub(crate) fn reopen_segment<D: Disk>(
 /// The entries of a segment's two index files.
 type IndexFiles = (Vec<offset_index::Entry>, Vec<time_index::Entry>);
 
-/// What the index files of the segment at `base` say; `None` if one of them is not there or of no use.
+/// Reads the index files of the segment at `base`. Returns `None` if either is missing or invalid.
 pub(super) fn read_index_files<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -65,8 +65,7 @@ pub(super) fn read_index_files<D: Disk>(
     Ok(offsets.zip(times))
 }
 
-/// Takes the entries of the index files of `segment` into memory as far as they are of use, and reads the batches behind the
-/// last of them.
+/// Loads the usable index entries of `segment` into memory, and scans the batches after the last entry.
 pub(super) fn resume<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -79,7 +78,7 @@ pub(super) fn resume<D: Disk>(
     let mut window = scan::Window::new(&segment.log, size, Check::Headers);
     let first = window.header(0)?;
     let in_files = match index_files {
-        // They are made with the first batch.
+        // Index files are created with the first batch.
         None if size == 0 => Some((Vec::new(), Vec::new())),
         in_files => in_files,
     };
@@ -87,7 +86,7 @@ pub(super) fn resume<D: Disk>(
         let all = offsets.len();
         offsets.retain(|entry| u64::from(entry.position) < size);
         let last = *offsets.last()?;
-        // What is dropped here is found again in the batches behind the last entry, if it was right.
+        // Valid entries that are dropped here are rebuilt from the batches after the last entry.
         let dropped = times
             .iter()
             .filter(|entry| entry.relative_offset > last.relative_offset);
@@ -106,7 +105,7 @@ pub(super) fn resume<D: Disk>(
             let last_time = times.last().copied();
             segment.with_indexes(|indexes| *indexes = Indexes::Memory { offsets, times });
             let is_borne_out = match last_time {
-                Some(entry) => bears_out(segment, &entry),
+                Some(entry) => confirms(segment, &entry),
                 None => true,
             };
             let mut active = Active::resume(segment.clone(), now);
@@ -138,8 +137,9 @@ pub(super) fn resume<D: Disk>(
     Ok((active, end))
 }
 
-/// Whether the batch that a time index entry points to has that time. Damage on the way to it is found by others.
-fn bears_out<F: File>(segment: &Segment<F>, entry: &time_index::Entry) -> bool {
+/// Whether a time index entry matches the timestamp of its batch. Corruption on the way to the batch is handled
+/// elsewhere.
+fn confirms<F: File>(segment: &Segment<F>, entry: &time_index::Entry) -> bool {
     let offset = segment.base_offset.plus(i64::from(entry.relative_offset));
     match segment.find(offset, Wait::Allowed) {
         Ok(found) => found.is_some_and(|found| found.header.max_timestamp == entry.timestamp),

@@ -1,4 +1,4 @@
-//! What is made again after a crash does not depend on how much of the log has to be read for it.
+//! Tests that the recovered state does not depend on how much of the log is scanned.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -52,13 +52,13 @@ fn open(path: &Path, start: Start) -> (PartitionLog<RealDisk>, Recovery) {
 
 type Known = (LeaderEpochs, Vec<ActiveProducer>, Offset);
 
-/// Of each producer its last batch: a snapshot keeps no more.
+/// Returns the last batch of each producer, which is all that a snapshot stores.
 fn known(log: &PartitionLog<RealDisk>) -> Known {
     let epochs = log.shared().with_epochs(Clone::clone);
     (epochs, log.producers().active().collect(), log.log_end_offset())
 }
 
-/// A log of several segments, and what it knew when its node died.
+/// Writes a log of several segments and returns its state at the time of the crash.
 fn crashed(path: &Path) -> Known {
     let (mut log, _) = open(path, Start::default());
     for number in 0..BATCHES {
@@ -86,12 +86,12 @@ fn remove(path: &Path, is_meant: impl Fn(&str) -> bool) -> usize {
 #[test]
 fn epochs_that_nothing_vouches_for_hide_no_batch() {
     let wrong = [
-        // Of another log, of an earlier time, of a later one.
+        // Checkpoints from another log, from an earlier time and from a later time.
         "0\n1\n9 0\n",
         "0\n1\n0 0\n",
         "0\n2\n0 0\n3 12\n",
         "0\n2\n0 0\n70 90\n",
-        // Of a log that begins later, and Kafka's where it has lost its own.
+        // A checkpoint from a log that starts later, and the one that Kafka writes after losing its own.
         "0\n5\n0 4\n1 10\n2 20\n3 30\n4 40\n",
         "0\n1\n4 40\n",
     ];
@@ -127,7 +127,7 @@ fn epochs_that_nothing_vouches_for_hide_no_batch() {
 
 #[test]
 fn segments_that_are_put_back_are_served_again() {
-    // All that there was, and the first ones only; the log went on without them.
+    // Either all segments or only the first ones. The log continued without them.
     for kept in [0, 2] {
         for clean in [true, false] {
             let temporary = tempfile::tempdir().unwrap();
@@ -218,7 +218,7 @@ fn a_log_knows_its_end_before_anything_is_appended() {
         .write(true)
         .open(Kind::Log.path(&path, segment.base_offset))
         .unwrap();
-    // The batch seems to lie behind the high watermark now.
+    // The batch now appears to be above the high watermark.
     file.write_all_at(&[1], position + 6).unwrap();
     let request = ReadRequest {
         from: last,
@@ -234,14 +234,14 @@ fn a_log_knows_its_end_before_anything_is_appended() {
     );
 }
 
-/// Puts the epochs of another log there, with the copy that it has of them.
+/// Installs the epoch checkpoint of another log, together with its copy.
 fn bring_epochs(path: &Path, text: &str) {
     fs::write(path.join(LEADER_EPOCH_CHECKPOINT), text).unwrap();
     fs::write(path.join(LEADER_EPOCH_COPY), copy_of(&RealDisk, text)).unwrap();
 }
 
-/// Opens logs that have been given these epochs, after a clean end and after a crash with these recovery points: all is as
-/// it was before.
+/// Checks that logs with these epoch files open unchanged, after a clean shutdown and after crashes with these recovery
+/// points.
 fn survives_epochs(texts: &[&str], recovery_points: [i64; 3]) {
     let crashes = recovery_points.map(|recovery_point| (false, recovery_point));
     for text in texts {
@@ -306,7 +306,7 @@ fn batches_whose_epochs_cannot_be_right_keep_their_offsets() {
     let temporary = tempfile::tempdir().unwrap();
     let path = temporary.path().join("t-0");
     let (_, _, end) = crashed(&path);
-    // Earlier ones than those of the last batches, and later ones than those listed.
+    // Epochs earlier than those of the last batches, and epochs later than those listed.
     bring_epochs(&path, "0\n2\n0 0\n9 38\n");
     let (log, recovery) = open(&path, Start::default());
     assert_ne!(recovery.damage, Vec::new());
@@ -318,7 +318,7 @@ fn what_epochs_of_another_log_have_quarantined_is_served_once_they_are_removed()
     let temporary = tempfile::tempdir().unwrap();
     let path = temporary.path().join("t-0");
     let before = crashed(&path);
-    // Some batches are of these epochs, so the others may be damaged.
+    // Some batches match these epochs, so the others may be corrupt.
     bring_epochs(&path, "0\n2\n0 0\n1 30\n");
     let start = Start {
         clean: false,

@@ -1,9 +1,9 @@
-//! The copy that grows behind a log in another directory.
+//! Incrementally copies a log to another directory.
 //!
-//! - What is copied is whole segments' files, byte for byte, in the order of their offsets. The segment that is written to
-//!   is copied as far as readers see it; its indexes come with [`Copying::complete`].
-//! - A segment that has left the log, by retention, compaction or truncation, leaves the copy with the next step.
-//! - A segment's copy is on the disk before the next one's is begun, so that little is left to sync under the log's lock.
+//! - Segment files are copied byte for byte, in offset order. The active segment is copied as far as readers can see
+//!   it, and [`Copying::complete`] adds its indexes.
+//! - A segment removed by retention, compaction or truncation is removed from the copy in the next step.
+//! - Each segment is synced before the next is started, so little remains to sync under the log's lock.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
@@ -21,20 +21,20 @@ use crate::partition_log::PartitionLog;
 use crate::quarantine::{FILE_BYTES_MAX, QUARANTINE_FILE};
 use crate::segment::{Indexes, Segment};
 
-/// What is read and written at a time of files other than logs.
+/// The buffer size for copying files other than `.log` files.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Why the copy does not grow.
+/// An error copying a log.
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
-    /// More was appended than may be copied under the log's lock: go on with steps.
+    /// Too much data remains to copy under the log's lock. Run more steps first.
     #[error("the copy is {0} bytes behind")]
     Behind(u64),
-    #[error("copying the log")]
+    #[error("cannot copy the log")]
     Io(#[from] io::Error),
 }
 
-/// How far the copy is.
+/// The progress of a copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Progress {
     /// Bytes of log that this step copied.
@@ -43,11 +43,11 @@ pub struct Progress {
     pub behind: u64,
     /// Bytes of log in the copy.
     pub size_bytes: u64,
-    /// The offset behind the last whole batch in the copy.
+    /// The offset after the last complete batch in the copy.
     pub end: Offset,
 }
 
-/// A copy on its way.
+/// A copy in progress.
 pub struct Copying<D: Disk> {
     reader: LogReader<D>,
     source: (D, PathBuf),
@@ -55,23 +55,23 @@ pub struct Copying<D: Disk> {
     directory: PathBuf,
     /// The segments as of the last step.
     segments: Arc<Vec<Arc<Segment<D::File>>>>,
-    pieces: BTreeMap<Offset, Piece<D::File>>,
+    pieces: BTreeMap<Offset, SegmentCopy<D::File>>,
     buffer: Vec<u8>,
 }
 
 /// The copy of one segment.
-struct Piece<F> {
+struct SegmentCopy<F> {
     segment: Arc<Segment<F>>,
-    /// `None` once all of it is on the disk.
+    /// `None` once the segment is fully copied and synced.
     log: Option<F>,
     copied: u64,
-    /// Where the next batch begins whose header was not seen yet; `None` where no header is where one should be.
+    /// The position of the next unread batch header, or `None` after an invalid header.
     next_batch: Option<u64>,
     end: Offset,
 }
 
 impl<D: Disk> Copying<D> {
-    /// Begins a copy of `log` in `directory`, an empty folder on `disk`.
+    /// Starts copying `log` to the empty `directory` on `disk`.
     #[must_use]
     pub fn begin(log: &PartitionLog<D>, disk: D, directory: PathBuf) -> Self {
         Copying {
@@ -85,16 +85,16 @@ impl<D: Disk> Copying<D> {
         }
     }
 
-    /// Where the copy grows.
+    /// The destination directory.
     #[must_use]
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Copies at most `bytes_max` bytes of log, and the other files of segments that are complete by that. Takes no lock.
+    /// Copies up to `bytes_max` bytes of log, plus the other files of any segment that this completes. Takes no lock.
     ///
     /// # Errors
-    /// As the disks say.
+    /// Returns any I/O error.
     pub fn step(&mut self, bytes_max: usize) -> Result<Progress, CopyError> {
         self.follow()?;
         let segments = self.segments.clone();
@@ -102,7 +102,7 @@ impl<D: Disk> Copying<D> {
         for (at, segment) in segments.iter().enumerate() {
             let is_sealed = at + 1 < segments.len();
             if !self.pieces.contains_key(&segment.base_offset) {
-                let piece = Piece::begin(&self.disk, &self.directory, segment)?;
+                let piece = SegmentCopy::begin(&self.disk, &self.directory, segment)?;
                 self.pieces.insert(segment.base_offset, piece);
             }
             let Some(piece) = self.pieces.get_mut(&segment.base_offset) else {
@@ -125,20 +125,20 @@ impl<D: Disk> Copying<D> {
         Ok(self.progress(copied))
     }
 
-    /// Syncs what is copied of the segment that is written to, so that the next sync has little to do.
+    /// Syncs the copied part of the active segment, so that the next sync is short.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn sync(&self) -> io::Result<()> {
         let mut unsynced = self.pieces.values().filter_map(|piece| piece.log.as_ref());
         unsynced.try_for_each(File::sync)
     }
 
-    /// Brings the copy up to the end of `log`, which is the one that it was begun with and must not change meanwhile: all of
-    /// it is on the disk when this returns.
+    /// Copies the rest of `log` and syncs the copy. `log` must be the original source and must not change during the
+    /// call.
     ///
     /// # Errors
-    /// [`CopyError::Behind`] where that is more than `bytes_max`.
+    /// Returns [`CopyError::Behind`] if more than `bytes_max` bytes remain.
     pub fn complete(&mut self, log: &PartitionLog<D>, bytes_max: u64) -> Result<(), CopyError> {
         self.follow()?;
         loop {
@@ -176,7 +176,7 @@ impl<D: Disk> Copying<D> {
         Ok(())
     }
 
-    /// Takes in which segments the log has by now.
+    /// Refreshes the list of source segments.
     fn follow(&mut self) -> io::Result<()> {
         let segments = self.reader.shared().segments.load_full();
         if Arc::ptr_eq(&segments, &self.segments) {
@@ -200,7 +200,7 @@ impl<D: Disk> Copying<D> {
         Ok(())
     }
 
-    /// The log of a segment that is not written to any more is copied: the rest of its files, and all of it to the disk.
+    /// Finishes a sealed segment whose log file is copied: copies its other files and syncs everything.
     fn seal(&mut self, segment: &Segment<D::File>) -> io::Result<()> {
         let base = segment.base_offset;
         let files = segment.with_indexes(|indexes| match indexes {
@@ -221,7 +221,7 @@ impl<D: Disk> Copying<D> {
         Ok(())
     }
 
-    /// What a segment may have besides. Where it is gone, its segment is, and the copy of it goes with the next step.
+    /// Copies the optional files of a segment. If they were deleted with the segment, the next step removes its copy.
     fn copy_others(&mut self, base: Offset) -> io::Result<()> {
         for kind in [Kind::TransactionIndex, Kind::Bases, Kind::ProducerSnapshot] {
             let (disk, source) = &self.source;
@@ -276,10 +276,10 @@ impl<D: Disk> Copying<D> {
     }
 }
 
-impl<F: File> Piece<F> {
+impl<F: File> SegmentCopy<F> {
     fn begin<D: Disk<File = F>>(disk: &D, directory: &Path, segment: &Arc<Segment<F>>) -> io::Result<Self> {
         let path = Kind::Log.path(directory, segment.base_offset);
-        Ok(Piece {
+        Ok(SegmentCopy {
             segment: segment.clone(),
             log: Some(disk.open(&path, OpenMode::Replace)?),
             copied: 0,
@@ -288,7 +288,7 @@ impl<F: File> Piece<F> {
         })
     }
 
-    /// Copies what readers see of the segment, at most `bytes_max`.
+    /// Copies up to `bytes_max` of the segment's readable bytes.
     fn grow(&mut self, buffer: &mut Vec<u8>, bytes_max: usize) -> io::Result<usize> {
         let left = usize::try_from(self.segment.size().saturating_sub(self.copied)).unwrap_or(usize::MAX);
         let size = left.min(bytes_max);
@@ -304,7 +304,7 @@ impl<F: File> Piece<F> {
         Ok(size)
     }
 
-    /// Notes which batches are whole in the copy by now; `buffer` is what was copied from `from` on.
+    /// Advances past the batches that are now fully copied. `buffer` holds the bytes copied from position `from`.
     fn pass_batches(&mut self, buffer: &[u8], from: u64) -> io::Result<()> {
         while let Some(position) = self.next_batch
             && position + (HEADER_BYTES as u64) <= self.copied
@@ -312,7 +312,7 @@ impl<F: File> Piece<F> {
             let within = position.checked_sub(from).and_then(|at| usize::try_from(at).ok());
             let header = match within.and_then(|at| buffer.get(at..at + HEADER_BYTES)) {
                 Some(bytes) => BatchHeader::parse(bytes),
-                // It was cut by the end of the step before.
+                // The header started in the previous step.
                 None => {
                     let mut bytes = [0; HEADER_BYTES];
                     read_exact_at(&self.segment.log, &mut bytes, position)?;

@@ -1,4 +1,4 @@
-//! Puts a complete copy into the place of the log: steps 1 to 5 of the drawing in [`super`].
+//! Replaces a log with its complete copy: steps 1 to 5 of the diagram in [`super`].
 
 use std::io;
 use std::path::PathBuf;
@@ -8,58 +8,58 @@ use model::{Offset, Timestamp, TopicPartition, Uuid};
 use tracing::{error, warn};
 
 use super::copying::{CopyError, Copying};
-use super::note::{MoveNote, remove_note};
+use super::note::{MoveMarker, remove_note};
 use crate::disk::Disk;
 use crate::log_directory::{FolderKind, LogDirectory};
 use crate::partition_log::PartitionLog;
 use crate::recovery::{OpenError, Start};
 
-/// The log in its new place.
+/// The log in its new directory.
 pub struct Exchanged<D: Disk> {
     pub log: PartitionLog<D>,
-    /// Where the old one was set aside, to be removed once the controller knows where the log is; `None` if that failed: the
-    /// next start sets it aside.
+    /// The renamed old directory, to remove once the controller knows the new location. `None` if the rename failed, in
+    /// which case the next start retries it.
     pub set_aside: Option<PathBuf>,
 }
 
-/// Why the log stays where it is.
+/// An error that prevented a move.
 #[derive(Debug, thiserror::Error)]
 pub enum ExchangeError {
     #[error(transparent)]
     Copy(#[from] CopyError),
-    /// A log that was opened with settings of its own, or a directory without id.
+    /// The log is offline, a log directory has no id, or the destination already has the partition.
     #[error("the log cannot be moved: {0}")]
     Unfit(&'static str),
-    #[error("the copy is not the log: it has {copy}, the log {log}")]
+    #[error("the copy does not match the log: the copy has {copy}; the log has {log}")]
     Differs { copy: String, log: String },
-    #[error("opening the copy")]
+    #[error("cannot open the copy")]
     Open(#[from] OpenError),
-    #[error("exchanging the log for its copy")]
+    #[error("cannot replace the log with its copy")]
     Io(#[from] io::Error),
 }
 
-/// Two directories of a node, and what lies in the first.
-pub struct Sides<'a, D: Disk> {
+/// The source directory, destination directory and partition of a move.
+pub struct MoveEndpoints<'a, D: Disk> {
     pub from: &'a mut LogDirectory<D>,
     pub to: &'a mut LogDirectory<D>,
     pub place: &'a TopicPartition,
 }
 
-/// Completes the copy and puts it into the log's place. The caller holds the log's lock, no sync of it is running, and what
-/// is appended afterwards is appended to the log that this returns. `unique` names the move in notes and folders.
+/// Completes the copy and makes it the current log. The caller must hold the log's lock with no sync running, and must
+/// send later appends to the returned log. `unique` identifies the move in markers and directory names.
 ///
 /// # Errors
-/// The log goes on where it was then, or is offline if not even that could be written down. [`CopyError::Behind`] where more
-/// than `bytes_max` were still to be copied: then nothing has happened.
+/// On error the log stays in its old directory, or goes offline if the rollback cannot be written.
+/// [`CopyError::Behind`] means that more than `bytes_max` bytes remained and nothing changed.
 pub fn exchange<D: Disk>(
-    sides: Sides<'_, D>,
+    sides: MoveEndpoints<'_, D>,
     copying: &mut Copying<D>,
     log: &PartitionLog<D>,
     high_watermark: Offset,
     (unique, bytes_max): (Uuid, u64),
     now: Timestamp,
 ) -> Result<Exchanged<D>, ExchangeError> {
-    let Sides { from, to, place } = sides;
+    let MoveEndpoints { from, to, place } = sides;
     if log.is_offline() {
         return Err(ExchangeError::Unfit("it is offline"));
     }
@@ -67,13 +67,15 @@ pub fn exchange<D: Disk>(
     let Some((from_id, to_id)) = directory_id(from).zip(directory_id(to)) else {
         return Err(ExchangeError::Unfit("a directory has no id"));
     };
-    let note = MoveNote {
+    let note = MoveMarker {
         id: unique,
         from: from_id,
         to: to_id,
     };
     if to.has_folder(place)? {
-        return Err(ExchangeError::Unfit("the directory has a folder of its name already"));
+        return Err(ExchangeError::Unfit(
+            "the destination already has a directory for this partition",
+        ));
     }
     copying.complete(log, bytes_max)?;
     note.write(to.disk(), copying.directory())?;
@@ -90,7 +92,7 @@ pub fn exchange<D: Disk>(
     }
 }
 
-/// Step 1: what the next start has to know of the log, durably.
+/// Step 1: durably writes the checkpoints that the next start needs.
 fn record<D: Disk>(
     from: &LogDirectory<D>,
     to: &mut LogDirectory<D>,
@@ -100,7 +102,7 @@ fn record<D: Disk>(
 ) -> io::Result<()> {
     to.set_recovery_point(place, log.log_end_offset());
     to.set_log_start(place, log.log_start_offset());
-    // All of the copy is on the disk, so it is committed as soon as it is the log.
+    // The whole copy is durable, so it is committed as soon as it becomes the current log.
     to.set_high_watermark(place, high_watermark.max(log.log_end_offset()));
     to.write_recovery_points()?;
     to.write_log_starts()?;
@@ -112,14 +114,14 @@ fn record<D: Disk>(
     Ok(())
 }
 
-/// Steps 2 and 3, and a look at what has come of them.
+/// Runs steps 2 and 3 and verifies the result.
 fn promote<D: Disk>(
     from: &LogDirectory<D>,
     to: &LogDirectory<D>,
     place: &TopicPartition,
     copying: &Copying<D>,
     log: &PartitionLog<D>,
-    note: MoveNote,
+    note: MoveMarker,
     now: Timestamp,
 ) -> Result<PartitionLog<D>, ExchangeError> {
     note.write(from.disk(), log.directory())?;
@@ -130,7 +132,7 @@ fn promote<D: Disk>(
         log_start_offset: log.log_start_offset(),
     };
     let (mut moved, _) = PartitionLog::open(to.disk().clone(), &path, log.options().clone(), start, now)?;
-    // One under which nothing was written yet is not in what was opened.
+    // An epoch without records is not restored when the copy is opened.
     if let Some(epoch) = log.latest_epoch() {
         moved.begin_epoch(epoch);
     }
@@ -141,16 +143,16 @@ fn promote<D: Disk>(
     Ok(moved)
 }
 
-/// What of a log must be as it was.
+/// Describes the properties that a move must preserve.
 fn describe<D: Disk>(log: &PartitionLog<D>) -> String {
     let (start, end) = (log.log_start_offset(), log.log_end_offset());
     let epochs = log.shared().with_epochs(|epochs| epochs.to_text().replace('\n', " "));
     let damage = log.damage();
     let bytes = log.size_bytes();
-    format!("offsets {start} to {end}, {bytes} bytes, epochs {epochs}, damage {damage:?}")
+    format!("offsets {start} to {end}, {bytes} bytes, epochs {epochs}, corrupt ranges {damage:?}")
 }
 
-/// Steps 4 and 5. What fails here is done by the next start; the log has moved all the same.
+/// Runs steps 4 and 5. The move stands even if they fail, and the next start completes them.
 fn leave<D: Disk>(
     from: &mut LogDirectory<D>,
     to: &LogDirectory<D>,
@@ -160,17 +162,17 @@ fn leave<D: Disk>(
     let set_aside = match from.delete_partition(place, unique) {
         Ok(path) => path,
         Err(error) => {
-            error!(partition = %place, %error, "the log has moved, but the old one was not set aside");
+            error!(partition = %place, %error, "the log was moved, but its old directory cannot be marked for deletion");
             return None;
         }
     };
     if let Err(error) = remove_note(to.disk(), &to.partition_path(place)) {
-        warn!(partition = %place, %error, "the note of a move that is over was not removed");
+        warn!(partition = %place, %error, "cannot remove the marker file of a finished move");
     }
     Some(set_aside)
 }
 
-/// The log stays: its note goes before anything else is done, and then what may have become of the copy.
+/// Rolls back a move: removes the source's marker first, then the promoted copy if there is one.
 fn withdraw<D: Disk>(
     from: &LogDirectory<D>,
     to: &mut LogDirectory<D>,
@@ -179,12 +181,12 @@ fn withdraw<D: Disk>(
     unique: Uuid,
 ) {
     if let Err(error) = remove_note(from.disk(), &from.partition_path(place)) {
-        // The next start may find that the copy is the log, so nothing may be acknowledged here any more.
-        error!(partition = %place, %error, "a move that failed cannot be withdrawn: the log is offline");
+        // The next start may choose the copy, so this log must not acknowledge any more records.
+        error!(partition = %place, %error, "cannot roll back a failed move: the log is offline");
         log.shared().offline.store(true, Ordering::Release);
         return;
     }
-    // Its name goes first, so that a crash leaves no half of it under that of the log.
+    // Rename before removing, so a crash cannot leave a partial copy under the partition's name.
     let aside = match to.has_folder(place) {
         Ok(true) => to
             .set_aside(place, unique, FolderKind::Deleted)
@@ -193,6 +195,6 @@ fn withdraw<D: Disk>(
         Err(error) => Err(error),
     };
     if let Err(error) = aside {
-        warn!(partition = %place, %error, "the copy of a move that failed was not removed");
+        warn!(partition = %place, %error, "cannot remove the copy left by a failed move");
     }
 }

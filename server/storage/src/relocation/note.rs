@@ -1,4 +1,4 @@
-//! The file `move` in a partition's folder: that the log is about to leave for another directory, or has come from there.
+//! The `move` marker file in a partition directory, which records a move between log directories.
 //!
 //! ```text
 //! version: 0
@@ -7,7 +7,7 @@
 //! to: the id of the directory that it goes to
 //! checksum: CRC-32C of all before this line
 //! ```
-//! In a folder of the directory `from` it says what is about to happen; in one of `to`, what its content is a copy of.
+//! In the `from` directory it marks a pending move. In the `to` directory it identifies the source of the copy.
 
 use std::io;
 use std::path::Path;
@@ -17,27 +17,27 @@ use model::{DirectoryId, Uuid};
 use crate::disk::{Disk, read_file_if_there, remove_file_if_there, replace_file};
 use crate::log_directory::SMALL_FILE_BYTES_MAX;
 
-/// Kafka passes over it.
+/// The name of the marker file. Kafka ignores it.
 pub const MOVE_FILE: &str = "move";
 
 /// One move of one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct MoveNote {
+pub struct MoveMarker {
     pub id: Uuid,
     pub from: DirectoryId,
     pub to: DirectoryId,
 }
 
-/// What a folder says of moves.
+/// The state of a directory's move marker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Noted {
+pub enum MoveMarkerState {
     Nothing,
-    Move(MoveNote),
-    /// There is a note that cannot be read.
+    Move(MoveMarker),
+    /// The marker exists but is corrupt.
     Damaged,
 }
 
-impl MoveNote {
+impl MoveMarker {
     fn to_text(self) -> String {
         let body = format!("version: 0\nmove: {}\nfrom: {}\nto: {}\n", self.id, self.from, self.to);
         let checksum = crc32c::crc32c(body.as_bytes());
@@ -47,7 +47,7 @@ impl MoveNote {
     fn from_text(text: &str) -> Option<Self> {
         let mut lines = text.lines();
         lines.next().filter(|line| *line == "version: 0")?;
-        let note = MoveNote {
+        let note = MoveMarker {
             id: lines.next()?.strip_prefix("move: ")?.parse().ok()?,
             from: lines.next()?.strip_prefix("from: ")?.parse().ok()?,
             to: lines.next()?.strip_prefix("to: ")?.parse().ok()?,
@@ -55,25 +55,25 @@ impl MoveNote {
         (note.to_text() == text).then_some(note)
     }
 
-    /// Puts the note into a folder, durably.
+    /// Durably writes the marker to a partition directory.
     pub(super) fn write<D: Disk>(self, disk: &D, folder: &Path) -> io::Result<()> {
         replace_file(disk, &folder.join(MOVE_FILE), self.to_text().as_bytes())
     }
 }
 
-/// The note in a folder.
+/// Reads the marker in a partition directory.
 ///
 /// # Errors
-/// As the disk says.
-pub fn read_note<D: Disk>(disk: &D, folder: &Path) -> io::Result<Noted> {
+/// Returns any I/O error.
+pub fn read_note<D: Disk>(disk: &D, folder: &Path) -> io::Result<MoveMarkerState> {
     let Some(bytes) = read_file_if_there(disk, &folder.join(MOVE_FILE), SMALL_FILE_BYTES_MAX)? else {
-        return Ok(Noted::Nothing);
+        return Ok(MoveMarkerState::Nothing);
     };
-    let note = std::str::from_utf8(&bytes).ok().and_then(MoveNote::from_text);
-    Ok(note.map_or(Noted::Damaged, Noted::Move))
+    let note = std::str::from_utf8(&bytes).ok().and_then(MoveMarker::from_text);
+    Ok(note.map_or(MoveMarkerState::Damaged, MoveMarkerState::Move))
 }
 
-/// Takes the note out of a folder, durably.
+/// Durably removes the marker from a partition directory.
 pub(super) fn remove_note<D: Disk>(disk: &D, folder: &Path) -> io::Result<()> {
     remove_file_if_there(disk, &folder.join(MOVE_FILE))?;
     disk.sync_directory(folder)
@@ -89,24 +89,24 @@ mod tests {
         let disk = SimDisk::new(1);
         let folder = Path::new("/t-0");
         disk.create_directory(folder).unwrap();
-        assert_eq!(read_note(&disk, folder).unwrap(), Noted::Nothing);
-        let note = MoveNote {
+        assert_eq!(read_note(&disk, folder).unwrap(), MoveMarkerState::Nothing);
+        let note = MoveMarker {
             id: Uuid::from_bytes([1; 16]),
             from: Uuid::from_bytes([2; 16]),
             to: Uuid::from_bytes([3; 16]),
         };
         note.write(&disk, folder).unwrap();
-        assert_eq!(read_note(&disk, folder).unwrap(), Noted::Move(note));
+        assert_eq!(read_note(&disk, folder).unwrap(), MoveMarkerState::Move(note));
         let text = note.to_text();
         let file = disk.open(&folder.join(MOVE_FILE), OpenMode::ReadWrite).unwrap();
         for bit in 0..text.len() * 8 {
             let mut bytes = text.clone().into_bytes();
             bytes[bit / 8] ^= 1 << (bit % 8);
             file.write_all_at(&[io::IoSlice::new(&bytes)], 0).unwrap();
-            assert_eq!(read_note(&disk, folder).unwrap(), Noted::Damaged, "bit {bit}");
+            assert_eq!(read_note(&disk, folder).unwrap(), MoveMarkerState::Damaged, "bit {bit}");
         }
         remove_note(&disk, folder).unwrap();
         remove_note(&disk, folder).unwrap();
-        assert_eq!(read_note(&disk, folder).unwrap(), Noted::Nothing);
+        assert_eq!(read_note(&disk, folder).unwrap(), MoveMarkerState::Nothing);
     }
 }

@@ -1,9 +1,11 @@
-//! Which of several folders of a partition is its log, after a crash in the middle of a move.
+//! Decides which of a partition's directories holds the current log after a crash during a move.
 //!
-//! Folders that no move has left were put there by somebody: an old copy of a disk, say. Nothing tells which of them is the log,
-//! and records that were appended to the wrong one would take the offsets of acknowledged ones, so there is none until an
-//! operator has decided. One without records is not in doubt: such are made anew wherever their partition is to be, also while
-//! the directory is away in which it was.
+//! Duplicates that no move explains were added by hand, for example from an old disk image. The current log cannot be
+//! identified then, and appending to the wrong one would reuse acknowledged offsets. The partition stays unavailable
+//! until an operator decides.
+//!
+//! A directory that never held records causes no conflict. Such directories are recreated wherever the partition is
+//! assigned, even while its previous log directory is unavailable.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,59 +13,59 @@ use std::path::{Path, PathBuf};
 use model::{DirectoryId, Offset, TopicId, TopicPartition, Uuid};
 use tracing::{info, warn};
 
-use super::note::{Noted, read_note, remove_note};
+use super::note::{MoveMarkerState, read_note, remove_note};
 use crate::disk::{Disk, File, OpenMode};
 use crate::file_names::Kind;
 use crate::log_directory::{DirectoryError, FolderKind, LogDirectory};
 
-/// A directory with a folder of the partition.
+/// A log directory that contains a directory for the partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Holder {
+pub struct LogCandidate {
     pub directory: DirectoryId,
-    pub noted: Noted,
-    /// No record was ever in it, so nothing is lost with it.
+    pub noted: MoveMarkerState,
+    /// The directory never held a record, so discarding it loses nothing.
     pub is_new: bool,
 }
 
-/// Which folder is the log.
+/// The decision on which directory holds the current log.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Judgement {
-    /// There is none.
+pub enum LogLocation {
+    /// No directory has the log.
     Nowhere,
-    /// That of the holder at this index. The others are set aside, as what is said; its note is over if nothing speaks
-    /// against it.
+    /// The candidate at index `log` has the log. The others are renamed as listed in `aside`. The log's marker can be
+    /// removed if `note_is_over` is set.
     At {
         log: usize,
         aside: Vec<(usize, FolderKind)>,
         note_is_over: bool,
     },
-    /// Only this directory, which is not there, can tell.
+    /// The decision needs this log directory, which is unavailable.
     WaitsFor(DirectoryId),
-    /// Two folders, and a note that cannot be read.
+    /// There are two directories and a corrupt marker.
     Unreadable,
-    /// Each of these holders may have it, and no note speaks of them.
+    /// Any of these candidates could have the log, and no marker decides between them.
     Ambiguous(Vec<usize>),
 }
 
-/// Why a partition's log cannot be told.
+/// An error identifying the current log of a partition.
 #[derive(Debug, thiserror::Error)]
 pub enum SettleError {
     #[error(
-        "the log was being moved when the node stopped, and the log directory {0} is not there to tell which of the two is \
-         the log"
+        "the log was being moved when the node stopped, and log directory {0} is unavailable, so the current copy \
+         cannot be identified"
     )]
     WaitsFor(DirectoryId),
-    #[error("two log directories hold the log, and the note of its move is damaged")]
+    #[error("two log directories hold the log, and its move marker file is corrupt")]
     Unreadable,
     #[error(
-        "the log lies in {} at once, and nothing says which is the right one: look into them (millstream log dump) and move \
-         the stale ones out of the log directories",
+        "the log exists in {}, and the current copy cannot be identified: inspect them (millstream log dump) and \
+         move the stale ones out of the log directories",
         shown(.0)
     )]
     Ambiguous(Vec<PathBuf>),
     #[error(transparent)]
     Directory(#[from] DirectoryError),
-    #[error("looking for the log")]
+    #[error("cannot locate the log")]
     Io(#[from] io::Error),
 }
 
@@ -72,46 +74,54 @@ fn shown(folders: &[PathBuf]) -> String {
     names.join(" and ")
 }
 
-/// Decides. `is_there` says whether a directory can be read, so that it would be among the holders if it held a folder;
-/// `assigned` is where the controller believes the log to be.
+/// Picks the current log. `is_there` returns whether a log directory is readable, and so would be in `holders` if it
+/// had the partition. `assigned` is the controller's directory assignment.
 #[must_use]
-pub fn judge(holders: &[Holder], is_there: impl Fn(DirectoryId) -> bool, assigned: Option<DirectoryId>) -> Judgement {
+pub fn judge(
+    holders: &[LogCandidate],
+    is_there: impl Fn(DirectoryId) -> bool,
+    assigned: Option<DirectoryId>,
+) -> LogLocation {
     match holders {
-        [] => Judgement::Nowhere,
+        [] => LogLocation::Nowhere,
         [only] => judge_one(*only, is_there, assigned),
         several => judge_several(several, assigned),
     }
 }
 
-fn judge_one(holder: Holder, is_there: impl Fn(DirectoryId) -> bool, assigned: Option<DirectoryId>) -> Judgement {
-    let here = |note_is_over| Judgement::At {
+fn judge_one(
+    holder: LogCandidate,
+    is_there: impl Fn(DirectoryId) -> bool,
+    assigned: Option<DirectoryId>,
+) -> LogLocation {
+    let here = |note_is_over| LogLocation::At {
         log: 0,
         aside: Vec::new(),
         note_is_over,
     };
-    let Noted::Move(note) = holder.noted else {
+    let MoveMarkerState::Move(note) = holder.noted else {
         return here(true);
     };
     let has_arrived = note.to == holder.directory;
     let other = if has_arrived { note.from } else { note.to };
-    // The other one has no folder: either it was set aside already, or it never was more than a copy.
+    // The other log directory does not have the partition. Its directory was already renamed, or was only a copy.
     if is_there(other) || other == holder.directory {
         return here(true);
     }
-    // The controller is told when a move is over.
+    // The controller's assignment changes only after a move has finished.
     match has_arrived && assigned == Some(holder.directory) {
         true => here(false),
-        false => Judgement::WaitsFor(other),
+        false => LogLocation::WaitsFor(other),
     }
 }
 
-fn judge_several(holders: &[Holder], assigned: Option<DirectoryId>) -> Judgement {
-    let moves = |holder: &Holder| match holder.noted {
-        Noted::Move(note) => Some(note),
-        Noted::Nothing | Noted::Damaged => None,
+fn judge_several(holders: &[LogCandidate], assigned: Option<DirectoryId>) -> LogLocation {
+    let moves = |holder: &LogCandidate| match holder.noted {
+        MoveMarkerState::Move(note) => Some(note),
+        MoveMarkerState::Nothing | MoveMarkerState::Damaged => None,
     };
-    if holders.iter().any(|holder| holder.noted == Noted::Damaged) {
-        return Judgement::Unreadable;
+    if holders.iter().any(|holder| holder.noted == MoveMarkerState::Damaged) {
+        return LogLocation::Unreadable;
     }
     let mut aside: Vec<(usize, FolderKind)> = Vec::new();
     for (at, holder) in holders.iter().enumerate() {
@@ -122,7 +132,7 @@ fn judge_several(holders: &[Holder], assigned: Option<DirectoryId>) -> Judgement
         let Some(source) = source.filter(|source| *source != at) else {
             continue;
         };
-        // Both say so, or the move was withdrawn and the log has gone on where it was.
+        // Matching markers commit the move. Otherwise it was rolled back and the source is still current.
         match moves(&holders[source]) == Some(note) {
             true => aside.push((source, FolderKind::Deleted)),
             false => aside.push((at, FolderKind::Stray)),
@@ -141,22 +151,22 @@ fn judge_several(holders: &[Holder], assigned: Option<DirectoryId>) -> Judgement
     let others = new.iter().filter(|at| !left.contains(at));
     aside.extend(others.map(|at| (*at, FolderKind::Stray)));
     match left[..] {
-        [log] => Judgement::At {
+        [log] => LogLocation::At {
             log,
             note_is_over: true,
             aside,
         },
-        // Notes that go in a circle are nothing that a move leaves.
-        [] => Judgement::Unreadable,
-        _ => Judgement::Ambiguous(left),
+        // A move never leaves markers that form a cycle.
+        [] => LogLocation::Unreadable,
+        _ => LogLocation::Ambiguous(left),
     }
 }
 
-/// Looks which of the directories has the log of a partition and sets aside what is not it. A directory that cannot be read
-/// is `None`. Gives the index of the one that has it.
+/// Returns the index of the log directory with the partition's current log, and renames the other copies. Pass `None`
+/// for an unreadable directory.
 ///
 /// # Errors
-/// [`SettleError`]; what could not be set aside is only told of, and found again by the next start.
+/// Returns a [`SettleError`]. A failed rename is only logged, and the next start retries it.
 pub fn settle<D: Disk>(
     directories: &mut [Option<&mut LogDirectory<D>>],
     place: &TopicPartition,
@@ -172,7 +182,7 @@ pub fn settle<D: Disk>(
             continue;
         }
         let folder = directory.partition_path(place);
-        holders.push(Holder {
+        holders.push(LogCandidate {
             directory: directory.properties().directory_id.unwrap_or(Uuid::ZERO),
             noted: read_note(directory.disk(), &folder)?,
             is_new: is_new(directory.disk(), &folder)?,
@@ -185,15 +195,15 @@ pub fn settle<D: Disk>(
         .map(|directory| directory.properties().directory_id)
         .collect();
     match judge(&holders, |id| ids.contains(&Some(id)), assigned) {
-        Judgement::Nowhere => Ok(None),
-        Judgement::WaitsFor(other) => Err(SettleError::WaitsFor(other)),
-        Judgement::Unreadable => Err(SettleError::Unreadable),
-        Judgement::Ambiguous(logs) => {
+        LogLocation::Nowhere => Ok(None),
+        LogLocation::WaitsFor(other) => Err(SettleError::WaitsFor(other)),
+        LogLocation::Unreadable => Err(SettleError::Unreadable),
+        LogLocation::Ambiguous(logs) => {
             let directories = logs.iter().filter_map(|log| directories[places[*log]].as_deref());
             let folders = directories.map(|directory| directory.partition_path(place));
             Err(SettleError::Ambiguous(folders.collect()))
         }
-        Judgement::At {
+        LogLocation::At {
             log,
             aside,
             note_is_over,
@@ -205,10 +215,10 @@ pub fn settle<D: Disk>(
                 let set = named.map(|(directory, unique)| directory.set_aside(place, unique, kind));
                 match set {
                     Some(Ok(path)) => {
-                        info!(partition = %place, folder = %path.display(), "a move was interrupted: not the log, set aside");
+                        info!(partition = %place, folder = %path.display(), "renamed a stale copy of the log after an interrupted move");
                     }
                     Some(Err(error)) => {
-                        warn!(partition = %place, %error, "what is not the log was not set aside");
+                        warn!(partition = %place, %error, "cannot rename a stale copy of the log");
                         is_settled = false;
                     }
                     None => is_settled = false,
@@ -217,18 +227,19 @@ pub fn settle<D: Disk>(
             let directory = directories[places[log]].as_deref();
             if note_is_over
                 && is_settled
-                && holders[log].noted != Noted::Nothing
+                && holders[log].noted != MoveMarkerState::Nothing
                 && let Some(directory) = directory
                 && let Err(error) = remove_note(directory.disk(), &directory.partition_path(place))
             {
-                warn!(partition = %place, %error, "the note of a move that is over was not removed");
+                warn!(partition = %place, %error, "cannot remove the marker file of a finished move");
             }
             Ok(Some(places[log]))
         }
     }
 }
 
-/// Whether nothing but an empty segment at offset 0 is there: a log of which all was deleted knows at least how far it went.
+/// Whether the directory has at most an empty segment at offset 0. A log whose records were all deleted is not new,
+/// because it still records its end offset.
 fn is_new<D: Disk>(disk: &D, folder: &Path) -> io::Result<bool> {
     for entry in disk.list(folder)? {
         if let Some((Kind::Log, base_offset)) = Kind::parse(&entry.name) {

@@ -1,4 +1,4 @@
-//! What is in a log directory: partitions with their files, and what is not worth or not fit to be taken along.
+//! Lists the contents of a log directory: the partitions and files to copy, and the entries to skip.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,38 +24,38 @@ use crate::producer_state::{ProducerStates, SNAPSHOT_BYTES_MAX};
 use crate::quarantine::QUARANTINE_FILE;
 use crate::relocation::MOVE_FILE;
 
-/// No list of leader epochs above this is read.
+/// The size of the largest leader epoch checkpoint that is read.
 const EPOCHS_BYTES_MAX: usize = 64 << 20;
 
-/// What a log directory holds.
+/// The contents of a log directory.
 #[derive(Clone, Debug, Default)]
 pub struct Inventory {
-    /// Whether it was left in good order.
+    /// Whether the last shutdown was clean.
     pub clean: bool,
     /// Partitions in use and those set aside as strays, by name.
     pub partitions: Vec<PartitionFolder>,
-    /// What is not taken along, below the directory.
+    /// The entries under the directory that are not copied.
     pub left_out: Vec<LeftOut>,
 }
 
-/// The folder of a partition.
+/// A partition directory.
 #[derive(Clone, Debug)]
 pub struct PartitionFolder {
     pub folder: Folder,
-    /// `None` if nothing in the folder says it.
+    /// `None` if the directory has no topic id.
     pub topic_id: Option<TopicId>,
-    /// Under which the log was written last.
+    /// The leader epoch of the last write.
     pub latest_epoch: Option<LeaderEpoch>,
-    /// How many are listed; the cleaner takes the lists away with the records.
+    /// The number of entries in the transaction indexes. The cleaner removes them along with the records.
     pub aborted_transactions: u64,
     /// As of the newest producer snapshot.
     pub open_transactions: Vec<OpenTransaction>,
-    /// Whether a node of ours knows of damage in the log.
+    /// Whether a Millstream node has quarantined part of the log.
     pub is_quarantined: bool,
     pub files: Vec<FileToCopy>,
 }
 
-/// A transaction that nobody has ended.
+/// A transaction that has not been committed or aborted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OpenTransaction {
     pub producer: ProducerId,
@@ -67,33 +67,33 @@ pub struct OpenTransaction {
 pub struct FileToCopy {
     pub name: String,
     pub size_bytes: u64,
-    /// A log behind which there is another one: nobody writes to it any more.
+    /// The file is the log of a sealed segment, which is never written to.
     pub is_complete_log: bool,
-    /// Kafka has no such file; what is in it can be found out again.
+    /// The file is specific to Millstream and can be rebuilt.
     pub is_own: bool,
 }
 
-/// What stays behind.
+/// An entry that is not copied.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LeftOut {
-    /// Was being removed or made when the node stopped, which the node itself would remove.
+    /// It was being created or deleted when the node stopped, and the node would remove it.
     Leftover(PathBuf),
-    /// A replica on its way between directories.
+    /// A replica being moved between log directories.
     Future(PathBuf),
-    /// Nothing of a log directory.
+    /// It does not belong in a log directory.
     Unknown(PathBuf),
 }
 
-/// Lists a log directory. Folders and files called as in `apart` are not looked at.
+/// Lists a log directory, skipping the names in `apart`.
 ///
 /// # Errors
-/// If it cannot be read, or a file that says what belongs together is malformed.
+/// Fails if the directory cannot be read, or if a checkpoint or `partition.metadata` is malformed.
 pub fn stock<D: Disk>(disk: &D, directory: &Path, apart: &[&str]) -> Result<Inventory, TransferError> {
     let mut inventory = Inventory {
         clean: exists(disk, &directory.join(CLEAN_SHUTDOWN_FILE))?,
         ..Inventory::default()
     };
-    // A damaged one is for the node that it belongs to: it is made again at the next start.
+    // A corrupt checkpoint is left for the owning node, which rebuilds it at its next start.
     for name in [
         RECOVERY_POINT_CHECKPOINT,
         LOG_START_CHECKPOINT,
@@ -125,7 +125,7 @@ pub fn stock<D: Disk>(disk: &D, directory: &Path, apart: &[&str]) -> Result<Inve
     Ok(inventory)
 }
 
-/// The checkpoints of a log directory, which go along as they are.
+/// The checkpoints of a log directory, which are copied unchanged.
 pub(super) const CHECKPOINTS: [&str; 4] = [
     RECOVERY_POINT_CHECKPOINT,
     LOG_START_CHECKPOINT,
@@ -203,7 +203,7 @@ fn partition<D: Disk>(
         partition.topic_id = Some(parse_partition_metadata(&bytes).ok_or_else(name)?);
     }
     if let Some(bytes) = read_if_there(disk, &path.join(LEADER_EPOCH_CHECKPOINT), EPOCHS_BYTES_MAX)? {
-        // One that cannot be read is made anew from the batches when the log is opened.
+        // A malformed checkpoint is rebuilt from the batches when the log is opened.
         let epochs = LeaderEpochs::from_text(&String::from_utf8_lossy(&bytes));
         partition.latest_epoch = epochs.and_then(|epochs| Some(epochs.latest()?.epoch));
     }
@@ -222,7 +222,7 @@ fn partition<D: Disk>(
     Ok(partition)
 }
 
-/// Segments, snapshots and what says of whom they are; and a cleaner's segments that were about to take their place.
+/// Whether to copy a file. Segments, snapshots, partition metadata and the cleaner's `.swap` files are copied.
 fn is_taken(name: &str) -> bool {
     let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
     Kind::parse(name).is_some() || [LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA].contains(&name) || is_own(name)

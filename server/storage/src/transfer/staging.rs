@@ -1,4 +1,4 @@
-//! A log directory in the making: it has another name until all of it is on the disk.
+//! Builds a log directory under a temporary name, and renames it once all of it is durable.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,19 +9,19 @@ use crate::disk::{Disk, File, OpenMode};
 use crate::file_names::TEMPORARY_SUFFIX;
 use crate::log_directory::{CLEAN_SHUTDOWN_FILE, LOCK_FILE};
 
-/// What is added to the name of a log directory that is being made.
+/// The suffix of a log directory that is being built.
 const UNFINISHED_SUFFIX: &str = ".unfinished";
 
 /// How logs are copied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CopyOptions {
-    /// Complete segments get a second name instead of a second copy.
+    /// Hard-link sealed segments instead of copying them.
     pub link_complete_logs: bool,
-    /// Files that only we know stay behind.
+    /// Skip the files that are specific to Millstream.
     pub for_kafka: bool,
 }
 
-/// What was copied.
+/// The statistics of a copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Tally {
     pub partitions: u64,
@@ -30,7 +30,7 @@ pub struct Tally {
     pub linked_bytes: u64,
 }
 
-/// Where the log directory at `path` is while it is not whole.
+/// Returns the temporary path used while building the log directory at `path`.
 #[must_use]
 pub fn unfinished_directory(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
@@ -38,21 +38,21 @@ pub fn unfinished_directory(path: &Path) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// A log directory that is being made. Locked against others who make it.
+/// A log directory that is being built, locked against concurrent attempts.
 pub struct Staging<D: Disk> {
     disk: D,
     _lock: D::File,
-    /// What it will be called.
+    /// The final path.
     whole: PathBuf,
     path: PathBuf,
 }
 
 impl<D: Disk> Staging<D> {
-    /// Begins to make the log directory `folder` within `parent`, which must hold nothing but what an earlier attempt has
-    /// left: that is removed. Such an attempt may have left the files `beside`, too.
+    /// Starts building the log directory `folder` in `parent`. `parent` may contain only the leftovers of an earlier
+    /// attempt: its unfinished directory, which is removed, and the files in `beside`.
     ///
     /// # Errors
-    /// If something else is in `parent`, or another process makes the same directory.
+    /// Fails if `parent` contains anything else, or another process is building the same directory.
     pub fn begin(disk: D, parent: &Path, folder: &str, beside: &[&str]) -> Result<Self, TransferError> {
         let whole = parent.join(folder);
         let path = unfinished_directory(&whole);
@@ -80,17 +80,17 @@ impl<D: Disk> Staging<D> {
         })
     }
 
-    /// Where files are to be put meanwhile.
+    /// The temporary directory to write files to.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Takes along the partitions, the checkpoints and the mark of a clean end of the directory `from`. `progress` is told
-    /// the bytes of each file.
+    /// Copies the partitions, checkpoints and clean shutdown marker from `from`. Calls `progress` with the size of each
+    /// file.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn copy(
         &self,
         from: &Path,
@@ -145,10 +145,10 @@ impl<D: Disk> Staging<D> {
         })
     }
 
-    /// Gives the directory its name: all in it is on the disk then.
+    /// Durably renames the directory to its final name.
     ///
     /// # Errors
-    /// As the disk says.
+    /// Returns any I/O error.
     pub fn finish(self) -> Result<PathBuf, TransferError> {
         let io = TransferError::io;
         let disk = &self.disk;
@@ -183,7 +183,7 @@ fn check_empty<D: Disk>(disk: &D, parent: &Path, unfinished: &Path, beside: &[&s
     }
 }
 
-/// Makes a directory whose name lasts, and those above it that are missing.
+/// Durably creates a directory and any missing parents.
 fn make_directory<D: Disk>(disk: &D, directory: &Path) -> Result<(), TransferError> {
     let missing: Vec<&Path> = directory
         .ancestors()

@@ -1,4 +1,4 @@
-//! A directory with everything that may stand in one, taken stock of and copied on a disk that loses power at every call.
+//! Tests for listing and copying a log directory with every kind of entry, with a power loss at each disk call.
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -23,7 +23,7 @@ fn put(disk: &SimDisk, path: &str, bytes: &[u8]) {
     file.sync().unwrap();
 }
 
-/// A partition of three segments, and what else may lie about.
+/// Builds a partition of three segments, plus assorted leftovers.
 fn source() -> SimDisk {
     let disk = fixture::directory();
     put(&disk, "/d/first-0/00000000000000000000.txnindex", &[0; 68]);

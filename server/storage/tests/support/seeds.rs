@@ -1,4 +1,4 @@
-//! What the simulations draw from, and which of their seeds are run.
+//! The random number generator and seed selection for the simulations.
 
 use std::ops::Range;
 
@@ -30,7 +30,7 @@ fn seeds(count: u64) -> Range<u64> {
     }
 }
 
-/// Runs `run` with each of the seeds, and says which of them failed. `cargo xtask soak log` reads what it says.
+/// Calls `run` for each seed and prints the seeds that fail. `cargo xtask soak log` parses this output.
 pub(crate) fn each_seed(count: u64, mut run: impl FnMut(u64)) {
     for seed in seeds(count) {
         if let Err(panic) = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(seed))) {

@@ -1,8 +1,7 @@
-//! Windows whose time is over: with final emission each gives its result, with updates it only leaves the store.
+//! Closes windows. In final mode each pane emits its result. In update mode it is only deleted.
 //!
-//! As all windows are equally long, panes come out of the store in the order in which they close. A great jump of stream
-//! time may close very many: they are closed a slice at a time, and a commit may end between two slices, since what is
-//! still in the store is still due.
+//! All windows have the same size, so the store returns panes in closing order. A jump in stream time can close many
+//! panes, so they are closed in slices. A commit can end between slices because the remaining panes stay in the store.
 
 use std::ops::Range;
 
@@ -18,7 +17,7 @@ use crate::emit::Emit;
 use crate::store::{ScanLimit, StoreError};
 use crate::task::ResultRow;
 
-/// A row that moved stream time, and to where.
+/// A row that advanced stream time, and the new stream time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Advance {
     pub offset: Offset,
@@ -26,7 +25,7 @@ pub(super) struct Advance {
 }
 
 impl Task {
-    /// Closes every pane that stream time has left behind. `advances` are the latest moves of stream time, in order.
+    /// Closes all expired panes. `advances` lists the latest advances of stream time, in order.
     pub(super) fn close_due(
         &mut self,
         advances: &[Advance],
@@ -40,8 +39,7 @@ impl Task {
         if bound <= self.done_below {
             return Ok(());
         }
-        // What lies before has left the store. To begin there would be right as well, but a store that keeps what was
-        // removed in mind for a while would look at all of it, each time.
+        // Earlier panes are already deleted. Skipping them avoids rescanning tombstones in stores that retain them.
         let mut from = pane_bound(self.done_below);
         let to = pane_bound(bound);
         loop {
@@ -60,7 +58,7 @@ impl Task {
         Ok(())
     }
 
-    /// As many panes as one call may fire and the tombstones of which fit into one commit.
+    /// The next expired panes, limited to one call and one commit of tombstones.
     fn next_due(&self, from: &[u8], to: &[u8]) -> Result<Vec<StoredPane>, StoreError> {
         let limits = &self.options.limits;
         let slice = ScanLimit {
@@ -78,7 +76,7 @@ impl Task {
         Ok(due)
     }
 
-    /// The panes leave the store and, in this commit, the changelog.
+    /// Deletes the panes from the store and adds their tombstones to the commit.
     fn tombstone(
         &mut self,
         panes: &[StoredPane],
@@ -94,7 +92,7 @@ impl Task {
         Ok(())
     }
 
-    /// Asks for the final results; a pane at which the plugin traps alone goes to the dead-letter topic.
+    /// Emits final results. A pane that traps in isolation goes to the dead-letter topic.
     fn fire_finals(
         &mut self,
         due: &[StoredPane],
@@ -110,7 +108,7 @@ impl Task {
             let firings: Vec<_> = panes.iter().map(final_firing).collect();
             let trap = match self.fire(&firings, |task, pane| task.cause(&panes[pane], advances)) {
                 Ok(results) => {
-                    budget.gone_well = true;
+                    budget.any_succeeded = true;
                     self.tombstone(panes, open, effects)?;
                     self.take_finals(panes, results, open, effects);
                     continue;
@@ -167,7 +165,7 @@ impl Task {
         advances.get(at).map(|advance| advance.offset)
     }
 
-    /// One call of the plugin's `fire`: the results, each with the index of its firing, in the plugin's order.
+    /// Calls the plugin's `fire`. Returns the results in the plugin's order, each with its firing index.
     pub(super) fn fire(
         &mut self,
         firings: &[Firing],
@@ -188,7 +186,7 @@ impl Task {
                 Some(origin) => origin as usize,
                 None if one_each => index,
                 None => {
-                    let reason = "a result does not say which firing it belongs to";
+                    let reason = "a result has no origin that identifies its firing";
                     return Err(Trap::new(TrapKind::BadReply, reason).into());
                 }
             };

@@ -1,4 +1,4 @@
-//! The commit that is being filled, and its end.
+//! Builds and flushes a task's current commit.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{Commit, DeadLetter, Effect, Refusal, ResultRow, Task};
 use crate::changelog::ChangelogRecord;
 
-/// What has been settled since the last commit. Of a pane that changed several times only the last state counts.
+/// Changes since the last commit. Only the latest state of each pane is kept.
 #[derive(Default)]
 pub(super) struct OpenCommit {
     pub results: Vec<ResultRow>,
@@ -16,7 +16,7 @@ pub(super) struct OpenCommit {
     changes: BTreeMap<Bytes, Option<Bytes>>,
     change_bytes: usize,
     result_bytes: usize,
-    /// Position or state has moved.
+    /// Whether the position or state has changed.
     moved: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What a task asks of its shell.
+//! The effects that a task asks its caller to execute.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::changelog::ChangelogRecord;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     Commit(Commit),
-    /// Wait, call [`resume`](super::Task::resume), then read on at the task's position.
+    /// Wait, call [`resume`](super::Task::resume), then continue from the task's position.
     BackOff {
         wait: Duration,
         attempt: u32,
@@ -22,8 +22,7 @@ pub enum Effect {
     Stop {
         reason: String,
     },
-    /// The same, but only because its local store cannot be read: the store is to be emptied and the task restored from
-    /// the changelog.
+    /// The task stopped because its local store failed. Clear the store and restore the task from the changelog.
     StoreFailed {
         reason: String,
     },
@@ -34,38 +33,37 @@ pub enum Effect {
 pub struct Commit {
     pub results: Vec<ResultRow>,
     pub dead_letters: Vec<DeadLetter>,
-    /// Rows that left no trace in some or all of their windows, for logs; the counters have counted them.
+    /// Rows skipped for some or all of their windows, for logging. The counters already include them.
     pub refusals: Vec<Refusal>,
     /// One batch, appended when all of the above has been acknowledged.
     pub changelog: Vec<ChangelogRecord>,
-    /// The next row to read once the batch is there.
+    /// The next offset to read after this commit.
     pub position: Offset,
 }
 
 /// One result of one window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultRow {
-    /// Which of the processor's outputs, from 0.
+    /// The zero-based index of the processor's output.
     pub output: u32,
-    /// `None`: by key.
+    /// `None` partitions by key.
     pub partition: Option<PartitionIndex>,
     pub timestamp: Timestamp,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
-    /// The plugin's own, after `window.start`, `window.end` and `window.kind`.
+    /// `window.start`, `window.end` and `window.kind`, followed by the plugin's headers.
     pub headers: Vec<Header>,
-    /// The row that brought the result about: the one folded, or the one that closed the window. `None` for a result
-    /// that was still due when the task was restored or backed off.
+    /// The row that updated or closed the window. `None` if the result was pending after a restore or back-off.
     pub cause: Option<Offset>,
 }
 
-/// Something that the plugin refused or broke at, for the dead-letter topic.
+/// A row or result that the plugin rejected or trapped on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
     pub source: DeadLetterSource,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
-    /// Names are the row's bytes as text; what is not UTF-8 is replaced.
+    /// The row's headers. Invalid UTF-8 in names is replaced.
     pub headers: Vec<Header>,
     pub timestamp: Timestamp,
     pub reason: String,
@@ -79,7 +77,7 @@ pub enum DeadLetterSource {
     Window(Window),
 }
 
-/// A row that was passed over.
+/// A skipped row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub offset: Offset,

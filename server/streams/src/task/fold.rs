@@ -1,6 +1,6 @@
-//! One call's worth of rows: key them, find their windows, fold them, and with update emission fire them.
+//! Processes one call's rows: assigns keys and windows, accumulates, and emits results in update mode.
 //!
-//! Nothing here changes the task: the outcome is a [`Unit`], which the caller makes part of the task or throws away.
+//! The task's state is not changed. The caller applies or discards the resulting [`FoldOutcome`].
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use plugin::{Accumulated, Batch, CallError, Firing, Header, Keys, Row, Trap};
 use super::close::Advance;
 use super::commit::{result_size_bytes, size_bytes};
 use super::panes::Panes;
-use super::work::{Halt, Setback};
+use super::work::{FoldError, Halt};
 use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, Task};
 use crate::changelog::{ChangelogError, ChangelogRecord, PaneState, pane_key};
 use crate::emit::Emit;
@@ -21,9 +21,9 @@ use crate::store::StoreError;
 use crate::watermark::Watermark;
 use crate::window::TIME_MS_MAX;
 
-/// What came of some rows.
+/// The outcome of processing some rows.
 #[derive(Clone)]
-pub(super) struct Unit {
+pub(super) struct FoldOutcome {
     pub watermark: Watermark,
     pub advances: Vec<Advance>,
     pub changes: Vec<ChangelogRecord>,
@@ -33,9 +33,9 @@ pub(super) struct Unit {
     pub counters: Counters,
 }
 
-impl Unit {
+impl FoldOutcome {
     fn new(watermark: Watermark, rows: usize) -> Self {
-        Unit {
+        FoldOutcome {
             watermark,
             advances: Vec::new(),
             changes: Vec::new(),
@@ -92,9 +92,9 @@ impl Unit {
 }
 
 impl Task {
-    pub(super) fn fold(&mut self, batch: &Batch) -> Result<Unit, Setback> {
-        let mut unit = Unit::new(self.watermark, batch.len());
-        let keys = self.assign_keys(batch).map_err(|trap| Setback::Trap {
+    pub(super) fn fold(&mut self, batch: &Batch) -> Result<FoldOutcome, FoldError> {
+        let mut unit = FoldOutcome::new(self.watermark, batch.len());
+        let keys = self.assign_keys(batch).map_err(|trap| FoldError::Trap {
             trap,
             given_up: Box::new(unit.clone()),
         })?;
@@ -103,8 +103,8 @@ impl Task {
         if panes.is_empty() {
             return Ok(unit);
         }
-        // A row that is given up after this has moved stream time and been late where it was late.
-        let blame = |trap, unit: &Unit| Setback::Trap {
+        // A row that fails after this point still advances stream time and keeps its late counts.
+        let blame = |trap, unit: &FoldOutcome| FoldError::Trap {
             trap,
             given_up: Box::new(unit.clone()),
         };
@@ -118,7 +118,7 @@ impl Task {
                 Ok(accumulated)
             })
             .map_err(|error| match error {
-                CallError::Failure(failure) => Setback::Halt(failure.into()),
+                CallError::Failure(failure) => FoldError::Halt(failure.into()),
                 CallError::Trap(trap) => blame(trap, &given_up),
             })?;
         let firings = self.take_accumulated(batch, &accumulated, panes, &mut unit);
@@ -126,7 +126,7 @@ impl Task {
             let (firings, rows): (Vec<_>, Vec<_>) = firings.into_iter().unzip();
             let results = self.fire(&firings, |_, firing| Some(batch.row(rows[firing]).offset()));
             let results = results.map_err(|error| match error {
-                CallError::Failure(failure) => Setback::Halt(failure.into()),
+                CallError::Failure(failure) => FoldError::Halt(failure.into()),
                 CallError::Trap(trap) => blame(trap, &given_up),
             })?;
             unit.results = results.into_iter().map(|(_, result)| result).collect();
@@ -142,14 +142,14 @@ impl Task {
         keying.assign(batch).map(Some)
     }
 
-    /// Moves stream time row by row, and puts each row into those of its windows that are open when it comes.
+    /// Advances stream time row by row and adds each row to its open windows.
     fn admit_rows(
         &self,
         batch: &Batch,
         keys: Option<&Keys>,
-        unit: &mut Unit,
+        unit: &mut FoldOutcome,
         panes: &mut Panes,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), FoldError> {
         let rejected = rejections(keys.map_or(&[], Keys::rejections));
         for row in batch.rows() {
             if let Some(reason) = rejected.get(&row.index()) {
@@ -162,7 +162,7 @@ impl Task {
             if !(0..=TIME_MS_MAX).contains(&event_time.millis()) {
                 let reason = format!("the event time {event_time} is not between 0 and {TIME_MS_MAX}");
                 if self.options.invalid_timestamps == InvalidTimestamps::Stop {
-                    return Err(Setback::Invalid(format!("offset {}: {reason}", row.offset())));
+                    return Err(FoldError::Invalid(format!("offset {}: {reason}", row.offset())));
                 }
                 unit.give_up(&row, reason);
                 continue;
@@ -192,7 +192,7 @@ impl Task {
             self.admit_row(&row, key, event_time, unit, panes)?;
             if panes.size_bytes() > self.options.limits.call_bytes && batch.len() > 1 {
                 let reason = "the windows of these rows are too large for one call".to_owned();
-                return Err(Setback::TooLarge {
+                return Err(FoldError::TooLarge {
                     reason,
                     given_up: Box::new(unit.clone()),
                 });
@@ -214,9 +214,9 @@ impl Task {
         row: &Row<'_>,
         key: Bytes,
         event_time: Timestamp,
-        unit: &mut Unit,
+        unit: &mut FoldOutcome,
         panes: &mut Panes,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), FoldError> {
         let admission = admit(event_time, &self.options.windows(), &unit.watermark);
         if admission.late > 0 {
             let open = u32::try_from(admission.open.len()).expect("bounded by WINDOWS_PER_ROW_MAX");
@@ -247,17 +247,15 @@ impl Task {
         Ok(())
     }
 
-    /// Takes the plugin's answer: the rejected rows, the panes' new states, and with update emission the firings, each with
-    /// its row.
+    /// Records the plugin's rejections and new pane states. In update mode, returns each firing with its row.
     fn take_accumulated(
         &self,
         batch: &Batch,
         accumulated: &Accumulated,
         panes: Panes,
-        unit: &mut Unit,
+        unit: &mut FoldOutcome,
     ) -> Vec<(Firing, usize)> {
-        // A verdict on a row that is in no pane does not count: whether the plugin saw that row at all is a matter of how
-        // the input was cut.
+        // Ignore rejections of rows that are in no pane. Whether the plugin sees those rows depends on batching.
         let folded = panes.rows();
         let mut rejected = rejections(&accumulated.rejections);
         rejected.retain(|row, _| folded.contains(row));
@@ -274,7 +272,7 @@ impl Task {
     }
 
     /// State must fit into a commit and each result into a record.
-    fn check_sizes(&self, unit: Unit, given_up: Unit) -> Result<Unit, Setback> {
+    fn check_sizes(&self, unit: FoldOutcome, given_up: FoldOutcome) -> Result<FoldOutcome, FoldError> {
         let limits = &self.options.limits;
         let state = size_bytes(&unit.changes);
         let result = unit.results.iter().map(result_size_bytes).max().unwrap_or(0);
@@ -291,14 +289,14 @@ impl Task {
         } else {
             return Ok(unit);
         };
-        Err(Setback::TooLarge {
+        Err(FoldError::TooLarge {
             reason,
             given_up: Box::new(given_up),
         })
     }
 }
 
-/// Row and reason; of a row rejected twice the first reason.
+/// Maps each rejected row to its first reason.
 fn rejections(rejections: &[plugin::Rejection]) -> BTreeMap<usize, &str> {
     let mut reasons = BTreeMap::new();
     for rejection in rejections {
@@ -309,6 +307,6 @@ fn rejections(rejections: &[plugin::Rejection]) -> BTreeMap<usize, &str> {
     reasons
 }
 
-fn unreadable(error: ChangelogError) -> Setback {
-    Setback::Halt(Halt::from(StoreError(error.into())))
+fn unreadable(error: ChangelogError) -> FoldError {
+    FoldError::Halt(Halt::from(StoreError(error.into())))
 }

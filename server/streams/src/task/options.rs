@@ -1,4 +1,4 @@
-//! What a deployment says about its windows, and the limits that keep one task from hurting the rest.
+//! Window settings and resource limits of a task.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::changelog::TaskEpoch;
 use crate::emit::Emit;
 use crate::window::{WindowError, Windows, check_grace};
 
-/// What becomes of a row whose event time is negative or absurdly late.
+/// The handling of rows whose event time is negative or too large.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidTimestamps {
     DeadLetter,
@@ -19,23 +19,22 @@ pub enum InvalidTimestamps {
 /// Bounds of one call and one commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Most rows in one call into the plugin.
+    /// Maximum rows per plugin call.
     pub rows_per_call: usize,
-    /// Most folds (a row into a window) in one call.
+    /// Maximum row and window pairs per call.
     pub folds_per_call: usize,
-    /// Most results that one call is asked for when windows close.
+    /// Maximum firings per call when windows close.
     pub firings_per_call: usize,
-    /// Most bytes of accumulators that the panes of one call hold, unless they are those of a single row.
+    /// Maximum accumulator bytes per call. A single row may exceed it.
     pub call_bytes: usize,
-    /// Most bytes of changelog records in one commit: a batch must fit into a message of the changelog topic. A row
-    /// whose panes alone are larger goes to the dead-letter topic.
+    /// Maximum changelog bytes per commit, so that the batch fits the topic's message limit. A row whose panes exceed
+    /// it goes to the dead-letter topic.
     pub commit_bytes: usize,
-    /// Most bytes of one result; a greater one goes to the dead-letter topic.
+    /// Maximum size of a result. Larger results go to the dead-letter topic.
     pub result_bytes: usize,
-    /// Results in one commit, in bytes, after which it ends.
+    /// Result bytes after which a commit is flushed.
     pub results_bytes: usize,
-    /// Most traps in one step, that is, in the search for bad rows; then the task backs off, or stops if no row at all
-    /// got through.
+    /// Maximum traps per step while isolating bad rows. The task then backs off, or stops if no call succeeded.
     pub traps_per_step: u32,
     /// How often a task backs off without progress before it stops.
     pub retries: u32,
@@ -69,7 +68,7 @@ impl Limits {
     }
 }
 
-/// What a task is to do.
+/// The settings of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskOptions {
     windows: Windows,
@@ -80,7 +79,7 @@ pub struct TaskOptions {
     pub invalid_timestamps: InvalidTimestamps,
     /// How far an event time may be ahead of [the wall clock](super::Task::set_wall_clock); `None` for no limit.
     pub max_future_ms: Option<i64>,
-    /// Where to begin if the changelog does not say.
+    /// The start offset if the changelog is empty.
     pub start: Offset,
     pub epoch: TaskEpoch,
     pub limits: Limits,

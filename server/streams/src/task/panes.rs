@@ -1,4 +1,4 @@
-//! The panes that the rows of one call fall into, and what becomes of them when the plugin has answered.
+//! Groups one call's rows into panes and applies the plugin's reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ impl Panes {
         self.places.get(key).copied()
     }
 
-    /// Adds the pane that the store keeps under `stored_key`, with what it keeps.
+    /// Adds a pane with the state stored under `stored_key`.
     pub(super) fn open(
         &mut self,
         stored_key: Bytes,
@@ -95,8 +95,8 @@ impl Panes {
         self.folds.iter().map(|fold| fold.row).collect()
     }
 
-    /// What the accumulators of an answer, whose number has been checked, make of the panes: the changed ones, and for
-    /// panes with an accumulator a row the firings, each with its row, in the order of the rows.
+    /// Applies accumulators whose count is already validated. Returns the changed panes and, for `each` panes, the
+    /// firings with their rows in row order.
     pub(super) fn settle(
         self,
         accumulators: &[Bytes],
@@ -109,7 +109,7 @@ impl Panes {
             folds,
             ..
         } = self;
-        // Where the next accumulator of each pane stands in the answer.
+        // The index of each pane's next accumulator in the reply.
         let mut places: Vec<usize> = Vec::with_capacity(panes.len());
         let mut place = 0;
         for pane in &panes {

@@ -1,8 +1,7 @@
-//! From a changelog to a task.
+//! Restores a task from its changelog.
 //!
-//! Records are taken in the order of the log, from its start or from where the local store ends. Commits of an owner
-//! that had lost the task (a lower epoch after a higher) are passed over as a whole; a commit's progress record stands
-//! before its panes.
+//! Records are applied in log order, from the start or from the end of the local store. Each commit starts with its
+//! progress record. Commits from a fenced owner (a lower epoch after a higher one) are skipped.
 
 use model::{Offset, Timestamp};
 use plugin::WindowAggregator;
@@ -17,9 +16,12 @@ use crate::watermark::Watermark;
 pub enum RestoreError {
     #[error("the changelog cannot be read")]
     Changelog(#[from] ChangelogError),
-    #[error("the changelog was written for other windows, grace or emission; they need another changelog")]
+    #[error(
+        "the changelog was written with different window, grace or emit settings; the new settings need a new \
+         changelog"
+    )]
     OtherWindows,
-    #[error("the task is at epoch {}, the changelog already at {}", mine.get(), theirs.get())]
+    #[error("the task is fenced: its epoch is {}, but the changelog is at epoch {}", mine.get(), theirs.get())]
     Fenced { mine: TaskEpoch, theirs: TaskEpoch },
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -35,7 +37,7 @@ pub struct Restoration {
 }
 
 impl Restoration {
-    /// `store` is empty, or holds what an earlier part of the same changelog says.
+    /// `store` must be empty or hold a prefix of the same changelog.
     ///
     /// # Errors
     /// If the store cannot be read.
@@ -50,10 +52,10 @@ impl Restoration {
         })
     }
 
-    /// Takes the next record of the changelog.
+    /// Applies the next changelog record.
     ///
     /// # Errors
-    /// If the record is not one of a changelog, or the store cannot take it.
+    /// If the record is invalid or the store fails.
     pub fn apply(&mut self, record: ChangelogRecord) -> Result<(), RestoreError> {
         match ChangelogKey::decode(record.key.clone())? {
             ChangelogKey::Progress => {
@@ -86,7 +88,7 @@ impl Restoration {
     }
 
     /// # Errors
-    /// If the changelog belongs to other windows or to a later owner.
+    /// If the changelog has different window settings or a later epoch.
     pub fn finish(self, aggregator: Box<dyn WindowAggregator>) -> Result<Task, RestoreError> {
         let Restoration {
             options,

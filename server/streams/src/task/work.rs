@@ -1,8 +1,7 @@
-//! A step over rows: cut them into calls, settle what each gives, and find the bad row where a call fails.
+//! Splits rows into plugin calls, applies the outcomes and isolates bad rows.
 //!
-//! A call that traps is rolled back and made again with each half of its rows, until a single row is left that traps
-//! alone: that row goes to the dead-letter topic and the others go on. A call whose state would not fit into one commit is
-//! halved the same way.
+//! A call that traps is rolled back and bisected until one row traps on its own. That row goes to the dead-letter topic
+//! and the others are processed. A call whose state does not fit in one commit is split the same way.
 
 use std::ops::Range;
 
@@ -10,11 +9,11 @@ use model::Offset;
 use plugin::{Batch, Failure, Trap, TrapKind};
 
 use super::commit::OpenCommit;
-use super::fold::Unit;
+use super::fold::FoldOutcome;
 use super::{Effect, Limits, Task};
 use crate::store::StoreError;
 
-/// Why a step ends before its rows do. What was settled before stays.
+/// The reason a step ended early. Outcomes that were already applied are kept.
 pub(super) enum Halt {
     BackOff(String),
     Stop(String),
@@ -35,26 +34,26 @@ fn describe(error: &dyn std::error::Error) -> String {
     }
 }
 
-/// Why a call gave nothing.
-pub(super) enum Setback {
-    /// One of the rows is to blame, or the instance was unlucky. `given_up` is what stands if its only row is given up.
+/// The reason a call failed.
+pub(super) enum FoldError {
+    /// The plugin trapped. `given_up` is the outcome to apply if the call's only row becomes a dead letter.
     Trap {
         trap: Trap,
-        given_up: Box<Unit>,
+        given_up: Box<FoldOutcome>,
     },
     /// The state or the results of these rows are too large for one commit.
     TooLarge {
         reason: String,
-        given_up: Box<Unit>,
+        given_up: Box<FoldOutcome>,
     },
     /// A row has no valid event time, and the task is to stop there.
     Invalid(String),
     Halt(Halt),
 }
 
-impl From<StoreError> for Setback {
+impl From<StoreError> for FoldError {
     fn from(error: StoreError) -> Self {
-        Setback::Halt(error.into())
+        FoldError::Halt(error.into())
     }
 }
 
@@ -67,27 +66,27 @@ impl From<Failure> for Halt {
     }
 }
 
-/// How many traps a step may still cost.
+/// The number of traps still allowed in a step.
 pub(super) struct TrapBudget {
     left: u32,
-    /// Whether a call has gone well since the step began.
-    pub gone_well: bool,
+    /// Whether any call in this step has succeeded.
+    pub any_succeeded: bool,
 }
 
 impl TrapBudget {
     pub(super) fn new(limits: &Limits) -> Self {
         TrapBudget {
             left: limits.traps_per_step,
-            gone_well: false,
+            any_succeeded: false,
         }
     }
 
     pub(super) fn spend(&mut self, trap: &Trap) -> Result<(), Halt> {
         self.left = self.left.saturating_sub(1);
-        match (self.left, self.gone_well) {
+        match (self.left, self.any_succeeded) {
             (1.., _) => Ok(()),
-            (0, true) => Err(Halt::BackOff(format!("too many traps, the last: {trap}"))),
-            (0, false) => Err(Halt::Stop(format!("the plugin traps at every call, the last: {trap}"))),
+            (0, true) => Err(Halt::BackOff(format!("too many traps; last trap: {trap}"))),
+            (0, false) => Err(Halt::Stop(format!("the plugin traps on every call; last trap: {trap}"))),
         }
     }
 }
@@ -107,7 +106,7 @@ impl Task {
             .position(|row| row.offset() >= self.position)
             .unwrap_or(batch.len());
         let mut ranges = cut(first..batch.len(), self.options.rows_per_call());
-        // A range that was interrupted alone is tried once more: on a busy machine a deadline says little of a row.
+        // A busy machine can cause a timeout, so an isolated row is retried once.
         let mut interrupted = None;
         while let Some(range) = ranges.pop() {
             let end = ranges
@@ -116,13 +115,13 @@ impl Task {
             let rows = batch.slice(range.clone());
             let setback = match self.fold(&rows) {
                 Ok(unit) => {
-                    budget.gone_well = true;
+                    budget.any_succeeded = true;
                     self.settle(unit, &rows, end, &mut budget, open, effects)?;
                     continue;
                 }
                 Err(setback) => setback,
             };
-            if let Setback::Trap { trap, .. } = &setback {
+            if let FoldError::Trap { trap, .. } = &setback {
                 self.calls.traps += 1;
                 budget.spend(trap)?;
                 let alone = range.len() == 1 && trap.kind == TrapKind::Interrupted;
@@ -132,14 +131,14 @@ impl Task {
                 }
             }
             match setback {
-                Setback::Halt(halt) => return Err(halt),
+                FoldError::Halt(halt) => return Err(halt),
                 _ if range.len() > 1 => ranges.extend(cut(range.clone(), range.len().div_ceil(2))),
-                Setback::Invalid(reason) => return Err(Halt::Stop(reason)),
-                Setback::Trap {
+                FoldError::Invalid(reason) => return Err(Halt::Stop(reason)),
+                FoldError::Trap {
                     trap: Trap { reason, .. },
                     given_up,
                 }
-                | Setback::TooLarge { reason, given_up } => {
+                | FoldError::TooLarge { reason, given_up } => {
                     let mut unit = *given_up;
                     unit.give_up(&batch.row(range.start), reason);
                     self.settle(unit, &rows, end, &mut budget, open, effects)?;
@@ -153,10 +152,10 @@ impl Task {
         Ok(())
     }
 
-    /// Makes a call's outcome part of the task and of the open commit, and closes what it made due.
+    /// Applies an outcome to the task and the open commit, then closes expired windows.
     fn settle(
         &mut self,
-        unit: Unit,
+        unit: FoldOutcome,
         rows: &Batch,
         end: Offset,
         budget: &mut TrapBudget,
@@ -182,7 +181,7 @@ impl Task {
     }
 }
 
-/// `range` in pieces of at most `length`, the first last.
+/// Splits `range` into pieces of at most `length`, in reverse order.
 fn cut(range: Range<usize>, length: usize) -> Vec<Range<usize>> {
     let end = range.end;
     let mut pieces: Vec<_> = range

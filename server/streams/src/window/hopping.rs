@@ -1,4 +1,4 @@
-//! Windows that overlap: one begins at every multiple of the advance, and each event time lies in size ÷ advance of them.
+//! Hopping windows start at every multiple of the advance. Each event time is in about size ÷ advance windows.
 
 use model::Timestamp;
 

@@ -1,4 +1,4 @@
-//! Windows side by side: each event time lies in exactly one.
+//! Tumbling windows do not overlap. Each event time is in exactly one.
 
 use model::Timestamp;
 
@@ -11,7 +11,7 @@ pub struct Tumbling {
 
 impl Tumbling {
     /// # Errors
-    /// If the size is not positive or absurdly large.
+    /// If the size is out of range.
     pub fn new(size_ms: i64) -> Result<Self, WindowError> {
         Ok(Tumbling {
             size_ms: check_size(size_ms)?,

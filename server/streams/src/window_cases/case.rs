@@ -1,15 +1,15 @@
-//! A case's file.
+//! Parses a window case file.
 
 use serde_json::{Map, Value};
 
 use crate::window::WindowError;
 
-/// Why a file is no case that can be run.
+/// An invalid case file.
 #[derive(Debug, thiserror::Error)]
 pub enum CaseError {
     #[error("not JSON")]
     Json(#[from] serde_json::Error),
-    #[error("no {0}")]
+    #[error("missing {0}")]
     Missing(&'static str),
     #[error("{0}: {1}")]
     Param(&'static str, String),
@@ -64,7 +64,7 @@ pub struct Outcome {
     pub error: Option<Value>,
 }
 
-/// One result; `input` is the row that brought it about.
+/// One result. `input` is the row that triggered it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OutputEntry {
     pub input: Option<usize>,
@@ -86,7 +86,7 @@ pub struct StoreEntry {
 
 impl Case {
     /// # Errors
-    /// If the text is not that of a case.
+    /// If the text is not a valid case.
     pub fn parse(json: &str) -> Result<Case, CaseError> {
         let whole: Map<String, Value> = serde_json::from_str(json)?;
         let level = match string(&whole, "level").as_deref() {

@@ -1,7 +1,7 @@
-//! What differs between a case's outcome and ours, as far as it may not.
+//! Compares the expected and actual outcome of a case.
 //!
-//! Rows with the same `in` may come in any order, a dropped row may be counted differently (with `rekey_field` not at
-//! all), floats may differ by 1e-9, and closed windows may still be in the store.
+//! Some differences are allowed. Rows with the same `in` may be reordered, drop counts may differ (with `rekey_field`,
+//! drops are ignored), floats may differ by 1e-9, and closed windows may remain in the store.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ pub(super) fn differences(case: &Case, ours: &Outcome, is_open: &dyn Fn(i64) -> 
     lines
 }
 
-/// Each wanted entry has one of ours that is the same, and the reverse.
+/// Matches expected and actual entries one to one.
 fn match_up<T: std::fmt::Debug>(
     what: &str,
     wanted: &[T],

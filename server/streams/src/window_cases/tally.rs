@@ -1,11 +1,11 @@
-//! Runs case after case and keeps count.
+//! Runs cases and counts the results.
 
 use super::{Case, CaseError, Plugins, Verdict, run};
 
-/// The input of each case is cut into calls of so many rows.
+/// The batch sizes that each case runs with.
 const CUTS: &[usize] = &[1, 7, usize::MAX];
 
-/// What became of the cases so far.
+/// The results so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Tally {
     pub passed: u32,
@@ -16,11 +16,10 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Runs a case row by row, in small calls and all at once; it passes if it passes each time. Gives what is to be said
-    /// of it, the first line first.
+    /// Runs a case with every batch size and returns the report lines. All runs must pass.
     ///
     /// # Errors
-    /// If the case itself is unsound.
+    /// If the case is invalid.
     pub fn judge(&mut self, case: &Case, plugins: Plugins<'_>) -> Result<Vec<String>, CaseError> {
         for cut in CUTS {
             let run = run(case, plugins, &mut || *cut)?;

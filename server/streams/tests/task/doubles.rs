@@ -1,5 +1,5 @@
-//! A plugin whose accumulator lists the rows that it holds, and which misbehaves where a row's value says so; and a shell
-//! that does with effects what the broker does.
+//! Test doubles: a plugin that lists its rows and misbehaves on request, and a shell that executes effects as the
+//! broker does.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -15,9 +15,9 @@ use streams::{
     TaskOptions,
 };
 
-/// What a row makes the plugin do.
+/// The plugin behaviour that a row triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Conduct {
+pub(crate) enum Behaviour {
     Fold,
     RejectKey,
     TrapKey,
@@ -26,15 +26,15 @@ pub(crate) enum Conduct {
     Interrupt,
 }
 
-impl Conduct {
+impl Behaviour {
     pub(crate) fn value(self) -> &'static [u8] {
         match self {
-            Conduct::Fold => b"fold",
-            Conduct::RejectKey => b"reject key",
-            Conduct::TrapKey => b"trap key",
-            Conduct::Reject => b"reject",
-            Conduct::Trap => b"trap",
-            Conduct::Interrupt => b"interrupt",
+            Behaviour::Fold => b"fold",
+            Behaviour::RejectKey => b"reject key",
+            Behaviour::TrapKey => b"trap key",
+            Behaviour::Reject => b"reject",
+            Behaviour::Trap => b"trap",
+            Behaviour::Interrupt => b"interrupt",
         }
     }
 }
@@ -43,14 +43,14 @@ impl Conduct {
 pub(crate) struct Event {
     pub(crate) key: Option<&'static str>,
     pub(crate) time: i64,
-    pub(crate) conduct: Conduct,
+    pub(crate) conduct: Behaviour,
 }
 
 pub(crate) fn event(key: &'static str, time: i64) -> Event {
     Event {
         key: Some(key),
         time,
-        conduct: Conduct::Fold,
+        conduct: Behaviour::Fold,
     }
 }
 
@@ -71,10 +71,10 @@ pub(crate) fn offset(index: usize) -> Offset {
     Offset::new(i64::try_from(index).expect("a test is small"))
 }
 
-/// What a test wants of the plugin beyond what rows say; shared with the test while the task owns the plugin.
+/// Fault settings and observations, shared between the test and the plugin.
 #[derive(Debug, Default)]
-pub(crate) struct Wishes {
-    /// How the next calls of `accumulate` fail; a call whose turn is `None` goes well.
+pub(crate) struct PluginControls {
+    /// Errors for the next `accumulate` calls. `None` succeeds.
     pub(crate) failures: Vec<Option<CallError>>,
     /// Trap when one of these windows (by start) is fired.
     pub(crate) trap_at_firing: Vec<i64>,
@@ -84,7 +84,7 @@ pub(crate) struct Wishes {
     pub(crate) skip_first: bool,
     /// Give one accumulator too few.
     pub(crate) short_answer: bool,
-    /// What was seen: why each firing came, and the bytes of accumulators that each call brought.
+    /// The observed firing reasons and accumulator bytes per call.
     pub(crate) reasons: Vec<FiringReason>,
     pub(crate) accumulator_bytes: Vec<usize>,
 }
@@ -93,11 +93,11 @@ pub(crate) struct Wishes {
 #[derive(Default)]
 pub(crate) struct Listing {
     pub(crate) keyed: bool,
-    pub(crate) wishes: Arc<Mutex<Wishes>>,
+    pub(crate) wishes: Arc<Mutex<PluginControls>>,
 }
 
 impl Listing {
-    pub(crate) fn wishing(wishes: &Arc<Mutex<Wishes>>) -> Box<Listing> {
+    pub(crate) fn wishing(wishes: &Arc<Mutex<PluginControls>>) -> Box<Listing> {
         Box::new(Listing {
             keyed: false,
             wishes: Arc::clone(wishes),
@@ -120,10 +120,10 @@ fn rejecting(rows: &Batch, value: &[u8]) -> Vec<Rejection> {
 
 impl Keying for Listing {
     fn assign(&mut self, rows: &Batch) -> Result<Keys, Trap> {
-        if let Some(row) = rows.rows().find(|row| row.value() == Some(Conduct::TrapKey.value())) {
+        if let Some(row) = rows.rows().find(|row| row.value() == Some(Behaviour::TrapKey.value())) {
             return Err(Trap::new(TrapKind::Fault, format!("key of row {}", row.offset())));
         }
-        let rejections = rejecting(rows, Conduct::RejectKey.value());
+        let rejections = rejecting(rows, Behaviour::RejectKey.value());
         Ok(Keys::from_columns(
             KeysColumns {
                 rejections,
@@ -153,14 +153,14 @@ impl WindowAggregator for Listing {
             return Err(failure);
         }
         for (conduct, kind) in [
-            (Conduct::Trap, TrapKind::Fault),
-            (Conduct::Interrupt, TrapKind::Interrupted),
+            (Behaviour::Trap, TrapKind::Fault),
+            (Behaviour::Interrupt, TrapKind::Interrupted),
         ] {
             if let Some(row) = rows.rows().find(|row| row.value() == Some(conduct.value())) {
                 return Err(Trap::new(kind, format!("row {}", row.offset())).into());
             }
         }
-        let rejections = rejecting(rows, Conduct::Reject.value());
+        let rejections = rejecting(rows, Behaviour::Reject.value());
         let mut accumulators = Vec::new();
         for pane in panes {
             let mut list = pane.accumulator.as_ref().map_or(Vec::new(), |list| list.to_vec());
@@ -248,11 +248,11 @@ impl Seen {
     }
 }
 
-/// What a shell has made durable.
+/// The output and changelog that have been committed.
 #[derive(Default)]
 pub(crate) struct Shell {
     pub(crate) results: Vec<Seen>,
-    /// The row that brought each result about.
+    /// The row that triggered each result.
     pub(crate) causes: Vec<Option<Offset>>,
     pub(crate) dead: Vec<DeadLetter>,
     pub(crate) refusals: Vec<Refusal>,
@@ -287,7 +287,7 @@ impl Shell {
         self.commits += 1;
     }
 
-    /// The changelog with only the last word for each key, and without tombstones.
+    /// The latest value for each key, without tombstones.
     pub(crate) fn compacted(&self) -> Vec<ChangelogRecord> {
         let last: BTreeMap<&Bytes, usize> = self
             .changelog

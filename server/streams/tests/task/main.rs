@@ -1,4 +1,4 @@
-//! The windowed task against its rules: by a brute-force oracle, by worked examples, and against plugins that misbehave.
+//! Tests the windowed task with a brute-force oracle, worked examples and misbehaving plugins.
 
 #[cfg(test)]
 mod doubles;

@@ -1,10 +1,10 @@
-//! The rules of time windows, written down as plainly as they can be: row by row, every window looked at.
+//! A reference implementation that checks every window for every row.
 
 use std::collections::BTreeMap;
 
 use streams::{Counters, Emit};
 
-use crate::doubles::{Conduct, Event, Seen};
+use crate::doubles::{Behaviour, Event, Seen};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
@@ -30,7 +30,7 @@ pub(crate) fn expected(events: &[Event], rules: Rules) -> Expected {
     let mut expected = Expected::default();
     for (offset, event) in (0i64..).zip(events) {
         expected.counters.processed += 1;
-        if matches!(event.conduct, Conduct::RejectKey | Conduct::TrapKey) || event.time < 0 {
+        if matches!(event.conduct, Behaviour::RejectKey | Behaviour::TrapKey) || event.time < 0 {
             expected.bury(offset);
         } else if let Some(key) = event.key {
             let stream_time = expected.stream_time.map_or(event.time, |before| before.max(event.time));
@@ -64,7 +64,7 @@ impl Expected {
         if open.is_empty() {
             return;
         }
-        if event.conduct != Conduct::Fold {
+        if event.conduct != Behaviour::Fold {
             return self.bury(offset);
         }
         for start in open {

@@ -1,17 +1,17 @@
-//! Plugins that trap, fail, lie or grow too much: the bad row leaves, the rest goes on.
+//! Tests that a trap, failure, invalid reply or oversized state affects only the bad row.
 
 use std::sync::{Arc, Mutex};
 
 use plugin::{CallError, Failure, FiringReason, Trap, TrapKind};
 use streams::{DeadLetterSource, Emit, InvalidTimestamps, Task, TaskOptions, TaskState, Tumbling, Windows};
 
-use crate::doubles::{Conduct, Event, Listing, Shell, Wishes, event, feed, restore, retry};
+use crate::doubles::{Behaviour, Event, Listing, PluginControls, Shell, event, feed, restore, retry};
 
 fn options(emit: Emit) -> TaskOptions {
     TaskOptions::new(Windows::Tumbling(Tumbling::new(10).unwrap()), 0, emit).unwrap()
 }
 
-fn task(options: &TaskOptions) -> (Task, Arc<Mutex<Wishes>>, Shell) {
+fn task(options: &TaskOptions) -> (Task, Arc<Mutex<PluginControls>>, Shell) {
     let wishes = Arc::default();
     (
         restore(options, Listing::wishing(&wishes), vec![]),
@@ -21,8 +21,8 @@ fn task(options: &TaskOptions) -> (Task, Arc<Mutex<Wishes>>, Shell) {
 }
 
 /// All in one window.
-fn rows(count: usize, bad: &[usize], conduct: Conduct) -> Vec<Event> {
-    let conduct = |index| if bad.contains(&index) { conduct } else { Conduct::Fold };
+fn rows(count: usize, bad: &[usize], conduct: Behaviour) -> Vec<Event> {
+    let conduct = |index| if bad.contains(&index) { conduct } else { Behaviour::Fold };
     (0..count)
         .map(|index| Event {
             conduct: conduct(index),
@@ -33,7 +33,7 @@ fn rows(count: usize, bad: &[usize], conduct: Conduct) -> Vec<Event> {
 
 #[test]
 fn of_512_rows_with_one_poison_row_511_leave() {
-    for conduct in [Conduct::Trap, Conduct::Interrupt, Conduct::Reject] {
+    for conduct in [Behaviour::Trap, Behaviour::Interrupt, Behaviour::Reject] {
         for bad in [0, 311, 511] {
             let (mut task, _, mut shell) = task(&options(Emit::Update));
             feed(&mut task, &rows(512, &[bad], conduct), &mut shell);
@@ -59,17 +59,17 @@ fn an_interrupted_row_that_passes_the_second_time_is_not_poison() {
     let interrupted = || Some(CallError::Trap(Trap::new(TrapKind::Interrupted, "the machine is busy")));
     let (mut task, wishes, mut shell) = task(&options(Emit::Update));
     wishes.lock().unwrap().failures = vec![interrupted()];
-    feed(&mut task, &rows(1, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(1, &[], Behaviour::Fold), &mut shell);
     assert_eq!((shell.results.len(), shell.dead.len()), (1, 0));
     wishes.lock().unwrap().failures = vec![interrupted(), interrupted()];
-    feed(&mut task, &rows(2, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(2, &[], Behaviour::Fold), &mut shell);
     assert_eq!((shell.results.len(), shell.dead.len()), (1, 1));
 }
 
 #[test]
 fn many_poison_rows_slow_the_task_down_and_do_not_stop_it() {
     let bad: Vec<usize> = (0..512).step_by(8).collect();
-    let events = rows(512, &bad, Conduct::Trap);
+    let events = rows(512, &bad, Behaviour::Trap);
     let (mut task, _, mut shell) = task(&options(Emit::Update));
     for _ in 0..20 {
         feed(&mut task, &events, &mut shell);
@@ -84,7 +84,7 @@ fn many_poison_rows_slow_the_task_down_and_do_not_stop_it() {
 fn a_plugin_that_traps_at_every_call_stops_the_task() {
     let all: Vec<usize> = (0..512).collect();
     let (mut task, _, mut shell) = task(&options(Emit::Update));
-    feed(&mut task, &rows(512, &all, Conduct::Trap), &mut shell);
+    feed(&mut task, &rows(512, &all, Behaviour::Trap), &mut shell);
     assert!(
         shell.stopped.as_ref().unwrap().contains("every call"),
         "{:?}",
@@ -92,14 +92,14 @@ fn a_plugin_that_traps_at_every_call_stops_the_task() {
     );
     assert!(task.calls().traps <= u64::from(task.options().limits.traps_per_step));
     let before = task.calls();
-    feed(&mut task, &rows(512, &all, Conduct::Trap), &mut shell);
+    feed(&mut task, &rows(512, &all, Behaviour::Trap), &mut shell);
     assert_eq!(task.calls(), before, "a stopped task calls nobody");
 }
 
 #[test]
 fn a_retry_waits_longer_each_time_and_then_stops() {
     let (mut task, wishes, mut shell) = task(&options(Emit::Update));
-    let events = rows(3, &[], Conduct::Fold);
+    let events = rows(3, &[], Behaviour::Fold);
     wishes.lock().unwrap().failures = vec![retry(), retry()];
     for _ in 0..3 {
         feed(&mut task, &events, &mut shell);
@@ -111,7 +111,7 @@ fn a_retry_waits_longer_each_time_and_then_stops() {
         "a failed call commits nothing"
     );
     wishes.lock().unwrap().failures = (0..6).map(|_| retry()).collect();
-    let events = rows(6, &[], Conduct::Fold);
+    let events = rows(6, &[], Behaviour::Fold);
     for _ in 0..6 {
         feed(&mut task, &events, &mut shell);
     }
@@ -131,7 +131,7 @@ fn a_retry_after_progress_is_the_first_again() {
     let (mut task, wishes, mut shell) = task(&options);
     wishes.lock().unwrap().failures = (0..10).flat_map(|_| [None, retry()]).collect();
     for _ in 0..11 {
-        feed(&mut task, &rows(12, &[], Conduct::Fold), &mut shell);
+        feed(&mut task, &rows(12, &[], Behaviour::Fold), &mut shell);
     }
     assert_eq!(shell.back_offs, [100; 10]);
     assert_eq!((shell.results.len(), shell.stopped), (12, None));
@@ -142,9 +142,9 @@ fn a_fatal_failure_stops_the_task_after_what_came_before() {
     let mut options = options(Emit::Update);
     options.limits.rows_per_call = 2;
     let (mut task, wishes, mut shell) = task(&options);
-    feed(&mut task, &rows(2, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(2, &[], Behaviour::Fold), &mut shell);
     wishes.lock().unwrap().failures = vec![Some(Failure::Fatal("no".into()).into())];
-    feed(&mut task, &rows(6, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(6, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.stopped.as_deref(), Some("no"));
     assert_eq!(shell.results.len(), 2);
     assert_eq!(
@@ -193,7 +193,7 @@ fn a_row_at_whose_update_the_plugin_traps_is_not_folded() {
 fn an_answer_of_the_wrong_length_is_a_trap() {
     let (mut task, wishes, mut shell) = task(&options(Emit::Update));
     wishes.lock().unwrap().short_answer = true;
-    feed(&mut task, &rows(2, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(2, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.dead_rows(), [0, 1]);
     assert!(shell.dead[0].reason.contains("accs"), "{}", shell.dead[0].reason);
 }
@@ -202,14 +202,14 @@ fn an_answer_of_the_wrong_length_is_a_trap() {
 fn results_without_origins_belong_to_the_firings_in_order_or_to_none() {
     let (mut task, wishes, mut shell) = task(&options(Emit::Update));
     wishes.lock().unwrap().no_origins = true;
-    feed(&mut task, &rows(2, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(2, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.results.len(), 2);
     wishes.lock().unwrap().skip_first = true;
-    feed(&mut task, &rows(4, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(4, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.results.len(), 2, "nobody can tell which firing had no result");
     assert!(shell.stopped.is_none());
     wishes.lock().unwrap().no_origins = false;
-    feed(&mut task, &rows(6, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(6, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.results.len(), 3, "with origins a plugin may give no result");
 }
 
@@ -218,7 +218,7 @@ fn a_window_that_outgrows_a_commit_takes_no_more_rows() {
     let mut options = options(Emit::Final);
     options.limits.commit_bytes = 120;
     let (mut task, _, mut shell) = task(&options);
-    feed(&mut task, &rows(100, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(100, &[], Behaviour::Fold), &mut shell);
     assert!(!shell.dead.is_empty());
     assert!(
         shell.dead[0].reason.contains("the limit is 120"),
@@ -295,7 +295,7 @@ fn a_commit_ends_when_it_holds_enough_results() {
     options.limits.rows_per_call = 1;
     options.limits.results_bytes = 100;
     let (mut task, _, mut shell) = task(&options);
-    feed(&mut task, &rows(10, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(10, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.results.len(), 10);
     assert!(
         (4..=6).contains(&shell.commits),
@@ -330,7 +330,7 @@ fn a_result_too_large_for_a_record_is_a_dead_letter() {
     let mut options = options(Emit::Final);
     options.limits.result_bytes = 60;
     let (mut task, _, mut shell) = task(&options);
-    let mut events = rows(100, &[], Conduct::Fold);
+    let mut events = rows(100, &[], Behaviour::Fold);
     events.push(event("k", 15));
     events.push(event("k", 25));
     feed(&mut task, &events, &mut shell);
@@ -338,7 +338,7 @@ fn a_result_too_large_for_a_record_is_a_dead_letter() {
     assert!(matches!(shell.dead[0].source, DeadLetterSource::Window(window) if window.start.millis() == 0));
     options.emit = Emit::Update;
     let (mut task, _, mut shell) = self::task(&options);
-    feed(&mut task, &rows(30, &[], Conduct::Fold), &mut shell);
+    feed(&mut task, &rows(30, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.results.len() + shell.dead.len(), 30);
     assert!(shell.dead.len() > 5);
 }

@@ -1,4 +1,4 @@
-//! Whatever comes in, however it is cut, wherever the task dies: what was committed is what the rules say.
+//! Tests that committed output matches the oracle for any input, batching and crash point.
 
 use std::collections::BTreeSet;
 
@@ -7,23 +7,23 @@ use plugin::Batch;
 use proptest::prelude::*;
 use streams::{ChangelogRecord, Effect, Emit, Hopping, Limits, TaskEpoch, TaskOptions, TaskState, Tumbling, Windows};
 
-use crate::doubles::{Conduct, Event, Listing, Seen, Shell, batch, offset, restore};
+use crate::doubles::{Behaviour, Event, Listing, Seen, Shell, batch, offset, restore};
 use crate::oracle::{Expected, Rules, expected};
 
 fn any_event() -> impl Strategy<Value = Event> {
     let key = prop_oneof![8 => Just(Some("a")), 6 => Just(Some("b")), 3 => Just(Some("")), 1 => Just(None)];
     let conduct = prop_oneof![
-        20 => Just(Conduct::Fold),
-        1 => Just(Conduct::RejectKey),
-        1 => Just(Conduct::TrapKey),
-        1 => Just(Conduct::Reject),
-        1 => Just(Conduct::Trap),
-        1 => Just(Conduct::Interrupt),
+        20 => Just(Behaviour::Fold),
+        1 => Just(Behaviour::RejectKey),
+        1 => Just(Behaviour::TrapKey),
+        1 => Just(Behaviour::Reject),
+        1 => Just(Behaviour::Trap),
+        1 => Just(Behaviour::Interrupt),
     ];
     (key, conduct).prop_map(|(key, conduct)| Event { key, time: 0, conduct })
 }
 
-/// Time goes on, with rows out of order, late ones, negative ones and now and then a jump.
+/// Advancing event times, including out-of-order, late and negative times and occasional jumps.
 fn any_events() -> impl Strategy<Value = Vec<Event>> {
     let step = prop_oneof![10 => 0..4i64, 4 => -6..0i64, 2 => -40..-10i64, 1 => 20..60i64];
     prop::collection::vec((any_event(), step), 0..60).prop_map(|steps| {
@@ -75,7 +75,7 @@ fn check(expected: &Expected, shell: &Shell) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// What a run does: how many rows a call gets, and after how many effects the task dies, if it does.
+/// The rows in one call, and the number of effects after which the task crashes, if any.
 #[derive(Clone, Debug)]
 struct Step {
     rows: usize,
@@ -140,7 +140,7 @@ fn run_with_deaths(events: &[Event], options: &mut TaskOptions, steps: &[Step], 
         let mut effects = Vec::new();
         task.resume(&mut effects);
         shell.execute(effects);
-        // Each death before any progress would go on for ever with a run of such steps; the next call lives.
+        // Repeated crashes without progress would loop forever, so the next call does not crash.
         let end = events.len().min(usize::try_from(task.position().get()).unwrap() + 1);
         let mut effects = Vec::new();
         let first = usize::try_from(task.position().get()).unwrap();
@@ -215,7 +215,7 @@ proptest! {
         for seen in leaked {
             prop_assert!(shell.results.contains(&seen), "{:?} left once and never again", seen);
         }
-        // Nobody needs more than the compacted changelog.
+        // The compacted changelog is enough to restore.
         options.limits.call_bytes = Limits::default().call_bytes;
         let compacted = restore(&options, Box::default(), shell.compacted());
         let whole = restore(&options, Box::default(), shell.changelog.clone());

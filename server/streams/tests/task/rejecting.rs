@@ -3,7 +3,7 @@
 use model::Timestamp;
 use streams::{Emit, TaskOptions, Tumbling, Windows};
 
-use crate::doubles::{Conduct, Event, Shell, event, feed, restore};
+use crate::doubles::{Behaviour, Event, Shell, event, feed, restore};
 
 fn options(max_future_ms: Option<i64>) -> TaskOptions {
     let mut options = TaskOptions::new(Windows::Tumbling(Tumbling::new(100).unwrap()), 0, Emit::Update).unwrap();
@@ -43,14 +43,14 @@ fn a_task_is_rejecting_until_it_accepts_a_row() {
     for (bad, reason) in [
         (
             Event {
-                conduct: Conduct::Reject,
+                conduct: Behaviour::Reject,
                 ..good
             },
             "asks for it",
         ),
         (
             Event {
-                conduct: Conduct::Trap,
+                conduct: Behaviour::Trap,
                 ..good
             },
             "row",

@@ -1,4 +1,4 @@
-//! What a changelog makes of a task, and which changelogs it refuses.
+//! Tests restoring from valid and invalid changelogs.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,7 +10,7 @@ use streams::{
     TaskOptions, TaskState, Tumbling, Windows,
 };
 
-use crate::doubles::{Listing, Shell, Wishes, event, feed, offset, restore, retry};
+use crate::doubles::{Listing, PluginControls, Shell, event, feed, offset, restore, retry};
 
 fn options(size: i64, epoch: u32) -> TaskOptions {
     let windows = Windows::Tumbling(Tumbling::new(size).unwrap());
@@ -56,7 +56,7 @@ fn a_replayed_input_changes_nothing() {
 #[test]
 fn a_result_that_was_due_comes_after_the_restore_without_new_rows() {
     // The plugin takes the rows and then refuses the results: the rows are committed, the results are still due.
-    let wishes = std::sync::Arc::new(std::sync::Mutex::new(Wishes::default()));
+    let wishes = std::sync::Arc::new(std::sync::Mutex::new(PluginControls::default()));
     let mut options = options(10, 0);
     options.limits.traps_per_step = 1;
     let mut task = restore(&options, Listing::wishing(&wishes), vec![]);
@@ -81,9 +81,9 @@ fn a_result_that_was_due_comes_after_the_restore_without_new_rows() {
 
 #[test]
 fn a_back_off_keeps_nothing_of_the_call() {
-    let wishes = std::sync::Arc::new(std::sync::Mutex::new(Wishes {
+    let wishes = std::sync::Arc::new(std::sync::Mutex::new(PluginControls {
         failures: vec![retry()],
-        ..Wishes::default()
+        ..PluginControls::default()
     }));
     let mut task = restore(&options(10, 0), Listing::wishing(&wishes), vec![]);
     let mut shell = Shell::default();
@@ -169,9 +169,9 @@ fn a_store_that_holds_the_beginning_needs_only_the_rest() {
 
 /// A store that outlives its task.
 #[derive(Clone, Default)]
-struct Kept(Arc<Mutex<MemoryStore>>);
+struct SharedStore(Arc<Mutex<MemoryStore>>);
 
-impl Store for Kept {
+impl Store for SharedStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.0.lock().unwrap().get(key)
     }
@@ -191,7 +191,7 @@ impl Store for Kept {
 
 #[test]
 fn a_store_that_holds_everything_needs_nothing_of_the_changelog() {
-    let store = Kept::default();
+    let store = SharedStore::default();
     let restored = || {
         let restoration = Restoration::new(options(10, 0), Box::new(store.clone())).unwrap();
         restoration.finish(Box::<Listing>::default()).unwrap()

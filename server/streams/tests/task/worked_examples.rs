@@ -1,4 +1,4 @@
-//! Windows worked out by hand: events at 0, 3, 5, 9, 10 and 14 s, and one at 4 s that comes last.
+//! Worked examples: events at 0, 3, 5, 9, 10 and 14 s, followed by one at 4 s.
 
 use streams::{Emit, Hopping, TaskOptions, Tumbling, Windows};
 

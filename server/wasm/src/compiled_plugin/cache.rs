@@ -1,13 +1,12 @@
-//! Native code of modules, in files that only this program writes.
+//! A disk cache of compiled modules.
 //!
-//! Loading native code is as trusting as running a program, so a file is loaded only if it is ours: it lies in a folder
-//! that only our user may enter, belongs to our user alone, is named for the module and for everything the code depends
-//! on (`precompile_compatibility_hash`), and holds the checksum of its own contents. Whatever else is found there is
-//! ignored and written anew.
+//! Loading native code is equivalent to running a program. A file is loaded only if it and its directory are private to
+//! the current user, its name matches the module and `precompile_compatibility_hash`, and its checksum is correct.
+//! Otherwise it is ignored and rebuilt.
 
 #![allow(
     unsafe_code,
-    reason = "wasmtime's deserialize is unsafe; the argument stands where it is called"
+    reason = "wasmtime's deserialize is unsafe; see the SAFETY comment at the call"
 )]
 
 use std::fs::{self, File, OpenOptions};
@@ -21,24 +20,24 @@ use plugin::host::Digest;
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Component;
 
-/// Beginning of each file; another layout gets another number.
+/// The file header. A new layout needs a new number.
 const MAGIC: &[u8; 8] = b"MSCWASM1";
 const CHECKSUM_BYTES: usize = 32;
 const ENDING: &str = "cwasm";
-/// Most bytes that all files together may take; the oldest make room.
+/// Maximum total size. The oldest files are evicted first.
 const CACHE_BYTES_MAX: u64 = 1 << 30;
 /// Largest file that is read.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
 pub(crate) struct Cache {
     folder: PathBuf,
-    /// What native code depends on beside the module: this version of wasmtime, its settings, this processor.
+    /// A hash of the wasmtime version, its settings and the CPU.
     compatibility: u64,
 }
 
 impl Cache {
     /// # Errors
-    /// If the folder cannot be made, or others may enter it and that cannot be changed.
+    /// If the directory cannot be created or made private.
     pub(crate) fn open(folder: PathBuf, engine: &wasmtime::Engine) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o700))?;
@@ -50,19 +49,19 @@ impl Cache {
         })
     }
 
-    /// The module's native code, if it is here and sound.
+    /// Returns the module's native code if it is cached and valid.
     pub(crate) fn load(&self, engine: &wasmtime::Engine, digest: Digest) -> Option<Component> {
         let path = self.path(digest);
         let bytes = match read_own(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "cannot read a compiled module, compiling it anew");
+                tracing::warn!(path = %path.display(), %error, "cannot read cached module, recompiling");
                 return None;
             }
         };
         let Some(code) = contents(&bytes) else {
-            tracing::warn!(path = %path.display(), "a compiled module is damaged, compiling it anew");
+            tracing::warn!(path = %path.display(), "cached module is corrupt, recompiling");
             return None;
         };
         // SAFETY: `deserialize` must only be given what `serialize` gave. `code` was read from a file in a folder that
@@ -75,7 +74,7 @@ impl Cache {
             .ok()
     }
 
-    /// Keeps the module's native code. A cache that cannot be written costs time and nothing else.
+    /// Caches the module's native code. A failure only causes recompilation later.
     pub(crate) fn store(&self, digest: Digest, component: &Component) {
         let path = self.path(digest);
         let written = component
@@ -83,11 +82,11 @@ impl Cache {
             .map_err(|error| io::Error::other(error.to_string()))
             .and_then(|code| self.write(&path, &code));
         if let Err(error) = written {
-            tracing::warn!(path = %path.display(), %error, "cannot keep a compiled module");
+            tracing::warn!(path = %path.display(), %error, "cannot cache compiled module");
         }
     }
 
-    /// No sync: after a crash a damaged file is seen by its checksum.
+    /// Does not sync, because the checksum detects corruption after a crash.
     fn write(&self, path: &Path, code: &[u8]) -> io::Result<()> {
         self.make_room(code.len() as u64)?;
         let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
@@ -132,7 +131,7 @@ impl Cache {
     }
 }
 
-/// The file's bytes, if it is a plain file that only our user may touch.
+/// Reads a regular file that is private to the current user.
 fn read_own(path: &Path) -> io::Result<Vec<u8>> {
     let no_link = i32::try_from(rustix::fs::OFlags::NOFOLLOW.bits()).map_err(io::Error::other)?;
     let file: File = OpenOptions::new().read(true).custom_flags(no_link).open(path)?;
@@ -141,11 +140,14 @@ fn read_own(path: &Path) -> io::Result<Vec<u8>> {
     if !metadata.is_file() || !ours || metadata.mode() & 0o077 != 0 {
         return Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
-            "not a file of ours alone",
+            "not a regular file private to the current user",
         ));
     }
     if metadata.len() > FILE_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, "larger than any of ours"));
+        return Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            "the file exceeds the size limit",
+        ));
     }
     let mut bytes = Vec::new();
     (&file).take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;

@@ -1,4 +1,4 @@
-//! Asks a module what it is, before anybody has deployed it: every import traps, and what it says is held to bounds.
+//! Reads a module's descriptor before deployment. All imports trap, and the descriptor's size is limited.
 
 use plugin::descriptor::{Descriptor, Parameter};
 use plugin::host::{InstanceLimits, ModuleError};
@@ -14,7 +14,7 @@ use crate::instance::{self, START_TIME};
 const NAME_BYTES_MAX: usize = 255;
 /// Longest text, in bytes.
 const DOC_BYTES_MAX: usize = 64 << 10;
-/// Most parameters, and most names in a list.
+/// Maximum entries per list.
 const ENTRIES_MAX: usize = 256;
 
 pub(super) fn describe(
@@ -51,7 +51,7 @@ fn check(descriptor: exports::lifecycle::Descriptor) -> Result<Descriptor, Strin
     let parameters = descriptor.parameters.into_iter().map(|parameter| {
         Ok(Parameter {
             name: text("a parameter's name", parameter.name, NAME_BYTES_MAX)?,
-            doc: text("a parameter's text", parameter.doc, DOC_BYTES_MAX)?,
+            doc: text("a parameter's description", parameter.doc, DOC_BYTES_MAX)?,
             fallback: parameter
                 .fallback
                 .map(|fallback| text("a parameter's fallback", fallback, DOC_BYTES_MAX))
@@ -63,7 +63,7 @@ fn check(descriptor: exports::lifecycle::Descriptor) -> Result<Descriptor, Strin
     Ok(Descriptor {
         name: text("the name", descriptor.name, NAME_BYTES_MAX)?,
         version: text("the version", descriptor.version, NAME_BYTES_MAX)?,
-        doc: text("the text", descriptor.doc, DOC_BYTES_MAX)?,
+        doc: text("the description", descriptor.doc, DOC_BYTES_MAX)?,
         parameters: parameters.collect::<Result<_, String>>()?,
         inputs: names("inputs", descriptor.inputs)?,
         outputs: names("outputs", descriptor.outputs)?,

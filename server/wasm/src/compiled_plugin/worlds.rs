@@ -1,13 +1,13 @@
-//! Which kind of plugin a component is, told from the names of its imports and exports.
+//! Detects a component's plugin kind from its import and export names.
 
 use plugin::host::{ModuleError, World};
 use wasmtime::component::Component;
 
 const PACKAGE: &str = "millstream:plugin/";
-/// The versions of the interface that fit the host's: 0.1 and any patch of it.
+/// The supported interface versions: 0.1.x.
 const VERSION: &str = "0.1.";
 
-/// What every kind may import; an aggregator may import output, too.
+/// Imports allowed for all kinds. Aggregators may also import `output`.
 const IMPORTS: &[&str] = &["types", "context", "log", "metrics", "schemas"];
 const AGGREGATOR_IMPORTS: &[&str] = &["output"];
 
@@ -81,7 +81,7 @@ fn of_exports(exports: &[&str]) -> Result<World, ModuleError> {
     })
 }
 
-/// The interface that `name` says, if it is one of ours in a version that fits.
+/// The interface name, if `name` is a Millstream interface of a supported version.
 fn interface(name: &str) -> Option<&str> {
     let (interface, version) = name.strip_prefix(PACKAGE)?.split_once('@')?;
     version.starts_with(VERSION).then_some(interface)

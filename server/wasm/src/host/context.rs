@@ -1,4 +1,4 @@
-//! `context`: which task this is, and its configuration.
+//! The `context` import: task identity and configuration.
 
 use wasmtime::Result;
 use wasmtime::error::Error;
@@ -33,9 +33,9 @@ impl context::Host for HostState {
         Ok(None)
     }
 
-    /// The plugins that are run today are pure: who calls them owns time.
+    /// All supported plugins are stateless, and their caller manages time.
     fn stream_time(&mut self) -> Result<i64> {
-        Err(Error::msg("stream-time is not told to plugins of this kind"))
+        Err(Error::msg("stream-time is not available to this kind of plugin"))
     }
 
     fn now(&mut self) -> Result<i64> {

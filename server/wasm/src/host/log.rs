@@ -1,4 +1,4 @@
-//! `log`: into the deployment's ring.
+//! The `log` import. It writes to the deployment's log buffer.
 
 use plugin::logs;
 use wasmtime::Result;

@@ -1,4 +1,4 @@
-//! `metrics`: into the deployment's measurements.
+//! The `metrics` import. It updates the deployment's metrics.
 
 use wasmtime::Result;
 

@@ -1,6 +1,6 @@
-//! `output`: rows that a plugin gives out while it is asked for results.
+//! The `output` import, which collects a plugin's results.
 //!
-//! The rows are checked before the call returns, so a plugin that gives out unsound ones traps at that place.
+//! Rows are validated immediately, so invalid rows trap at the call that emits them.
 
 use std::borrow::Cow;
 
@@ -14,7 +14,7 @@ use crate::bindings::millstream::plugin::{output, types};
 
 impl HostState {
     fn output(&mut self) -> Result<&mut Output> {
-        let closed = || Error::msg("rows are given out only when the plugin is asked for results (fire)");
+        let closed = || Error::msg("rows can be emitted only during `fire`");
         self.call.output.as_mut().ok_or_else(closed)
     }
 }
@@ -34,7 +34,7 @@ impl output::Host for HostState {
         Ok(self.output()?.emit(&columns)?)
     }
 
-    /// An aggregator gives results, and those are no input rows.
+    /// Aggregators emit results and cannot forward input rows.
     fn forward(&mut self, _output: u32, _rows: Vec<u32>) -> Result<()> {
         Err(Error::msg("a window aggregator has no input rows to forward"))
     }
@@ -42,7 +42,7 @@ impl output::Host for HostState {
     fn send(&mut self, output: u32, partition: Option<u32>, message: types::MessageResult) -> Result<()> {
         let partition = partition.map(|partition| {
             let number = i32::try_from(partition).ok().and_then(PartitionIndex::from_wire);
-            number.ok_or_else(|| Error::msg(format!("{partition} is no partition")))
+            number.ok_or_else(|| Error::msg(format!("{partition} is not a valid partition")))
         });
         let headers = message.headers.into_iter().map(|header| Header {
             name: Cow::Owned(header.name),

@@ -1,4 +1,4 @@
-//! `schemas`: there is no registry yet, so there is no schema.
+//! The `schemas` import. There is no schema registry, so lookups return nothing.
 
 use wasmtime::Result;
 

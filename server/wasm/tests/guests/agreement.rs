@@ -1,4 +1,4 @@
-//! Native doubles and guests give the same answers: one suite for both.
+//! Tests that native and WebAssembly plugins return the same results.
 
 use model::{Offset, PartitionIndex, TopicName};
 use plugin::builtin::{DelayStatistics, FieldKey, KeyPartitioner};
@@ -57,7 +57,7 @@ fn every_built_window_case_passes_with_a_guest() {
     assert!(tally.guest_calls > 0);
 }
 
-/// What a task with this plugin makes of the rows, cut into calls of `rows`.
+/// The commits that a task produces with `rows` rows per call.
 fn commits(plugin: Box<dyn WindowAggregator>, events: &Batch, rows: usize, emit: Emit) -> Vec<Commit> {
     let windows = Windows::Hopping(Hopping::new(60, 20).unwrap());
     let options = TaskOptions::new(windows, 10, emit).unwrap();
@@ -72,7 +72,7 @@ fn commits(plugin: Box<dyn WindowAggregator>, events: &Batch, rows: usize, emit:
     effects.into_iter().map(comparable).collect()
 }
 
-/// Without what may differ: the words of reasons, and the order of fields in results.
+/// Removes allowed differences: error wording and field order.
 fn comparable(effect: Effect) -> Commit {
     let Effect::Commit(mut commit) = effect else {
         panic!("{effect:?}");

@@ -1,4 +1,4 @@
-//! Native code is kept between engines, and nothing but our own is believed.
+//! Tests that engines reuse cached code and ignore untrusted files.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

@@ -1,4 +1,4 @@
-//! A deadline is processor time of the call, not time that passes.
+//! Tests that deadlines measure CPU time, not wall-clock time.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::fixtures::{module, prompt_settings, rows};
 
-/// Threads that want the same processor as the guest.
+/// Threads that compete with the guest for one CPU.
 const RIVALS: usize = 19;
 
 /// Ends the rivals, also where the test ends early.
@@ -47,8 +47,8 @@ fn thread_time() -> Duration {
 fn a_guest_that_lost_the_processor_for_long_is_not_interrupted() {
     let mut guest = module("evil").window_aggregator(prompt_settings(&[])).unwrap();
     let limit = InstanceLimits::PROCESSOR.call_time;
-    // Spins so many rounds, and tells how many would have taken 20 ms of processor time: far below the limit,
-    // for a machine under this one that is busy makes calls several times as long.
+    // Spins and returns the round count for 20 ms of CPU time. That is far below the limit, because a busy hypervisor
+    // can make calls several times slower.
     let mut measured = |rounds: u64| {
         let before = thread_time();
         assert_eq!(spin(&mut *guest, rounds).err(), None);
@@ -68,8 +68,8 @@ fn a_guest_that_lost_the_processor_for_long_is_not_interrupted() {
                 }
             });
         }
-        // With so many rivals the call takes several times its limit; once is enough to see. The first measure may have
-        // been of a slow call, so each measures anew.
+        // Under this load a call takes several times its limit in wall time. One such call is enough. Each attempt
+        // recalibrates in case the previous call was slow.
         let waited = (0..20).any(|_| {
             let begin = Instant::now();
             rounds = measured(rounds);

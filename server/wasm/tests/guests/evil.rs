@@ -1,4 +1,4 @@
-//! Guests that misbehave when they start, when they give results, and between calls.
+//! Tests guests that misbehave at startup, while emitting results and between calls.
 
 use bytes::Bytes;
 use model::Timestamp;
@@ -15,7 +15,7 @@ const WINDOW: Window = Window {
     end: Timestamp::from_millis(10),
 };
 
-/// Only who loops is given a deadline.
+/// Only looping guests get a short deadline.
 fn evil(wish: &str, config: &[(&str, &str)]) -> Box<dyn WindowAggregator> {
     let settings = if wish == "loop" {
         prompt_settings(config)
@@ -92,7 +92,7 @@ fn the_reason_of_a_trap_names_functions_of_the_guest() {
 #[test]
 fn results_that_break_the_interface_are_bad_replies() {
     for (wish, reason) in [
-        ("spans", "leaves the arena"),
+        ("spans", "is outside the arena"),
         ("uneven", "column spans has 3 entries"),
         ("origins", "entry 0 of origins is 2, the limit is 2"),
         ("large", "bytes in one call"),

@@ -78,7 +78,7 @@ pub(crate) fn aggregator(name: &str, config: &[(&str, &str)]) -> Box<dyn WindowA
         .expect("the instance starts")
 }
 
-/// With the time that a deployed one has.
+/// Uses the production deadline.
 pub(crate) fn prompt_settings(config: &[(&str, &str)]) -> InstanceSettings {
     InstanceSettings {
         limits: InstanceLimits::PROCESSOR,

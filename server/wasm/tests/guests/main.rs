@@ -1,4 +1,4 @@
-//! The host with real guests: those of `plugins/`, built once by `cargo xtask plugins`.
+//! Tests the host with the guests in `plugins/`, built once by `cargo xtask plugins`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

@@ -1,4 +1,4 @@
-//! Of many rows with one that breaks the guest, all others leave, and that one is a dead letter with its reason.
+//! Tests that a row that traps becomes a dead letter with its reason, and all other rows are processed.
 
 use model::Offset;
 use streams::{
@@ -19,7 +19,7 @@ struct Outcome {
 fn run(wish: &str) -> Outcome {
     let mut values = vec!["count"; ROWS];
     values[POISON] = wish;
-    // Only who loops is given a deadline.
+    // Only looping guests get a short deadline.
     let settings = if wish == "loop" {
         prompt_settings(&[])
     } else {
@@ -50,13 +50,13 @@ fn of_512_rows_with_one_poison_row_511_leave() {
     for (wish, reason) in [
         ("trap because", "panicked at"),
         ("trap because", "asked to: because"),
-        ("loop", "more than 100 ms of processor time"),
+        ("loop", "more than 100 ms of CPU time"),
         ("memory", "the limit is 67108864"),
         ("reject", "asked to reject"),
         ("stack", "wasm trap"),
-        ("short", "column accs has 0 entries where 1 belong"),
+        ("short", "column accs has 0 entries, expected 1"),
         ("reject-none", "entry 0 of rejections is 4294967295, the limit is 1"),
-        ("emit", "rows are given out only when"),
+        ("emit", "rows can be emitted only during"),
         ("hoard 65", "the limit is 67108864"),
     ] {
         let outcome = run(wish);

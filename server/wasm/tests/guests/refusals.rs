@@ -1,4 +1,4 @@
-//! Modules that are refused, each with its reason.
+//! Tests the errors for invalid modules.
 
 use plugin::Parameter;
 use plugin::host::{Host, MODULE_BYTES_MAX, ModuleError, World};
@@ -51,8 +51,8 @@ fn a_digest_is_the_sha_256_of_the_file() {
 
 #[test]
 fn what_is_no_component_is_refused() {
-    assert!(refusal(b"").contains("no WebAssembly"));
-    assert!(refusal(b"#!/bin/sh\n").contains("no WebAssembly"));
+    assert!(refusal(b"").contains("not WebAssembly"));
+    assert!(refusal(b"#!/bin/sh\n").contains("not WebAssembly"));
     assert!(refusal(&wat::parse_str("(module)").unwrap()).contains("core module"));
     let whole = component("key-partitioner");
     for size in [8, 9, 1_000, whole.len() / 2, whole.len() - 1] {
@@ -120,7 +120,7 @@ fn exports_that_are_missing_or_have_no_place_are_named() {
     // The right names, but nothing in them.
     let text = with(&[lifecycle, "millstream:plugin/validation@0.1.0"]);
     assert!(
-        text.contains("does not fit the interface") && text.contains("describe"),
+        text.contains("does not match the plugin interface") && text.contains("describe"),
         "{text}"
     );
 }

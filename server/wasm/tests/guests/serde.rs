@@ -1,4 +1,4 @@
-//! The JSON↔MessagePack example behind the serde trait.
+//! Tests the MessagePack example through the serde trait.
 
 use bytes::Bytes;
 use plugin::Serde;
@@ -60,7 +60,7 @@ fn a_bad_item_is_named_and_the_others_stand() {
         .collect();
     assert_eq!(reasons.len(), 4);
     assert!(
-        reasons[0].contains("EOF") && reasons[1].contains("takes JSON"),
+        reasons[0].contains("EOF") && reasons[1].contains("accepts only JSON"),
         "{reasons:?}"
     );
     let items = [

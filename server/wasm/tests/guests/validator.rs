@@ -1,4 +1,4 @@
-//! The validator example behind its trait.
+//! Tests the validator example through its trait.
 
 use crate::fixtures::{Event, batch, module, settings};
 

@@ -37,7 +37,7 @@ impl TopicLookup for AnyTopic {
 async fn call(coordinator: &Arc<GroupCoordinator>, request: GroupRequest) -> Option<GroupResponse> {
     let deadline = Instant::now() + LOAD_WAIT_MAX;
     loop {
-        let answer = coordinator.hand_in(GroupCall {
+        let answer = coordinator.submit(GroupCall {
             request: &request,
             version: 7,
             client_id: "",

@@ -1,4 +1,4 @@
-//! Requests that came together.
+//! Tests of produce requests that arrive together.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;

@@ -1,20 +1,20 @@
-//! How the disks under the log directories are: which have failed, which are full, and what they have done.
+//! The health of the log directories: failed disks, full disks and error counts.
 
 use std::path::PathBuf;
 
 use model::DirectoryId;
 use storage::Disk;
-use storage::disk::{DirectoryFailure, GuardedFigures, Room};
+use storage::disk::{DirectoryFailure, DiskSpace, DiskStatistics};
 
 use super::{Directory, LogDirectories};
 use crate::partitions::LogDisk;
 
-/// What the disks of all directories have done since the node started.
+/// The disk metrics of all log directories since the node started.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DirectoryFigures {
-    /// Directories that take no records for good: failed, or not opened at the start.
+    /// The directories that have failed or could not be opened at startup. They accept no records.
     pub offline: usize,
-    /// Directories that take no records until there is room.
+    /// The directories that accept no records until space is freed.
     pub full: usize,
     pub read_errors: u64,
     pub write_errors: u64,
@@ -25,24 +25,24 @@ pub struct DirectoryFigures {
 pub(crate) struct FailedDirectory {
     pub(crate) path: PathBuf,
     pub(crate) failure: DirectoryFailure,
-    /// The controllers' log lies in it.
+    /// The directory holds the metadata log.
     pub(crate) holds_metadata: bool,
 }
 
-/// What a directory is like, for who asks.
+/// The state of a directory, as reported to clients.
 pub(crate) struct DirectoryState {
     pub(crate) path: PathBuf,
     pub(crate) is_offline: bool,
-    pub(crate) room: Option<Room>,
+    pub(crate) room: Option<DiskSpace>,
 }
 
 impl LogDirectories {
-    /// Returns when a directory has failed since the last time.
+    /// Returns once a directory has failed since the last call.
     pub(crate) async fn failed(&self) {
         self.failure.notified().await;
     }
 
-    /// Those that have failed, or failed for worse, since they were asked for last.
+    /// Returns the directories that have failed, or whose failure has become worse, since the last call.
     pub(crate) fn take_failures(&self) -> Vec<FailedDirectory> {
         let mut state = self.lock();
         let metadata = state.metadata_directory.clone();
@@ -68,21 +68,22 @@ impl LogDirectories {
         failed
     }
 
-    /// The ids of the directories that are dead.
+    /// Returns the ids of the offline directories.
     pub(crate) fn offline_ids(&self) -> Vec<DirectoryId> {
         let state = self.lock();
         let dead = state.directories.iter().filter(|it| !it.is_readable());
         dead.filter_map(Directory::id).collect()
     }
 
-    /// Whether there is a directory that takes records.
+    /// Whether any directory is writable.
     pub(crate) fn has_writable(&self) -> bool {
         self.lock().directories.iter().any(Directory::is_writable)
     }
 
-    /// Looks whether directories that were full have room again, and lets go at once of what is to be unlinked in those
-    /// that have not: who still reads it has it open. `tells` of the latter.
-    pub(crate) fn look_for_room(&self, tells: bool) {
+    /// Rechecks the free space of full directories. In those that are still full, pending deletions are unlinked
+    /// immediately, which is safe because readers hold the files open. If `tells` is set, logs a warning for each of
+    /// them.
+    pub(crate) fn recheck_full_disks(&self, tells: bool) {
         let state = self.lock();
         let disks: Vec<LogDisk> = state
             .directories
@@ -90,16 +91,16 @@ impl LogDirectories {
             .map(|it| it.log_directory.disk().clone())
             .collect();
         drop(state);
-        let full: Vec<LogDisk> = disks.into_iter().filter(|disk| !disk.reopen_with_room()).collect();
+        let full: Vec<LogDisk> = disks.into_iter().filter(|disk| !disk.recheck_free_space()).collect();
         for disk in full.iter().filter(|_| tells) {
-            disk.tell_if_full();
+            disk.warn_if_full();
         }
         if !full.is_empty() {
             self.unlink_where(|_, path| full.iter().any(|disk| path.starts_with(disk.directory())));
         }
     }
 
-    /// What the disks of the directories have done.
+    /// Returns the disk metrics, summed over all directories.
     pub(crate) fn figures(&self) -> DirectoryFigures {
         let state = self.lock();
         let mut sum = DirectoryFigures {
@@ -107,7 +108,7 @@ impl LogDirectories {
             ..DirectoryFigures::default()
         };
         for directory in &state.directories {
-            let GuardedFigures {
+            let DiskStatistics {
                 read_errors,
                 write_errors,
                 reserve_bytes,
@@ -122,7 +123,7 @@ impl LogDirectories {
         sum
     }
 
-    /// All directories; may wait for the disk.
+    /// Returns the state of every directory. May block on the disk.
     pub(crate) fn states(&self) -> Vec<DirectoryState> {
         let state = self.lock();
         let mut states: Vec<DirectoryState> = Vec::new();

@@ -1,4 +1,5 @@
-//! What the log directories know of the time: each has a record of its own, and one may have been away while the node ran.
+//! The trusted time recorded in the log directories. Each directory has its own copy, which may be stale if the
+//! directory was offline.
 
 use model::Timestamp;
 use storage::log_directory::KnownTime;
@@ -7,7 +8,7 @@ use tracing::warn;
 use super::{Directory, LogDirectories};
 
 impl LogDirectories {
-    /// What time it was when the node last knew it, for a machine whose clock says `now`; `None` if no directory says it.
+    /// Returns the last recorded time, given the wall-clock time `now`. Returns `None` if no directory has one.
     #[must_use]
     pub fn known_time(&self, now: Timestamp) -> Option<KnownTime> {
         let state = self.lock();
@@ -16,18 +17,19 @@ impl LogDirectories {
         latest(records.collect(), now)
     }
 
-    /// Records it in each directory, for the next start.
+    /// Records the time in each directory for the next startup.
     pub(crate) fn write_known_time(&self, known: KnownTime) {
         for directory in self.lock().directories.iter().filter(|it| Directory::is_writable(it)) {
             if let Err(error) = directory.log_directory.write_known_time(known) {
                 let directory = directory.log_directory.path().display();
-                warn!(%directory, %error, "the time is not recorded: the next start may believe a clock that is wrong");
+                warn!(%directory, %error, "cannot record the current time; the next startup may not detect a wrong clock");
             }
         }
     }
 }
 
-/// The latest that does not lie ahead: a damaged record must not speak for any clock. If all do, the clock was set back.
+/// Returns the latest recorded time that is not in the future, so that a corrupt value cannot validate a wrong clock.
+/// If all are in the future, the clock was set back.
 fn latest(records: Vec<KnownTime>, now: Timestamp) -> Option<KnownTime> {
     let past = records.iter().filter(|known| known.time <= now);
     let latest = past.max_by_key(|known| known.time);

@@ -1,10 +1,10 @@
-//! Which partitions are to lie in another log directory: wanted, being copied, and what they have left behind.
+//! Tracks partition moves between log directories: requested moves, running copies and old source directories.
 //!
-//! - What is wanted outlives a restart: the folder in which the copy grows is made when it is asked for, and the copy is
-//!   begun anew where it is found again.
-//! - A folder in which a copy grows is touched by the mover alone. What is given up is put on a list for it.
-//! - A log that has moved leaves its folder behind until the controller knows where the log is: while it does not, nobody
-//!   makes a new log there.
+//! - A requested move survives a restart. The future directory is created with the request, and the copy starts over
+//!   when that directory is found at startup.
+//! - Only the mover modifies a future directory. Cancelled copies are queued for the mover to delete.
+//! - The source directory is kept until the controller has recorded the new location. Until then, no new log is created
+//!   in its place.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,30 +13,33 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use metadata::Image;
 use model::{BrokerId, DirectoryId, ErrorCode, Monotonic, Offset, Timestamp, TopicId, TopicPartition, Uuid};
 use replication::Replica;
-use storage::relocation::{CopyError, Copying, ExchangeError, Noted, Progress, Sides, exchange, read_note};
+use storage::relocation::{
+    CopyError, Copying, ExchangeError, MoveEndpoints, MoveMarkerState, Progress, exchange, read_note,
+};
 use storage::{LogDirectory, PartitionLog};
 use tracing::{info, warn};
 
-use super::{Doomed, LogDirectories, LogDirectoriesError, State, unique};
+use super::{LogDirectories, LogDirectoriesError, PendingDeletion, State, unique};
 use crate::partitions::LogDisk;
 
-/// How many partitions that are not there yet may have a directory of choice; what is more is forgotten.
+/// The maximum number of preferred directories kept for partitions that do not exist yet. Further preferences are
+/// dropped.
 const PREFERENCES_MAX: usize = 10_000;
-/// Kafka refuses topics whose folder names would not fit behind the suffix of a copy.
+/// Kafka rejects a move if the directory name with the future suffix would exceed this length.
 const FOLDER_NAME_LENGTH_MAX: usize = 255;
-/// What the name of a folder with a copy has behind topic and partition: a dot, 32 digits and `-future`.
+/// The length of the suffix of a future directory: a dot, 32 digits and `-future`.
 const FUTURE_SUFFIX_LENGTH: usize = 40;
 
-/// A partition that is to lie in another directory.
+/// A requested move of a partition to another directory.
 #[derive(Clone, Debug)]
-pub(crate) struct WantedMove {
+pub(crate) struct RequestedMove {
     pub(crate) place: TopicPartition,
     pub(crate) topic_id: TopicId,
-    /// Tells this move from an earlier one of the same partition, and names the folder of the copy.
+    /// Distinguishes this move from earlier moves of the partition, and is part of the future directory's name.
     unique: Uuid,
     to: usize,
     pub(crate) future: PathBuf,
-    /// The smallest comes first.
+    /// The position in the queue. The lowest value runs first.
     turn: u64,
     figures: Arc<MoveFigures>,
 }
@@ -47,34 +50,34 @@ struct MoveFigures {
     end: AtomicI64,
 }
 
-/// A copy that grows, as it is shown.
+/// The progress of a future replica, as reported to clients.
 pub(crate) struct FutureState {
     pub(crate) place: TopicPartition,
     pub(crate) size_bytes: u64,
     pub(crate) end: Offset,
 }
 
-/// Why a move has not come to its end.
+/// The reason why a move did not complete.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum MoveEnd {
-    #[error("it is not wanted any more")]
+pub(crate) enum MoveError {
+    #[error("the move was cancelled")]
     GivenUp,
     #[error("a log directory has failed")]
     DirectoryFailed,
-    #[error("the disk has too little room")]
+    #[error("not enough free space on the target disk")]
     NoRoom,
     #[error(transparent)]
     Exchange(#[from] ExchangeError),
 }
 
-impl From<CopyError> for MoveEnd {
+impl From<CopyError> for MoveError {
     fn from(error: CopyError) -> Self {
-        MoveEnd::Exchange(error.into())
+        MoveError::Exchange(error.into())
     }
 }
 
-/// What a log has left behind.
-struct Left {
+/// The source directory of a completed move.
+struct MoveSource {
     directory: usize,
     path: PathBuf,
     place: TopicPartition,
@@ -83,29 +86,29 @@ struct Left {
 
 #[derive(Default)]
 pub(super) struct Moves {
-    wanted: Vec<WantedMove>,
+    wanted: Vec<RequestedMove>,
     next_turn: u64,
-    /// Copies of moves that were under way when the node stopped.
+    /// The copies of moves that were running when the node stopped.
     leftover: Vec<(usize, TopicPartition, PathBuf)>,
-    /// Copies that nobody wants, for the mover to remove.
+    /// Cancelled copies for the mover to delete.
     abandoned: Vec<(usize, PathBuf)>,
-    left: Vec<Left>,
+    left: Vec<MoveSource>,
     preferences: Vec<(TopicPartition, usize)>,
 }
 
 impl Moves {
-    /// Remembers a folder that a log has left; false if it is another one.
-    pub(super) fn note_left(
+    /// Records `path` if it is the source directory of a move. Returns false otherwise.
+    pub(super) fn note_move_source(
         &mut self,
         at: usize,
         directory: &LogDirectory<LogDisk>,
         place: &TopicPartition,
         path: &Path,
     ) -> Result<bool, LogDirectoriesError> {
-        let is_left = matches!(read_note(directory.disk(), path)?, Noted::Move(_));
+        let is_left = matches!(read_note(directory.disk(), path)?, MoveMarkerState::Move(_));
         let topic_id = directory.topic_id_at(path)?.filter(|_| is_left);
         if let Some(topic_id) = topic_id {
-            self.left.push(Left {
+            self.left.push(MoveSource {
                 directory: at,
                 path: path.to_owned(),
                 place: place.clone(),
@@ -119,7 +122,7 @@ impl Moves {
         self.leftover.push((at, place, path));
     }
 
-    /// Whether the log has left one of the directories, and the controller was not seen to know.
+    /// Whether the log has moved out of a directory and the controller has not yet confirmed the new location.
     pub(super) fn has_left(&self, place: &TopicPartition, topic_id: TopicId) -> bool {
         let mut left = self.left.iter();
         left.any(|left| left.place == *place && left.topic_id == topic_id)
@@ -137,11 +140,11 @@ impl Moves {
         }
     }
 
-    fn find(&self, place: &TopicPartition) -> Option<&WantedMove> {
+    fn find(&self, place: &TopicPartition) -> Option<&RequestedMove> {
         self.wanted.iter().find(|wanted| wanted.place == *place)
     }
 
-    /// Gives up a move, if there is one.
+    /// Cancels the partition's move, if there is one.
     pub(super) fn abandon(&mut self, place: &TopicPartition) {
         if let Some(at) = self.wanted.iter().position(|wanted| wanted.place == *place) {
             let given_up = self.wanted.swap_remove(at);
@@ -156,10 +159,10 @@ impl Moves {
 }
 
 impl LogDirectories {
-    /// The directory at a path as clients name it.
+    /// Returns the index of the directory whose path a client specified.
     ///
     /// # Errors
-    /// LOG_DIR_NOT_FOUND where the node has no such directory, KAFKA_STORAGE_ERROR where it takes nothing.
+    /// LOG_DIR_NOT_FOUND if the node has no such directory. KAFKA_STORAGE_ERROR if it is not writable.
     pub(crate) fn target(&self, path: &str) -> Result<usize, ErrorCode> {
         let state = self.lock();
         let is_it = |known: &Path| shown(known) == path;
@@ -170,19 +173,20 @@ impl LogDirectories {
         }
     }
 
-    /// Remembers where a partition is to be made that is not there yet.
+    /// Records the preferred directory of a partition that does not exist yet.
     pub(crate) fn prefer(&self, place: TopicPartition, at: usize) {
         self.lock().moves.prefer(place, at);
     }
 
-    /// Whether no folder can be made for a copy of a partition, because its topic's name is too long.
+    /// Whether the topic name is too long for the name of a future directory.
     pub(crate) fn is_name_too_long(place: &TopicPartition) -> bool {
         place.to_string().len() + FUTURE_SUFFIX_LENGTH > FOLDER_NAME_LENGTH_MAX
     }
 
-    /// Wants an open partition to lie in the directory at `to`. Where it lies there, or is on its way there, nothing happens
-    /// but that another move of it is given up. True if there is something to do for the mover.
-    pub(crate) fn want_move(
+    /// Requests a move of an open partition to the directory with index `to`, and cancels any move to a different
+    /// directory. No move starts if the partition is already there or is moving there. Returns true if the mover has
+    /// work to do.
+    pub(crate) fn request_move(
         &self,
         place: &TopicPartition,
         topic_id: TopicId,
@@ -205,7 +209,7 @@ impl LogDirectories {
         Ok(true)
     }
 
-    /// Goes on with the move of a partition that was under way when the node stopped: the copy is begun anew.
+    /// Resumes a move that was running when the node stopped. The copy starts over.
     pub(crate) fn resume_move(&self, place: &TopicPartition, topic_id: TopicId) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
         let Some(from) = state.places.get(place).copied() else {
@@ -224,14 +228,14 @@ impl LogDirectories {
             state.moves.abandoned.push((at, path));
         }
         if let Some(to) = wanted.filter(|_| state.directories[from].is_writable()) {
-            info!(partition = %place, "the move to another log directory begins anew");
+            info!(partition = %place, "restarting the move to another log directory");
             state.want(place, topic_id, to)?;
         }
         Ok(())
     }
 
-    /// Copies of moves that were under way go, where the cluster does not know the partition or has given it to others. The
-    /// other ones wait for their logs to be opened.
+    /// Discards the unfinished copies of partitions that are not in the metadata or are assigned to other brokers. The
+    /// other copies are kept until their logs are opened.
     pub(crate) fn abandon_leftovers(&self, image: &Image, broker: BrokerId) {
         let mut state = self.lock();
         let leftover = std::mem::take(&mut state.moves.leftover);
@@ -245,7 +249,7 @@ impl LogDirectories {
         state.moves.abandoned.extend(abandoned);
     }
 
-    /// Removes what nobody wants any more. For the mover only.
+    /// Deletes cancelled copies. Only the mover may call this.
     pub(crate) fn discard_abandoned(&self) {
         let mut state = self.lock();
         for (at, path) in std::mem::take(&mut state.moves.abandoned) {
@@ -254,19 +258,19 @@ impl LogDirectories {
                 continue;
             }
             if let Err(error) = directory.log_directory.discard_future(&path) {
-                warn!(path = %path.display(), %error, "what was copied of a log is not removed");
+                warn!(path = %path.display(), %error, "cannot delete the partial copy of a log");
             }
         }
     }
 
-    /// The move whose turn it is.
-    pub(crate) fn next_move(&self) -> Option<WantedMove> {
+    /// Returns the next move in the queue.
+    pub(crate) fn next_move(&self) -> Option<RequestedMove> {
         let state = self.lock();
         state.moves.wanted.iter().min_by_key(|wanted| wanted.turn).cloned()
     }
 
-    /// Lets the other moves go first.
-    pub(crate) fn postpone(&self, moving: &WantedMove) {
+    /// Sends a move to the back of the queue.
+    pub(crate) fn postpone(&self, moving: &RequestedMove) {
         let mut state = self.lock();
         let turn = state.moves.turn();
         let mut wanted = state.moves.wanted.iter_mut();
@@ -275,7 +279,7 @@ impl LogDirectories {
         }
     }
 
-    pub(crate) fn is_wanted(&self, moving: &WantedMove) -> bool {
+    pub(crate) fn is_wanted(&self, moving: &RequestedMove) -> bool {
         let state = self.lock();
         state
             .moves
@@ -283,28 +287,28 @@ impl LogDirectories {
             .is_some_and(|it| it.unique == moving.unique)
     }
 
-    /// The move is not gone on with.
-    pub(crate) fn give_up(&self, moving: &WantedMove) {
+    /// Cancels the move.
+    pub(crate) fn give_up(&self, moving: &RequestedMove) {
         if self.is_wanted(moving) {
             self.lock().moves.abandon(&moving.place);
         }
     }
 
-    /// The disk that a move goes to; `None` where it takes nothing.
-    pub(crate) fn target_disk(&self, moving: &WantedMove) -> Option<LogDisk> {
+    /// Returns the target disk of a move, or `None` if it is not writable.
+    pub(crate) fn target_disk(&self, moving: &RequestedMove) -> Option<LogDisk> {
         let state = self.lock();
         let directory = &state.directories[moving.to];
         directory.is_writable().then(|| directory.log_directory.disk().clone())
     }
 
-    /// The id of the directory that a partition lies in.
-    pub(crate) fn lies_in(&self, place: &TopicPartition) -> Option<DirectoryId> {
+    /// Returns the id of the directory that holds a partition.
+    pub(crate) fn current_directory(&self, place: &TopicPartition) -> Option<DirectoryId> {
         let state = self.lock();
         let at = state.places.get(place)?;
         state.directories[*at].id()
     }
 
-    /// The copies that grow in a directory.
+    /// Returns the future replicas in a directory.
     pub(crate) fn futures(&self, directory: &Path) -> Vec<FutureState> {
         let state = self.lock();
         let wanted = state.moves.wanted.iter();
@@ -317,15 +321,15 @@ impl LogDirectories {
         .collect()
     }
 
-    /// Puts a copy into the place of the log; the partition's lock is held.
+    /// Replaces the log with its copy. The caller holds the partition lock.
     pub(crate) fn exchange(
         &self,
-        moving: &WantedMove,
+        moving: &RequestedMove,
         copying: &mut Copying<LogDisk>,
         replica: &Replica<LogDisk>,
         bytes_max: u64,
         now: Timestamp,
-    ) -> Result<PartitionLog<LogDisk>, MoveEnd> {
+    ) -> Result<PartitionLog<LogDisk>, MoveError> {
         let mut state = self.lock();
         let is_wanted = state
             .moves
@@ -333,15 +337,15 @@ impl LogDirectories {
             .is_some_and(|it| it.unique == moving.unique);
         let from = state.places.get(&moving.place).copied().filter(|_| is_wanted);
         let (Some(from), to) = (from, moving.to) else {
-            return Err(MoveEnd::GivenUp);
+            return Err(MoveError::GivenUp);
         };
         if !state.directories[from].is_writable() || !state.directories[to].is_writable() {
-            return Err(MoveEnd::DirectoryFailed);
+            return Err(MoveError::DirectoryFailed);
         }
         let Ok([source, target]) = state.directories.get_disjoint_mut([from, to]) else {
-            return Err(MoveEnd::GivenUp);
+            return Err(MoveError::GivenUp);
         };
-        let sides = Sides {
+        let sides = MoveEndpoints {
             from: &mut source.log_directory,
             to: &mut target.log_directory,
             place: &moving.place,
@@ -352,7 +356,7 @@ impl LogDirectories {
         target.partitions += 1;
         state.places.insert(moving.place.clone(), to);
         state.moves.wanted.retain(|wanted| wanted.unique != moving.unique);
-        state.moves.left.extend(moved.set_aside.map(|path| Left {
+        state.moves.left.extend(moved.set_aside.map(|path| MoveSource {
             directory: from,
             path,
             place: moving.place.clone(),
@@ -361,8 +365,8 @@ impl LogDirectories {
         Ok(moved.log)
     }
 
-    /// What logs have left behind goes, after a while, once the controller knows where they are.
-    pub(crate) fn release_left(&self, image: &Image, broker: BrokerId, now: Monotonic) {
+    /// Schedules the source directories of moves for deletion once the controller has recorded the new locations.
+    pub(crate) fn release_move_sources(&self, image: &Image, broker: BrokerId, now: Monotonic) {
         let mut state = self.lock();
         if state.moves.left.is_empty() {
             return;
@@ -372,16 +376,16 @@ impl LogDirectories {
             let topic = image.topics.by_id(left.topic_id);
             let partition = topic.and_then(|topic| topic.partitions.get(&left.place.partition));
             let known = partition.map(|partition| partition.directory_of(broker));
-            let lies_in = state.places.get(&left.place);
-            known.is_none_or(|known| lies_in.is_some_and(|at| state.directories[*at].id() == Some(known)))
+            let current_directory = state.places.get(&left.place);
+            known.is_none_or(|known| current_directory.is_some_and(|at| state.directories[*at].id() == Some(known)))
         });
         state.moves.left = kept;
-        let released: Vec<Left> = released;
-        let doomed = released.into_iter().map(|left| {
+        let released: Vec<MoveSource> = released;
+        let pending_deletions = released.into_iter().map(|left| {
             let (directory, path) = (left.directory, left.path);
-            (due, Doomed::Folder { directory, path })
+            (due, PendingDeletion::Folder { directory, path })
         });
-        state.doomed.extend(doomed);
+        state.pending_deletions.extend(pending_deletions);
     }
 }
 
@@ -389,14 +393,14 @@ impl State {
     fn want(&mut self, place: &TopicPartition, topic_id: TopicId, to: usize) -> Result<(), LogDirectoriesError> {
         let unique = unique()?;
         let directory = &mut self.directories[to].log_directory;
-        // A copy that a failed disk kept from being set aside, or a folder of a topic long gone.
+        // This is an old copy that a disk failure left in place, or the directory of a deleted topic.
         if directory.has_folder(place)? {
             let path = directory.set_stray_aside(place, super::unique()?)?;
-            warn!(folder = %path.display(), "the folder is not that of the log: set aside");
+            warn!(folder = %path.display(), "the move target contains an outdated directory of this partition: marked as stray");
         }
         let future = directory.create_future(place, topic_id, unique)?;
         let turn = self.moves.turn();
-        self.moves.wanted.push(WantedMove {
+        self.moves.wanted.push(RequestedMove {
             place: place.clone(),
             topic_id,
             unique,
@@ -409,15 +413,15 @@ impl State {
     }
 }
 
-impl WantedMove {
-    /// Shows how far the copy is.
+impl RequestedMove {
+    /// Publishes the progress of the copy.
     pub(crate) fn note(&self, progress: &Progress) {
         self.figures.size_bytes.store(progress.size_bytes, Ordering::Relaxed);
         self.figures.end.store(progress.end.get(), Ordering::Relaxed);
     }
 }
 
-/// A directory's path as clients are shown it.
+/// Returns a directory's path as reported to clients.
 pub(crate) fn shown(path: &Path) -> String {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     absolute.to_string_lossy().into_owned()

@@ -1,4 +1,5 @@
-//! How many files may be open: logs leave some of them for connections, without which a node is of no use.
+//! Checks the open file limit. Some file descriptors are reserved for connections, so that logs cannot make the node
+//! unreachable.
 
 use std::io;
 
@@ -8,11 +9,11 @@ use storage::{Disk, OpenError};
 
 use super::{LogDirectories, LogDirectoriesError};
 
-/// So many files are kept for connections when a log is opened.
+/// The file descriptors reserved for connections when a log is opened.
 const FILES_FOR_CONNECTIONS: u64 = 1024;
-/// But of few that may be open at most this share.
+/// With a low limit, the reserve is at most the limit divided by this number.
 const LIMIT_PER_KEPT_MIN: u64 = 4;
-/// What a segment has open once it is written to, or not any more.
+/// The files that a segment keeps open once it has been written to or sealed.
 const OF_SEGMENT: [&str; 3] = [".log", ".index", ".timeindex"];
 
 fn kept_for_connections(limit: u64) -> u64 {
@@ -20,7 +21,7 @@ fn kept_for_connections(limit: u64) -> u64 {
 }
 
 /// # Errors
-/// [`LogDirectoriesError::TooFewFiles`] if there are only those for connections left.
+/// [`LogDirectoriesError::TooFewFiles`] if only the descriptors reserved for connections are left.
 pub(super) fn check_for_log() -> Result<(), LogDirectoriesError> {
     let OpenFiles { count, limit } = OpenFiles::now()?;
     match count + kept_for_connections(limit) < limit {
@@ -29,8 +30,8 @@ pub(super) fn check_for_log() -> Result<(), LogDirectoriesError> {
     }
 }
 
-/// Why a log was not opened: a want of files is not the disk's fault.
-pub(super) fn name_want(error: OpenError) -> LogDirectoriesError {
+/// Converts an open error, so that running out of file descriptors is not reported as a disk failure.
+pub(super) fn classify_open_error(error: OpenError) -> LogDirectoriesError {
     match (&error, OpenFiles::now()) {
         (OpenError::Io(cause), Ok(OpenFiles { limit, .. })) if is_out_of_files(cause) => too_few(limit),
         _ => error.into(),
@@ -43,8 +44,8 @@ fn too_few(limit: u64) -> LogDirectoriesError {
 }
 
 impl LogDirectories {
-    /// How many files the node needs: those that it has open, those of the logs that are here, of which none is open yet, and
-    /// those that are kept for connections.
+    /// Returns the number of file descriptors that the node needs: those already open, those for all local logs, and
+    /// the reserve for connections. Assumes that no log is open yet.
     ///
     /// # Errors
     /// If a directory cannot be listed.
@@ -60,7 +61,7 @@ impl LogDirectories {
         }
         for (disk, folder) in folders {
             let entries = match disk.list(&folder) {
-                // Set aside meanwhile.
+                // The directory was renamed in the meantime.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 listed => listed?,
             };
@@ -83,13 +84,13 @@ mod tests {
     use super::super::tests::directories;
 
     const LIMIT: u64 = 100;
-    /// Set in the process that has so few files.
+    /// Set in the child process that runs with a low file limit.
     const IS_LIMITED: &str = "FEW_FILES";
 
     #[test]
     fn logs_leave_files_for_connections_and_say_how_many_there_are() {
         if std::env::var_os(IS_LIMITED).is_none() {
-            // The limit is one of the whole process, and other tests run in this one.
+            // The limit applies to the whole process, and other tests run in this one.
             let name =
                 "partitions::loading::open_files::tests::logs_leave_files_for_connections_and_say_how_many_there_are";
             let mut limited = Command::new(std::env::current_exe().unwrap());

@@ -1,4 +1,4 @@
-//! Log directories on a real disk.
+//! Tests of log directories on a real disk.
 
 use model::ErrorCode;
 use model::record_batch::{BatchBuilder, BatchOptions};
@@ -87,7 +87,7 @@ fn a_log_that_was_set_aside_comes_back_once_its_topic_is_known_again() {
     assert!(aside.ends_with("-stray"), "{aside}");
     drop(directories);
 
-    // Where a directory is missing, the log may be in it.
+    // If a directory is missing, the log may be in it.
     let directories = two_directories(root).with(vec![root.join("missing")], &first);
     assert!(open(&directories, 0, Placement::WhereItWas).is_err());
     drop(directories);
@@ -97,7 +97,7 @@ fn a_log_that_was_set_aside_comes_back_once_its_topic_is_known_again() {
     assert!(log.join("of-this-log").exists());
     assert_eq!(folders(&second), ["t-0"]);
 
-    // Of two, nobody knows which is right.
+    // With two stray logs, the correct one cannot be determined.
     let names = ["1", "2"].map(|digit| format!("t-0.{}-stray", digit.repeat(32)));
     std::fs::create_dir(second.join(&names[1])).unwrap();
     std::fs::copy(
@@ -159,7 +159,7 @@ fn opening_again_counts_a_partition_once() {
 
 const HERE: [u8; 2] = [9, 10];
 
-/// Two directories, of the ids [`HERE`], made if they are not there.
+/// Opens two directories with the ids [`HERE`], creating them if necessary.
 fn two_directories(root: &Path) -> LogDirectories {
     let opened = HERE.map(|id| {
         let path = root.join(id.to_string());
@@ -252,7 +252,7 @@ fn a_failed_directory_is_told_of_once_and_nothing_is_looked_for_or_made_there() 
     assert_eq!(directories.figures().offline, 1);
     assert!(directories.has_writable());
 
-    // What is there already is not made anew elsewhere.
+    // An existing log is not recreated in another directory.
     for placement in [Placement::At(ids[1]), Placement::WhereItWas] {
         let refused = open(&directories, 1, placement);
         assert!(matches!(refused, Err(LogDirectoriesError::Offline)), "{placement:?}");
@@ -287,7 +287,7 @@ fn a_log_with_a_second_copy_in_another_directory_is_not_opened_until_one_is_gone
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(Timestamp::default(), None, Some(b"v"), &[]).unwrap();
     std::fs::write(log.join("00000000000000000000.log"), batch.build().unwrap()).unwrap();
-    // An old copy that somebody has put back.
+    // An old copy that was restored manually.
     std::fs::create_dir(second.join("t-0")).unwrap();
     for file in ["partition.metadata", "00000000000000000000.log"] {
         std::fs::copy(log.join(file), second.join("t-0").join(file)).unwrap();
@@ -363,7 +363,7 @@ async fn a_partition_in_a_read_only_directory_is_read_and_one_in_a_dead_one_is_n
     append().unwrap().unwrap().await.unwrap().unwrap();
     let size = read().unwrap();
     assert!(size > 0);
-    // Not synced yet: whoever waits for it is told that it was in vain.
+    // The batch is not synced yet, so its waiter gets an error.
     disk.fail(FailureKind::ReadOnly, "on purpose");
     assert_eq!(append().err(), Some(ErrorCode::KafkaStorageError));
     partition.directory_failed();

@@ -1,4 +1,4 @@
-//! One suite for every store, and what only a store on disk can do wrong.
+//! One test suite for all store implementations, plus failures specific to the on-disk store.
 
 use super::*;
 use proptest::prelude::*;
@@ -43,7 +43,7 @@ fn everything(store: &dyn Store) -> Vec<(Bytes, Bytes)> {
     store.scan(&[0], &[0xfe], ALL).unwrap()
 }
 
-/// What a task does to its store.
+/// An operation of a task on its store.
 #[derive(Clone, Debug)]
 enum Act {
     Put(u8, u8),
@@ -67,8 +67,8 @@ fn acts() -> impl Strategy<Value = Vec<Act>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// Every store answers as the one in memory does. A store that is opened anew has what was committed, so there the
-    /// pending changes are committed first.
+    /// Every store must behave like the in-memory store. A reopened store has only committed data, so pending changes
+    /// are committed before reopening.
     #[test]
     fn a_store_on_disk_is_told_from_one_in_memory_by_nobody(acts in acts()) {
         let folder = tempfile::tempdir().unwrap();

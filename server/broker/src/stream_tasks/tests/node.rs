@@ -1,4 +1,4 @@
-//! A node in process: a broker with real logs, whose controller is the test itself, and a host of native plugins.
+//! An in-process test node: a broker with real logs and a host for native plugins. The test acts as the controller.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -32,7 +32,7 @@ use crate::node::BrokerParts;
 use crate::partitions::{LogDirectories, LogDisk};
 use crate::plugins::{Plugins, PluginsParts};
 use crate::stream_tasks::changelog::Ids;
-use crate::{Broker, ClientDoor, Clock, ControllerClient};
+use crate::{Broker, BrokerDispatch, Clock, ControllerClient};
 
 const NODE: i32 = 1;
 const LOG_FOLDER: &str = "log";
@@ -40,10 +40,10 @@ const LOCKED_ATTEMPTS_MAX: usize = 2_000;
 const DELETE_DELAY: Duration = Duration::from_secs(60);
 
 const PRODUCER_IDS: i32 = 1_000;
-/// No id is given out twice, also not by the controller of the next node over the same logs.
+/// Keeps producer ids unique, even across nodes that reuse the same logs.
 static NEXT_PRODUCER_ID: AtomicI64 = AtomicI64::new(0);
 
-/// Gives out producer ids and nothing else.
+/// A controller that only allocates producer ids.
 struct Controller;
 
 impl ControllerChannel for Controller {
@@ -65,7 +65,7 @@ impl ControllerChannel for Controller {
     }
 }
 
-/// Modules are words: `count`, or what an aggregator does when a row says `poke`.
+/// A module is a single word: `count`, or the action that the aggregator takes on a `poke` row.
 struct Doubles;
 
 struct Double {
@@ -159,7 +159,7 @@ pub(crate) struct TestNode {
     replay: Mutex<Replay>,
 }
 
-/// The last node's threads may hold the directory for a moment longer.
+/// The previous node's threads may still hold the directory lock briefly.
 fn open(log: &Path, id: Uuid) -> LogDirectory<LogDisk> {
     for _ in 0..LOCKED_ATTEMPTS_MAX {
         match LogDirectory::open(LogDisk::new(RealDisk, log), log, id) {
@@ -187,7 +187,7 @@ fn id_of(text: &str) -> TopicId {
 }
 
 impl TestNode {
-    /// A node over `folder`, which may be one that has stopped.
+    /// Starts a node in `folder`, which may hold the data of a stopped node.
     pub(crate) fn start(folder: &Path) -> Self {
         let log = folder.join(LOG_FOLDER);
         let directory_id = Uuid::from_bytes([7; 16]);
@@ -221,8 +221,8 @@ impl TestNode {
             controller: ControllerClient::new(Arc::new(Controller)),
             directories: Arc::new(LogDirectories::new(vec![opened], DELETE_DELAY).unwrap()),
         });
-        let door = Arc::new(ClientDoor::new(broker.clone()));
-        let client = Client::in_process(door, broker.id(), client::Options::default());
+        let broker_dispatch = Arc::new(BrokerDispatch::new(broker.clone()));
+        let client = Client::in_process(broker_dispatch, broker.id(), client::Options::default());
         tokio::spawn(broker.flusher().clone().run());
         let parts = PluginsParts {
             client: client.clone(),
@@ -240,7 +240,7 @@ impl TestNode {
             broker_id: NODE,
             broker_epoch: 1,
             fenced: false,
-            // Nobody listens there: the client is in process.
+            // The address is unused, because the client is in-process.
             end_points: vec![BrokerEndpoint {
                 name: "PLAINTEXT".into(),
                 host: "localhost".into(),
@@ -253,7 +253,7 @@ impl TestNode {
         node
     }
 
-    /// As the controller: these records are committed.
+    /// Applies records as if the controller had committed them.
     fn tell(&self, records: impl IntoIterator<Item = MetadataRecord>) {
         let mut replay = self.replay.lock().unwrap();
         for record in records {
@@ -263,7 +263,7 @@ impl TestNode {
         crate::metadata_listener::apply(&self.broker, &delta, Arc::new(image));
     }
 
-    /// Makes topics, or shows those that are there again; a topic's id is made of its name.
+    /// Creates topics, or announces existing ones again. A topic's id is derived from its name.
     pub(crate) fn topics(&self, names: &[&str]) {
         for name in names {
             if self.broker.view().image.topics.by_name(name).is_none() {
@@ -272,8 +272,8 @@ impl TestNode {
         }
     }
 
-    /// A topic of this name which is another than `topics` makes; the one that is there is deleted.
-    pub(super) fn topic_anew(&self, name: &str) {
+    /// Deletes a topic and recreates it with a different id than `topics` uses.
+    pub(super) fn recreate_topic(&self, name: &str) {
         let found = self.broker.view().image.topics.by_name(name).map(|topic| topic.id);
         if let Some(topic_id) = found {
             self.tell([MetadataRecord::RemoveTopic(RemoveTopicRecord {
@@ -304,7 +304,7 @@ impl TestNode {
         ]);
     }
 
-    /// The topics of one processor called `name`, and those of all.
+    /// Creates the topics of the processor `name` and the shared internal topics.
     pub(super) fn topics_of(&self, name: &str) {
         self.topics(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC]);
         for ending in ["in", "out", "changelog", "dead-letter"] {
@@ -312,7 +312,7 @@ impl TestNode {
         }
     }
 
-    /// What the task of a processor is about.
+    /// Returns the topic ids of a processor's task.
     pub(super) fn ids(&self, name: &str) -> Ids {
         let id = |ending| {
             let topic = format!("{name}-{ending}");
@@ -363,7 +363,7 @@ impl TestNode {
         fetched.unwrap().records
     }
 
-    /// Waits until the values of a topic are these.
+    /// Waits until the topic has the expected values.
     pub(super) async fn await_values(&self, topic: &str, expected: &[&str]) {
         loop {
             let records = self.records(topic).await;
@@ -379,7 +379,7 @@ impl TestNode {
         }
     }
 
-    /// As a node that ends in good order.
+    /// Shuts the node down cleanly.
     pub(crate) async fn stop(self) {
         self.plugins.stop().await;
         let partitions = self.broker.partitions().all();

@@ -1,9 +1,9 @@
-//! A classic group's state, and the changes of it that need neither clock nor log.
+//! The state of a classic group, and the transitions that need no clock or log.
 //!
 //! Invariants:
 //! - A group with members has a protocol type and a leader, and the leader is a member.
-//! - A member id is either pending or a member, never both; every static instance names a member.
-//! - Outside Preparing and Completing no member waits for a rebalance, but for a static one whose new id is being
+//! - A member id is either pending or a member, never both. Every static instance id maps to a member.
+//! - Outside Preparing and Completing, no member has a pending request, except a static member whose new id is being
 //!   stored.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ use protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use protocol::messages::join_group_response::JoinGroupResponseMember;
 use protocol::{Message, Reader, Text};
 
-use super::member::{Member, MemberId, OfferedProtocol, Terms, WaitingJoin};
+use super::member::{JoinSettings, Member, MemberId, OfferedProtocol, WaitingJoin};
 use crate::group::records::{GroupRecord, GroupSnapshot, MemberSnapshot};
 use crate::shard::WriteId;
 
@@ -52,7 +52,7 @@ impl fmt::Display for GroupState {
     }
 }
 
-/// The first rebalance of a group waits for more members; how long this time, and how long at most after it.
+/// The delay of a group's first rebalance: the current wait, and the time left for extensions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InitialDelay {
     pub(crate) wait: Duration,
@@ -65,24 +65,24 @@ pub(crate) struct ClassicGroup {
     previous_state: GroupState,
     state_since: Option<Timestamp>,
     pub(crate) generation: i32,
-    /// Kept when the last member has left: it tells a group of consumers from one that was only committed to.
+    /// Kept after the last member leaves, to distinguish a consumer group from one that only stores offsets.
     pub(crate) protocol_type: Option<Text>,
     pub(crate) protocol_name: Option<Text>,
     pub(crate) leader: Option<MemberId>,
     pub(crate) members: BTreeMap<MemberId, Member>,
     pub(crate) static_members: BTreeMap<Text, MemberId>,
-    /// Member ids that were handed out and not come back with a join yet.
+    /// Member ids that were issued but not yet used to join.
     pub(crate) pending_members: BTreeSet<MemberId>,
-    /// Members that know of the generation and have not asked for their assignment.
+    /// Members that joined the generation but have not sent SyncGroup.
     pub(crate) pending_sync: BTreeSet<MemberId>,
     pub(crate) initial_delay: Option<InitialDelay>,
-    /// A member has joined since the initial delay began, so it may be worth waiting for one more.
+    /// Whether a member joined during the current initial delay, which extends the delay.
     pub(crate) new_member_added: bool,
-    /// The write that takes the leader's assignment for this generation to the log.
+    /// The uncommitted write of this generation's assignment.
     pub(crate) assignment_in_flight: Option<WriteId>,
-    /// `None` if the members are no consumers, or speak a dialect that cannot be read.
+    /// `None` if the members are not consumers or their subscriptions cannot be decoded.
     subscribed_topics: Option<BTreeSet<Text>>,
-    /// The write of the group's first record, until it is committed: before that, nobody is told that the group exists.
+    /// The uncommitted write of the group's first record. The group is hidden until it commits.
     pub(crate) creation: Option<WriteId>,
 }
 
@@ -108,12 +108,12 @@ impl ClassicGroup {
         }
     }
 
-    /// A group that exists because somebody has committed offsets to it.
+    /// Creates a group that exists only because it has committed offsets.
     pub(crate) fn committed_to() -> Self {
         ClassicGroup::new(None)
     }
 
-    /// The group as a committed record has it: empty or stable, nobody waiting.
+    /// Restores a group from a committed record. It is empty or stable and has no pending requests.
     pub(crate) fn from_snapshot(snapshot: &GroupSnapshot) -> Self {
         let mut group = ClassicGroup::new(snapshot.state_since);
         group.generation = snapshot.generation;
@@ -147,8 +147,8 @@ impl ClassicGroup {
             group_instance_id: member.group_instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
-            rebalance_timeout_ms: member.terms.rebalance_timeout_ms,
-            session_timeout_ms: member.terms.session_timeout_ms,
+            rebalance_timeout_ms: member.join_settings.rebalance_timeout_ms,
+            session_timeout_ms: member.join_settings.session_timeout_ms,
             subscription: member.metadata(&protocol),
             assignment: assignments.get(id).cloned().unwrap_or_default(),
         });
@@ -197,12 +197,12 @@ impl ClassicGroup {
         self.members.values().filter(awaiting).count()
     }
 
-    /// Everybody known has joined, and no id is out with a client that may still do so.
+    /// Whether all members have joined and no member id is pending.
     pub(crate) fn all_have_joined(&self) -> bool {
         self.pending_members.is_empty() && self.members.values().all(|member| member.awaiting_join.is_some())
     }
 
-    /// The longest that any member asks to be waited for.
+    /// The longest rebalance timeout of any member.
     pub(crate) fn rebalance_timeout(&self) -> Duration {
         let timeouts = self.members.values().map(Member::rebalance_timeout);
         timeouts.max().unwrap_or_default()
@@ -222,7 +222,12 @@ impl ClassicGroup {
     fn common_protocols(&self) -> BTreeSet<Text> {
         let mut offers: BTreeMap<&Text, usize> = BTreeMap::new();
         for member in self.members.values() {
-            let names: BTreeSet<_> = member.terms.protocols.iter().map(|offered| &offered.name).collect();
+            let names: BTreeSet<_> = member
+                .join_settings
+                .protocols
+                .iter()
+                .map(|offered| &offered.name)
+                .collect();
             for name in names {
                 *offers.entry(name).or_default() += 1;
             }
@@ -231,12 +236,13 @@ impl ClassicGroup {
         offers.into_iter().filter_map(of_all).collect()
     }
 
-    /// Each member votes for the first of its protocols that all offer; the most votes win, the first name among equals.
+    /// Each member votes for its first protocol that all members support. The most votes win, and ties go to the first
+    /// name in sort order.
     pub(crate) fn select_protocol(&self) -> Option<Text> {
         let common = self.common_protocols();
         let mut votes: BTreeMap<&Text, usize> = BTreeMap::new();
         for member in self.members.values() {
-            let mut preferred = member.terms.protocols.iter();
+            let mut preferred = member.join_settings.protocols.iter();
             if let Some(choice) = preferred.find(|offered| common.contains(&offered.name)) {
                 *votes.entry(&choice.name).or_default() += 1;
             }
@@ -245,7 +251,7 @@ impl ClassicGroup {
         winner.map(|(name, _)| name.clone())
     }
 
-    /// Adds a member that joins. The first one sets the group's protocol type and leads.
+    /// Adds a member. The first member sets the protocol type and becomes the leader.
     pub(crate) fn add(&mut self, id: MemberId, member: Member, protocol_type: &Text) {
         if self.members.is_empty() {
             self.protocol_type = Some(protocol_type.clone());
@@ -258,7 +264,7 @@ impl ClassicGroup {
         self.members.insert(id, member);
     }
 
-    /// Takes out a member or pending id; the lead goes to another member.
+    /// Removes a member or pending id, and selects a new leader if necessary.
     pub(crate) fn remove(&mut self, id: &MemberId) -> Option<Member> {
         self.pending_members.remove(id);
         self.pending_sync.remove(id);
@@ -272,7 +278,8 @@ impl ClassicGroup {
         removed
     }
 
-    /// Gives the static member `old` the id `new`. What the old one waited for is handed out, to be refused.
+    /// Changes a static member's id from `old` to `new`. Returns the old state, so that the caller can fail its pending
+    /// requests.
     pub(crate) fn replace_static(&mut self, old: &MemberId, new: &MemberId) -> Option<Member> {
         let before = self.members.remove(old)?;
         let mut member = before.clone();
@@ -290,14 +297,19 @@ impl ClassicGroup {
         Some(before)
     }
 
-    /// Takes in what a member says on joining again. The join that it waited with before, if any, is handed out.
-    pub(crate) fn update(&mut self, id: &MemberId, terms: Terms, join: WaitingJoin) -> Option<WaitingJoin> {
+    /// Updates a rejoining member. Returns its previous pending join, if any.
+    pub(crate) fn update(
+        &mut self,
+        id: &MemberId,
+        join_settings: JoinSettings,
+        join: WaitingJoin,
+    ) -> Option<WaitingJoin> {
         let member = self.members.get_mut(id)?;
-        member.terms = terms;
+        member.join_settings = join_settings;
         member.awaiting_join.replace(join)
     }
 
-    /// The lead goes to a member that has joined, if the leader has not; false if nobody has.
+    /// Replaces the leader with a joined member if the leader has not joined. Returns false if no member has joined.
     pub(crate) fn elect_joined_leader(&mut self) -> bool {
         let has_joined = |id: &MemberId| {
             self.members
@@ -314,7 +326,7 @@ impl ClassicGroup {
         true
     }
 
-    /// Begins the next generation with the members there are: Completing, or Empty without any.
+    /// Starts the next generation. The state becomes Completing, or Empty if there are no members.
     pub(crate) fn next_generation(&mut self, now: Timestamp) {
         self.generation = self.generation.wrapping_add(1).max(0);
         self.protocol_name = self.select_protocol();
@@ -328,7 +340,7 @@ impl ClassicGroup {
         self.transition(state, now);
     }
 
-    /// The members as the leader is told of them.
+    /// The member list for the leader's JoinGroup response.
     pub(crate) fn members_for_leader(&self) -> Vec<JoinGroupResponseMember> {
         let protocol = self.protocol_name.clone().unwrap_or_default();
         let members = self.members.iter().map(|(id, member)| JoinGroupResponseMember {
@@ -340,7 +352,7 @@ impl ClassicGroup {
         members.collect()
     }
 
-    /// A member that gives an instance id must be the one that the instance has now (KIP-345).
+    /// Checks that the member exists and is the current owner of its instance id (KIP-345).
     pub(crate) fn check_member(&self, id: &str, instance_id: Option<&Text>) -> Result<MemberId, ErrorCode> {
         if let Some(instance_id) = instance_id {
             match self.static_members.get(instance_id) {
@@ -362,7 +374,7 @@ impl ClassicGroup {
         self.subscribed_topics.is_some()
     }
 
-    /// In doubt, a group of consumers is subscribed.
+    /// A consumer group with unknown subscriptions counts as subscribed to every topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed_topics {
             Some(topics) => topics.contains(topic),
@@ -370,7 +382,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The topics of the members' subscriptions. Only the fields of version 0 are read: all later ones come behind them.
+    /// Decodes the subscribed topics as version 0, because later versions only append fields.
     fn read_subscriptions(&self) -> Option<BTreeSet<Text>> {
         if !self.is_consumer_group() {
             return None;
@@ -390,7 +402,7 @@ impl ClassicGroup {
     }
 }
 
-/// Of a loaded member only the chosen protocol is known; its next join brings the others.
+/// Restores a member with only the selected protocol. Its next join supplies the others.
 fn loaded_member(snapshot: &MemberSnapshot, protocol_name: Text) -> (MemberId, Member) {
     let rebalance_timeout_ms = match snapshot.rebalance_timeout_ms {
         -1 => snapshot.session_timeout_ms,
@@ -400,7 +412,7 @@ fn loaded_member(snapshot: &MemberSnapshot, protocol_name: Text) -> (MemberId, M
         group_instance_id: snapshot.group_instance_id.clone(),
         client_id: snapshot.client_id.clone(),
         client_host: snapshot.client_host.clone(),
-        terms: Terms {
+        join_settings: JoinSettings {
             rebalance_timeout_ms,
             session_timeout_ms: snapshot.session_timeout_ms,
             protocols: vec![OfferedProtocol {

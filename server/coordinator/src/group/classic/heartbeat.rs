@@ -1,4 +1,4 @@
-//! Heartbeat, versions 0–4: a member is alive, and learns that it has to join again.
+//! Heartbeat, versions 0–4: renews a member's session and notifies it of a rebalance.
 
 use model::ErrorCode;
 use protocol::messages::heartbeat_request::HeartbeatRequest;
@@ -8,7 +8,7 @@ use super::group::GroupState;
 
 impl Classic<'_> {
     /// # Errors
-    /// What the member is told; REBALANCE_IN_PROGRESS counts as a sign of life.
+    /// The error code for the response. REBALANCE_IN_PROGRESS still renews the session.
     pub(in crate::group) fn heartbeat(&mut self, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
         let member_id = self
             .group

@@ -1,11 +1,12 @@
-//! JoinGroup, versions 0–9: a member asks to be in the next generation, and waits until that begins.
+//! JoinGroup, versions 0–9: adds a member to the next generation and responds when that generation begins.
 //!
 //! Version notes:
-//! - 0 has no rebalance timeout: the session timeout counts.
-//! - From 4 on a member without an id is given one and has to come back with it (KIP-394), so that a client that lost the
-//!   answer leaves no member behind.
-//! - 5 brings static members (KIP-345), 7 the protocol type in the answer and a protocol name that may be null.
-//! - In 9 the leader can be told that the assignment stands (KIP-814, in [`super::static_rejoin`]).
+//! - Version 0 has no rebalance timeout and uses the session timeout instead.
+//! - From version 4, a new member receives an id and must join again with it (KIP-394). A lost response then leaves no
+//!   orphaned member.
+//! - Version 5 adds static members (KIP-345).
+//! - Version 7 adds the protocol type to the response and makes the protocol name nullable.
+//! - Version 9 lets the leader skip the assignment (KIP-814, see [`super::static_rejoin`]).
 
 use model::ErrorCode;
 use protocol::Text;
@@ -14,7 +15,7 @@ use protocol::messages::join_group_response::JoinGroupResponse;
 
 use super::Classic;
 use super::group::{ClassicGroup, GroupState};
-use super::member::{Member, MemberId, OfferedProtocol, Terms, WaitingJoin, client_host};
+use super::member::{JoinSettings, Member, MemberId, OfferedProtocol, WaitingJoin, client_host};
 use crate::group::config::{
     GroupConfig, MEMBER_ID_PREFIX_BYTES_MAX, MEMBER_PROTOCOLS_BYTES_MAX, MEMBER_PROTOCOLS_MAX, NEW_MEMBER_JOIN_TIMEOUT,
     PENDING_MEMBERS_MAX,
@@ -24,10 +25,10 @@ use crate::group::request::GroupCall;
 use crate::group::shard::TimerKey;
 use crate::shard::Token;
 
-/// From here on a member has to know its id before it is in the group.
+/// The first version that requires a member id before joining.
 const KNOWN_MEMBER_ID_VERSION: i16 = 4;
 
-/// A join with what the caller's connection tells of it.
+/// A JoinGroup request with its connection context.
 pub(in crate::group) struct Join<'a> {
     pub(super) request: &'a JoinGroupRequest,
     pub(super) call: &'a GroupCall<'a>,
@@ -43,7 +44,7 @@ impl<'a> Join<'a> {
         Join { request, call, waiting }
     }
 
-    /// What can be said without looking at the group.
+    /// Runs the checks that do not depend on the group's state.
     pub(in crate::group) fn check(&self, config: &GroupConfig) -> Result<(), ErrorCode> {
         if self.request.group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
@@ -75,7 +76,7 @@ impl<'a> Join<'a> {
         !self.request.member_id.is_empty()
     }
 
-    /// A member id for whoever has none.
+    /// Generates an id for a new member.
     pub(super) fn new_member_id(&self) -> MemberId {
         MemberId::generate(self.member_id_prefix(), self.call.entropy)
     }
@@ -84,12 +85,12 @@ impl<'a> Join<'a> {
         self.request.group_instance_id.as_deref().unwrap_or(self.call.client_id)
     }
 
-    pub(super) fn terms(&self) -> Terms {
+    pub(super) fn join_settings(&self) -> JoinSettings {
         let rebalance_timeout_ms = match self.call.version {
             0 => self.request.session_timeout_ms,
             _ => self.request.rebalance_timeout_ms,
         };
-        Terms {
+        JoinSettings {
             rebalance_timeout_ms,
             session_timeout_ms: self.request.session_timeout_ms,
             protocols: OfferedProtocol::from_wire(&self.request.protocols),
@@ -97,7 +98,7 @@ impl<'a> Join<'a> {
     }
 }
 
-/// The answer to a join that fails.
+/// Builds a JoinGroup error response.
 pub(super) fn refusal(member_id: Text, error: ErrorCode, version: i16) -> JoinGroupResponse {
     JoinGroupResponse {
         error_code: error.code(),
@@ -107,7 +108,7 @@ pub(super) fn refusal(member_id: Text, error: ErrorCode, version: i16) -> JoinGr
     }
 }
 
-/// The answer that tells a member of the current generation, and the leader of the other members.
+/// Builds the response for the current generation. The leader's response includes the member list.
 pub(super) fn joined(group: &ClassicGroup, member_id: &MemberId, version: i16) -> JoinGroupResponse {
     JoinGroupResponse {
         generation_id: group.generation,
@@ -127,7 +128,7 @@ pub(super) fn joined(group: &ClassicGroup, member_id: &MemberId, version: i16) -
 }
 
 impl Classic<'_> {
-    /// The answer comes at once, or when the rebalance that the join takes part in has ended.
+    /// Responds immediately, or when the join phase of the rebalance ends.
     #[must_use]
     pub(in crate::group) fn join(&mut self, join: &Join<'_>) -> Option<GroupRecord> {
         let member_id = MemberId::from(join.request.member_id.clone());
@@ -150,7 +151,7 @@ impl Classic<'_> {
         }
     }
 
-    /// A member that is in the rebalance or the generation already is always welcome.
+    /// Checks the group size limit. A member already in the rebalance or generation always passes.
     fn has_room_for(&self, member_id: &MemberId) -> bool {
         let member = self.group.members.get(member_id);
         match self.group.state() {
@@ -194,7 +195,7 @@ impl Classic<'_> {
     fn join_with_id(&mut self, join: &Join<'_>, member_id: MemberId) -> Option<GroupRecord> {
         let instance_id = join.request.group_instance_id.as_ref();
         if self.group.pending_members.contains(&member_id) {
-            // An id is only handed out to dynamic members.
+            // Only dynamic members get pending ids.
             if instance_id.is_some() {
                 self.respond(join.waiting.token, join.refusal(ErrorCode::UnknownMemberId));
                 return None;
@@ -206,12 +207,12 @@ impl Classic<'_> {
             return None;
         }
         let member = self.group.members.get(&member_id)?;
-        let unchanged = OfferedProtocol::are(&member.terms.protocols, &join.request.protocols);
+        let unchanged = OfferedProtocol::are(&member.join_settings.protocols, &join.request.protocols);
         let known = match self.group.state() {
             GroupState::PreparingRebalance => false,
-            // The answer may have been lost: it is given again.
+            // The response may have been lost, so it is sent again.
             GroupState::CompletingRebalance => unchanged,
-            // The leader joins again when what it assigns has changed, such as the number of partitions.
+            // The leader rejoins when its assignment inputs change, such as the partition count.
             GroupState::Stable => unchanged && !self.group.is_leader(&member_id),
             GroupState::Empty => {
                 self.respond(join.waiting.token, join.refusal(ErrorCode::UnknownMemberId));
@@ -236,7 +237,7 @@ impl Classic<'_> {
             group_instance_id: join.request.group_instance_id.clone(),
             client_id: join.call.client_id.into(),
             client_host: client_host(join.call.client_address),
-            terms: join.terms(),
+            join_settings: join.join_settings(),
             assignment: bytes::Bytes::new(),
             awaiting_join: Some(join.waiting),
             awaiting_sync: None,
@@ -247,16 +248,15 @@ impl Classic<'_> {
         self.rebalance_or_complete()
     }
 
-    /// The member joins again, with other terms or for another generation. A join that it still waits with is given up by
-    /// its client.
+    /// Updates a rejoining member and fails any earlier join, which its client has abandoned.
     pub(super) fn update_member(&mut self, join: &Join<'_>, member_id: &MemberId) {
-        if let Some(before) = self.group.update(member_id, join.terms(), join.waiting) {
+        if let Some(before) = self.group.update(member_id, join.join_settings(), join.waiting) {
             let refusal = refusal(member_id.clone().into(), ErrorCode::RebalanceInProgress, before.version);
             self.respond(before.token, refusal);
         }
     }
 
-    /// Gives up a group that a failed write leaves without a trace in the log.
+    /// Removes the members and timers of a group whose first record could not be written.
     pub(in crate::group) fn dissolve(&mut self, error: ErrorCode) {
         for id in std::mem::take(&mut self.group.pending_members) {
             self.timers.cancel(&self.session_key(&id));

@@ -1,7 +1,7 @@
-//! LeaveGroup, versions 0–5: members go, by themselves or removed by an operator.
+//! LeaveGroup, versions 0–5: removes members at their own or an operator's request.
 //!
-//! Up to version 2 one member leaves, and its error is the answer's; from 3 on many can, each with an error of its own. A
-//! static member is removed by its instance id with an empty member id.
+//! Up to version 2, a request removes one member and returns a top-level error. From version 3, it removes several and
+//! returns an error for each. An instance id with an empty member id removes a static member.
 
 use model::ErrorCode;
 use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
@@ -10,13 +10,13 @@ use protocol::messages::leave_group_response::{LeaveGroupResponse, MemberRespons
 use super::Classic;
 use super::group::GroupState;
 use super::member::MemberId;
-use crate::group::writes::Then;
+use crate::group::writes::AfterWrite;
 use crate::shard::Token;
 
-/// From here on the request has a list of members.
+/// The first version with a list of members.
 const BATCH_VERSION: i16 = 3;
 
-/// The members that are to leave, whatever the version.
+/// Returns the leaving members for any request version.
 pub(in crate::group) fn leaving(request: &LeaveGroupRequest, version: i16) -> Vec<MemberIdentity> {
     match version {
         ..BATCH_VERSION => vec![MemberIdentity {
@@ -27,7 +27,7 @@ pub(in crate::group) fn leaving(request: &LeaveGroupRequest, version: i16) -> Ve
     }
 }
 
-/// The answer with one error a member.
+/// Builds the response from one error code per member.
 pub(in crate::group) fn response(errors: Vec<(MemberIdentity, ErrorCode)>, version: i16) -> LeaveGroupResponse {
     let error = match (version, errors.first()) {
         (..BATCH_VERSION, Some((_, error))) => *error,
@@ -50,7 +50,7 @@ pub(in crate::group) fn response(errors: Vec<(MemberIdentity, ErrorCode)>, versi
 }
 
 impl Classic<'_> {
-    /// If the last member goes, the answer waits until that is stored.
+    /// If the last member leaves, the response waits until the empty group is stored.
     pub(in crate::group) fn leave(&mut self, request: &LeaveGroupRequest, version: i16, token: Token) {
         let mut errors = Vec::new();
         for member in leaving(request, version) {
@@ -66,7 +66,7 @@ impl Classic<'_> {
         let response = response(errors, version);
         match record {
             Some(record) => {
-                self.append(record, Some((token, response.into())), Then::Nothing);
+                self.append(record, Some((token, response.into())), AfterWrite::Nothing);
             }
             None => self.respond(token, response),
         }

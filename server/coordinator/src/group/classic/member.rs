@@ -11,12 +11,12 @@ use protocol::messages::join_group_request::JoinGroupRequestProtocol;
 
 use crate::shard::Token;
 
-/// The name under which the coordinator knows a member; it gives a new one to each that joins without.
+/// A member's id. The coordinator assigns one to each member that joins without it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(Text);
 
 impl MemberId {
-    /// Kafka's form: the client's id (of a static member, its instance id) and a random UUID of version 4.
+    /// Uses Kafka's format: the client id (or static instance id) followed by a version 4 UUID.
     pub(crate) fn generate(prefix: &str, entropy: [u8; 16]) -> Self {
         let mut bits = u128::from_be_bytes(entropy);
         bits = bits & !(0xf << 76) | 0x4 << 76;
@@ -57,7 +57,7 @@ impl fmt::Debug for MemberId {
     }
 }
 
-/// A way to assign that a member offers, with what it has to tell the leader if that way is chosen.
+/// An assignment protocol that a member supports, with its metadata for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OfferedProtocol {
     pub(crate) name: Text,
@@ -65,7 +65,7 @@ pub(crate) struct OfferedProtocol {
 }
 
 impl OfferedProtocol {
-    /// The metadata is copied: a slice of the request would keep the whole request.
+    /// Copies the metadata, because a slice would keep the whole request in memory.
     pub(crate) fn from_wire(wire: &[JoinGroupRequestProtocol]) -> Vec<Self> {
         wire.iter()
             .map(|protocol| OfferedProtocol {
@@ -89,9 +89,9 @@ pub(crate) struct WaitingJoin {
     pub(crate) version: i16,
 }
 
-/// What a member says of itself in each join.
+/// The timeouts and protocols from a member's JoinGroup request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Terms {
+pub(crate) struct JoinSettings {
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) session_timeout_ms: i32,
     /// In the member's order of preference.
@@ -103,32 +103,36 @@ pub(crate) struct Member {
     pub(crate) group_instance_id: Option<Text>,
     pub(crate) client_id: Text,
     pub(crate) client_host: Text,
-    pub(crate) terms: Terms,
-    /// Empty while a new one is being worked out.
+    pub(crate) join_settings: JoinSettings,
+    /// Empty while a new assignment is pending.
     pub(crate) assignment: Bytes,
     pub(crate) awaiting_join: Option<WaitingJoin>,
     pub(crate) awaiting_sync: Option<Token>,
-    /// Since it joined, no rebalance has ended: it does not know its member id and cannot send heartbeats.
+    /// True until the member's first join completes. Until then it may not know its id and cannot send heartbeats.
     pub(crate) is_new: bool,
 }
 
 impl Member {
     pub(crate) fn session_timeout(&self) -> Duration {
-        millis(self.terms.session_timeout_ms)
+        millis(self.join_settings.session_timeout_ms)
     }
 
     pub(crate) fn rebalance_timeout(&self) -> Duration {
-        millis(self.terms.rebalance_timeout_ms)
+        millis(self.join_settings.rebalance_timeout_ms)
     }
 
     pub(crate) fn metadata(&self, protocol: &str) -> Bytes {
-        let offered = self.terms.protocols.iter().find(|offered| *offered.name == *protocol);
+        let offered = self
+            .join_settings
+            .protocols
+            .iter()
+            .find(|offered| *offered.name == *protocol);
         offered.map(|offered| offered.metadata.clone()).unwrap_or_default()
     }
 
-    /// The coordinator keeps it waiting, so it cannot be blamed for sending no heartbeat. A member that is new is: its
-    /// client may have given up and joined again under another id.
-    pub(crate) fn is_excused(&self) -> bool {
+    /// Whether the member is exempt from session expiry because it has a pending request. New members are not exempt:
+    /// the client may have rejoined with another id.
+    pub(crate) fn is_exempt_from_expiry(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())
     }
 }

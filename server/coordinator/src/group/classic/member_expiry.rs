@@ -1,4 +1,4 @@
-//! A member's session is over: it has sent no heartbeat for its session timeout, or never used the id it was given.
+//! Removes a member whose session timed out, or a pending member id that was never used.
 
 use model::ErrorCode;
 
@@ -9,14 +9,14 @@ use crate::group::records::GroupRecord;
 
 impl Classic<'_> {
     #[must_use]
-    pub(in crate::group) fn session_is_over(&mut self, member_id: &MemberId) -> Option<GroupRecord> {
+    pub(in crate::group) fn on_session_timeout(&mut self, member_id: &MemberId) -> Option<GroupRecord> {
         if self.group.pending_members.contains(member_id) {
             self.remove_member(member_id, ErrorCode::UnknownMemberId);
             return self.complete_if_all_joined();
         }
         let member = self.group.members.get(member_id)?;
-        if member.is_excused() {
-            // Its session starts anew when it is answered.
+        if member.is_exempt_from_expiry() {
+            // The session restarts when the member gets its response.
             return None;
         }
         self.remove_member(member_id, ErrorCode::UnknownMemberId);

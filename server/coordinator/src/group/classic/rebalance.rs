@@ -1,8 +1,8 @@
-//! How a rebalance begins, how long it waits, and how it ends.
+//! Starts, times and completes rebalances.
 //!
-//! It ends when all members have joined and no member id is out, or when the longest rebalance timeout of the members is
-//! over. The first rebalance of a group waits `group.initial.rebalance.delay.ms` for more members, and again so long each
-//! time that one came, up to the rebalance timeout (KIP-134).
+//! The join phase ends when all members have joined and no member id is pending, or when the longest rebalance timeout
+//! of the members expires. A group's first rebalance waits `group.initial.rebalance.delay.ms` for more members. It
+//! repeats this wait while new members arrive, up to the rebalance timeout (KIP-134).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,8 +18,8 @@ use crate::group::records::GroupRecord;
 use crate::group::shard::TimerKey;
 
 impl Classic<'_> {
-    /// Something has changed: begin a rebalance, or see whether the one that runs is complete. The record that comes back
-    /// has to be appended: the group lost its last member.
+    /// Starts a rebalance or tries to complete the current one. If the group becomes empty, returns a record that the
+    /// caller must append.
     #[must_use]
     pub(super) fn rebalance_or_complete(&mut self) -> Option<GroupRecord> {
         match self.group.state() {
@@ -28,7 +28,7 @@ impl Classic<'_> {
         }
     }
 
-    /// Ends the rebalance if all have joined; the first one of a group ends by its timer alone.
+    /// Ends the join phase if all members have joined. A group's first join phase ends only by its timer.
     #[must_use]
     pub(super) fn complete_if_all_joined(&mut self) -> Option<GroupRecord> {
         let preparing = self.group.state() == GroupState::PreparingRebalance;
@@ -68,9 +68,9 @@ impl Classic<'_> {
         self.set_timer(TimerKey::Join(self.group_id.clone()), delay.wait);
     }
 
-    /// The time to join is up.
+    /// Handles the join timeout.
     #[must_use]
-    pub(in crate::group) fn join_time_is_up(&mut self) -> Option<GroupRecord> {
+    pub(in crate::group) fn on_join_timeout(&mut self) -> Option<GroupRecord> {
         if self.group.state() != GroupState::PreparingRebalance {
             return None;
         }
@@ -87,8 +87,8 @@ impl Classic<'_> {
         self.complete_join()
     }
 
-    /// Ends the time to join: who has not come is out (static members excepted: they are waited for by their session),
-    /// the next generation begins, and all who wait are told.
+    /// Ends the join phase: removes dynamic members that did not join, starts the next generation and responds to
+    /// pending joins. Static members stay until their sessions expire.
     #[must_use]
     pub(super) fn complete_join(&mut self) -> Option<GroupRecord> {
         self.timers.cancel(&TimerKey::Join(self.group_id.clone()));
@@ -102,7 +102,7 @@ impl Classic<'_> {
             self.remove_member(&id, ErrorCode::UnknownMemberId);
         }
         if !self.group.elect_joined_leader() && !self.group.members.is_empty() {
-            // Only static members are left and none has come: sessions will remove those that never do.
+            // Only static members remain, and none has joined. Session expiry removes those that never do.
             let wait = self.group.rebalance_timeout().max(REBALANCE_RETRY_WAIT_MIN);
             self.set_timer(TimerKey::Join(self.group_id.clone()), wait);
             return None;
@@ -112,13 +112,12 @@ impl Classic<'_> {
         if self.group.members.is_empty() {
             return Some(self.group.record(self.group_id, &BTreeMap::new()));
         }
-        self.tell_joined();
+        self.respond_to_joins();
         None
     }
 
-    /// Answers all joins. Each member now has its session to heartbeat in, and all together the rebalance timeout to ask
-    /// for their assignments.
-    fn tell_joined(&mut self) {
+    /// Responds to all joins and restarts the session timers. Members must sync within the rebalance timeout.
+    fn respond_to_joins(&mut self) {
         let ids: Vec<MemberId> = self.group.members.keys().cloned().collect();
         for id in ids {
             let Some(member) = self.group.members.get_mut(&id) else {
@@ -136,9 +135,9 @@ impl Classic<'_> {
         self.set_timer(TimerKey::Sync(self.group_id.clone()), self.group.rebalance_timeout());
     }
 
-    /// The time to sync is up: members that have not asked for their assignments are out.
+    /// Handles the sync timeout by removing the members that have not sent SyncGroup.
     #[must_use]
-    pub(in crate::group) fn sync_time_is_up(&mut self) -> Option<GroupRecord> {
+    pub(in crate::group) fn on_sync_timeout(&mut self) -> Option<GroupRecord> {
         let synced = self.group.pending_sync.is_empty();
         let rebalanced = matches!(self.group.state(), GroupState::CompletingRebalance | GroupState::Stable);
         if synced || !rebalanced {

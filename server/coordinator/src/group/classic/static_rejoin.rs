@@ -1,8 +1,8 @@
-//! A static member joins without an id: its process has started anew, and takes the place of the one before (KIP-345).
+//! Handles a restarted static member, which joins without a member id and replaces its previous instance (KIP-345).
 //!
-//! It gets a new member id, and the old one is fenced at once. In a stable group whose protocol stays the same nobody
-//! else notices: the new id is stored and answered with the current generation, no rebalance. A leader is told in version
-//! 9 that it need not assign again (KIP-814).
+//! The member gets a new id, and the old id is fenced immediately. If the group is stable and its protocol is
+//! unchanged, there is no rebalance: the new id is stored and returned with the current generation. In version 9, a
+//! leader is instructed to skip the assignment (KIP-814).
 
 use std::collections::BTreeMap;
 
@@ -17,12 +17,12 @@ use super::member::{Member, MemberId, WaitingJoin};
 use super::sync;
 use crate::group::error_map::append_error;
 use crate::group::records::GroupRecord;
-use crate::group::writes::Then;
+use crate::group::writes::AfterWrite;
 
-/// From here on a leader can be told to keep the assignment.
+/// The first version that lets the leader skip the assignment.
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
-/// A new id on its way to the log, and what it replaces.
+/// An uncommitted replacement of a static member's id, with the previous state.
 #[derive(Debug)]
 pub(in crate::group) struct StaticRejoin {
     pub(in crate::group) group_id: Text,
@@ -30,7 +30,7 @@ pub(in crate::group) struct StaticRejoin {
     old: Member,
     new_id: MemberId,
     join: WaitingJoin,
-    /// The leader before, which is what clients below version 9 are told: one that finds itself leader would assign.
+    /// The previous leader id. Responses below version 9 use it, so that the member does not compute an assignment.
     leader: Option<MemberId>,
 }
 
@@ -56,7 +56,7 @@ impl Classic<'_> {
         self.renew_session(&new_id);
         match self.group.state() {
             GroupState::Stable if self.group.select_protocol() == self.group.protocol_name => {
-                let then = Then::Rejoin(Box::new(StaticRejoin {
+                let then = AfterWrite::Rejoin(Box::new(StaticRejoin {
                     group_id: self.group_id.clone(),
                     old_id: old_id.clone(),
                     old,
@@ -75,7 +75,7 @@ impl Classic<'_> {
                 self.append(record, None, then);
                 None
             }
-            // The leader may be assigning to the old id at this moment, so it has to begin again.
+            // The leader may be assigning partitions to the old id, so the rebalance must restart.
             GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(),
             GroupState::PreparingRebalance => self.complete_if_all_joined(),
             // An empty group has no static members to replace.
@@ -83,7 +83,7 @@ impl Classic<'_> {
         }
     }
 
-    /// The new id is committed. A rebalance that began meanwhile answers the join by itself.
+    /// Responds after the new id is committed, unless a rebalance has already responded to the join.
     pub(in crate::group) fn static_rejoin_committed(&mut self, rejoin: &StaticRejoin) {
         if !self.take_waiting(rejoin) {
             return;
@@ -99,7 +99,7 @@ impl Classic<'_> {
         self.renew_session(&rejoin.new_id);
     }
 
-    /// The new id could not be stored: the instance has its old one again, unless it has moved on.
+    /// Restores the old id after a failed write, unless the group or member has changed since.
     pub(in crate::group) fn static_rejoin_failed(&mut self, rejoin: &StaticRejoin, error: ErrorCode) {
         if self.take_waiting(rejoin) {
             let refusal = join::refusal(Text::new(), append_error(error), rejoin.join.version);
@@ -118,12 +118,12 @@ impl Classic<'_> {
         if self.group.replace_static(&rejoin.new_id, &rejoin.old_id).is_some()
             && let Some(member) = self.group.members.get_mut(&rejoin.old_id)
         {
-            member.terms = rejoin.old.terms.clone();
+            member.join_settings = rejoin.old.join_settings.clone();
         }
         self.renew_session(&rejoin.old_id);
     }
 
-    /// Whether the join still waits for this write; if so, it no longer does.
+    /// Clears the join that waits for this write. Returns false if it is no longer pending.
     fn take_waiting(&mut self, rejoin: &StaticRejoin) -> bool {
         let Some(member) = self.group.members.get_mut(&rejoin.new_id) else {
             return false;

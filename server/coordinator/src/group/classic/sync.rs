@@ -1,7 +1,7 @@
-//! SyncGroup, versions 0–5: the leader brings the assignments, every member fetches its own.
+//! SyncGroup, versions 0–5: the leader submits the assignments, and each member receives its own.
 //!
-//! The leader's assignments are appended with the generation as one record; members wait until it is committed. From
-//! version 5 on the request names protocol type and protocol, which must be the group's (KIP-559).
+//! The assignments and the generation are appended as one record. Members wait until it is committed. From version 5,
+//! the request must name the group's protocol type and protocol (KIP-559).
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use super::member::MemberId;
 use crate::group::error_map::append_error;
 use crate::group::records::GroupRecord;
 use crate::group::shard::TimerKey;
-use crate::group::writes::Then;
+use crate::group::writes::AfterWrite;
 use crate::shard::{Token, WriteId};
 
-/// From here on the request has to name the protocol type and the protocol.
+/// The first version that requires the protocol type and name.
 const NAMED_PROTOCOL_VERSION: i16 = 5;
 
-/// The answer to a sync that fails.
+/// Builds a SyncGroup error response.
 pub(in crate::group) fn refusal(error: ErrorCode) -> SyncGroupResponse {
     SyncGroupResponse {
         error_code: error.code(),
@@ -31,7 +31,7 @@ pub(in crate::group) fn refusal(error: ErrorCode) -> SyncGroupResponse {
     }
 }
 
-/// What can be said without looking at the group.
+/// Runs the checks that do not depend on the group's state.
 pub(in crate::group) fn check(request: &SyncGroupRequest, version: i16) -> Result<(), ErrorCode> {
     if version >= NAMED_PROTOCOL_VERSION && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
         return Err(ErrorCode::InconsistentGroupProtocol);
@@ -43,7 +43,7 @@ pub(in crate::group) fn check(request: &SyncGroupRequest, version: i16) -> Resul
 }
 
 impl Classic<'_> {
-    /// The answer comes at once in a stable group, else when the leader's assignments are committed.
+    /// Responds immediately in a stable group, otherwise when the leader's assignments are committed.
     pub(in crate::group) fn sync(&mut self, request: &SyncGroupRequest, token: Token) {
         let member_id = match self.check_sync(request) {
             Ok(member_id) => member_id,
@@ -90,7 +90,7 @@ impl Classic<'_> {
         }
     }
 
-    /// A sync that the member still waits with is given up by its client, and told to try again.
+    /// Stores the pending sync. An earlier one was abandoned by the client and fails with REBALANCE_IN_PROGRESS.
     fn await_assignment(&mut self, member_id: &MemberId, token: Token) {
         let member = self.group.members.get_mut(member_id);
         if let Some(before) = member.and_then(|member| member.awaiting_sync.replace(token)) {
@@ -106,7 +106,7 @@ impl Classic<'_> {
         let assignments: BTreeMap<MemberId, Bytes> = given.collect();
         let record = self.group.record(self.group_id, &assignments);
         let group_id = self.group_id.clone();
-        let write = self.append(record, None, Then::Assign { group_id, assignments });
+        let write = self.append(record, None, AfterWrite::Assign { group_id, assignments });
         self.group.assignment_in_flight = Some(write);
     }
 
@@ -124,7 +124,7 @@ impl Classic<'_> {
         }
     }
 
-    /// Whether the generation that an assignment was for is still the one that waits for it; if so, it no longer does.
+    /// Clears the in-flight assignment. Returns false if the current generation is not waiting for `write`.
     fn take_assignment(&mut self, write: WriteId) -> bool {
         let waits =
             self.group.state() == GroupState::CompletingRebalance && self.group.assignment_in_flight == Some(write);
@@ -157,7 +157,7 @@ impl Classic<'_> {
         self.rebalance_or_complete()
     }
 
-    /// No assignment holds any more; who waits for one is told `error`.
+    /// Clears all assignments and fails pending syncs with `error`.
     pub(super) fn reset_assignments(&mut self, error: ErrorCode) {
         for member in self.group.members.values_mut() {
             member.assignment = Bytes::new();
@@ -167,7 +167,7 @@ impl Classic<'_> {
         }
     }
 
-    /// While a member waited its session could not end; now it starts anew.
+    /// Takes the pending syncs and restarts their members' sessions, which could not expire while they waited.
     fn take_waiting_syncs(&mut self) -> Vec<(MemberId, Token)> {
         let members = self.group.members.iter_mut();
         let waiting = members.filter_map(|(id, member)| Some((id.clone(), member.awaiting_sync.take()?)));

@@ -1,11 +1,11 @@
-//! Records of topics that have plugins: what is stored, what is shown, and what fails alone.
+//! Tests encoding, decoding and per-record failures on topics with plugins.
 
 use super::*;
 
 const SERDE: &str = "\0asm serde angle";
 
-impl Door {
-    /// Binds a module, uploaded for that, to the topic in one role.
+impl TestServer {
+    /// Uploads a module and binds it to the topic in one role.
     async fn bind(&self, topic: &str, role: &str, module: &str) {
         let digest = self.module(module).await;
         let (status, body) = self
@@ -27,10 +27,10 @@ impl Door {
 
 #[tokio::test]
 async fn a_value_goes_through_the_serde_and_comes_back_with_every_digit() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("one", "value_serde", SERDE).await;
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("one", "value_serde", SERDE).await;
     let value = r#"{"a":9223372036854775807,"a":1e400,"b":[0.10, "\u00e4"]}"#;
-    let (status, body) = door
+    let (status, body) = server
         .write(
             "one",
             &format!(r#"{{"key":"k","value":{value},"timestamp":5}},{{"value":null,"timestamp":6}}"#),
@@ -38,19 +38,19 @@ async fn a_value_goes_through_the_serde_and_comes_back_with_every_digit() {
         .await;
     assert_eq!(status, 200, "{body}");
     let stored = [(Some("k".to_owned()), Some(format!("<{value}>"))), (None, None)];
-    assert_eq!(door.stored("one"), stored);
-    let (status, body) = door.read("one/records").await;
+    assert_eq!(server.stored("one"), stored);
+    let (status, body) = server.read("one/records").await;
     let expected = format!(
         r#"{{"records":[{{"partition":0,"offset":0,"timestamp":5,"key":"k","value":{value},"headers":[]}},{{"partition":0,"offset":1,"timestamp":6,"key":null,"value":null,"headers":[]}}],"next":"*2"}}"#
     );
     assert_eq!((status, body), (200, expected.clone()));
-    assert_eq!(door.read("one/records?value_format=json").await.1, expected);
-    let (_, body) = door.read("one/records?value_format=text&limit=1").await;
+    assert_eq!(server.read("one/records?value_format=json").await.1, expected);
+    let (_, body) = server.read("one/records?value_format=text&limit=1").await;
     assert!(
         body.contains(&format!(r#""value":{}"#, serde_json::json!(format!("<{value}>")))),
         "{body}"
     );
-    let (_, body) = door.read("one/records?value_format=base64&limit=1").await;
+    let (_, body) = server.read("one/records?value_format=base64&limit=1").await;
     assert!(
         !body.contains("value_error") && body.contains(r#""value":"PH"#),
         "{body}"
@@ -59,27 +59,27 @@ async fn a_value_goes_through_the_serde_and_comes_back_with_every_digit() {
 
 #[tokio::test]
 async fn text_and_base64_are_stored_as_they_are() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("one", "value_serde", SERDE).await;
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("one", "value_serde", SERDE).await;
     for (format, value) in [("text", "plain"), ("base64", "cGxhaW4=")] {
         let target = format!("/api/v1/topics/one/records?value_format={format}");
         let body = format!(r#"{{"records":[{{"value":"{value}"}}]}}"#);
-        let (status, _, body) = door
+        let (status, _, body) = server
             .call("POST", &target, "Content-Type: application/json\r\n", &body)
             .await;
         assert_eq!(status, 200, "{body}");
     }
     assert_eq!(
-        door.stored("one"),
+        server.stored("one"),
         [(None, Some("plain".to_owned())), (None, Some("plain".to_owned()))]
     );
 }
 
 #[tokio::test]
 async fn what_a_serde_refuses_or_breaks_at_fails_alone() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("one", "value_serde", SERDE).await;
-    let (status, body) = door
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("one", "value_serde", SERDE).await;
+    let (status, body) = server
         .write(
             "one",
             r#"{"value":1},{"value":"refuse"},{"value":2},{"value":"trap"},{"value":3}"#,
@@ -101,8 +101,8 @@ async fn what_a_serde_refuses_or_breaks_at_fails_alone() {
         body.contains("a refusal was asked for") && body.contains("a trap was asked for"),
         "{body}"
     );
-    assert_eq!(door.node.log_end("one"), 3);
-    let (status, body) = door.write("one", r#"{"value":"refuse"}"#).await;
+    assert_eq!(server.node.log_end("one"), 3);
+    let (status, body) = server.write("one", r#"{"value":"refuse"}"#).await;
     assert!(
         status == 422 && body.contains(r#""errors":[{"index":0,"code":"refused_by_plugin""#),
         "{body}"
@@ -111,19 +111,20 @@ async fn what_a_serde_refuses_or_breaks_at_fails_alone() {
 
 #[tokio::test]
 async fn what_a_serde_cannot_show_is_shown_as_it_is_stored() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let target = "/api/v1/topics/one/records?value_format=text";
     let values = ["<1>", "no brackets", "<text>", "<raw>", "<no json>", "<TRAP>", "<2>"];
     let records: Vec<String> = values.iter().map(|value| format!(r#"{{"value":"{value}"}}"#)).collect();
     let body = format!(r#"{{"records":[{}]}}"#, records.join(","));
     assert_eq!(
-        door.call("POST", target, "Content-Type: application/json\r\n", &body)
+        server
+            .call("POST", target, "Content-Type: application/json\r\n", &body)
             .await
             .0,
         200
     );
-    door.bind("one", "value_serde", SERDE).await;
-    let (status, body) = door.read("one/records").await;
+    server.bind("one", "value_serde", SERDE).await;
+    let (status, body) = server.read("one/records").await;
     assert_eq!(status, 200, "{body}");
     let answer: serde_json::Value = serde_json::from_str(&body).unwrap();
     let base64 = |text: &str| {
@@ -156,9 +157,9 @@ async fn what_a_serde_cannot_show_is_shown_as_it_is_stored() {
 
 #[tokio::test]
 async fn a_key_serde_takes_keys_that_have_no_format() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("one", "key_serde", SERDE).await;
-    let (status, body) = door
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("one", "key_serde", SERDE).await;
+    let (status, body) = server
         .write("one", r#"{"key":{"id":18446744073709551615},"value":1},{"value":2}"#)
         .await;
     assert_eq!(status, 200, "{body}");
@@ -169,8 +170,8 @@ async fn a_key_serde_takes_keys_that_have_no_format() {
         ),
         (None, Some("2".to_owned())),
     ];
-    assert_eq!(door.stored("one"), stored);
-    let (_, body) = door.read("one/records").await;
+    assert_eq!(server.stored("one"), stored);
+    let (_, body) = server.read("one/records").await;
     assert!(
         body.contains(r#""key":{"id":18446744073709551615},"value":1"#),
         "{body}"
@@ -180,9 +181,9 @@ async fn a_key_serde_takes_keys_that_have_no_format() {
 
 #[tokio::test]
 async fn a_partitioner_chooses_for_records_that_name_no_partition() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("three", "partitioner", "\0asm partitioner last").await;
-    let (status, body) = door
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("three", "partitioner", "\0asm partitioner last").await;
+    let (status, body) = server
         .write(
             "three",
             r#"{"key":"a","value":1},{"key":"b","value":2,"partition":0},{"value":3},{"key":"nowhere","value":4}"#,
@@ -198,7 +199,10 @@ async fn a_partitioner_chooses_for_records_that_name_no_partition() {
     );
     assert!(offsets[2]["partition"].is_number());
     assert_eq!(offsets[3]["error"]["code"], "refused_by_plugin");
-    assert!(body.contains("partition 99 is chosen, there are 3"), "{body}");
+    assert!(
+        body.contains("partition 99 does not exist; the partition count is 3"),
+        "{body}"
+    );
 }
 
 /// The next event with a record.
@@ -213,52 +217,52 @@ async fn record_of(stream: &mut TcpStream) -> String {
 
 #[tokio::test]
 async fn a_stream_shows_what_the_serde_shows_and_follows_its_binding() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("one", "value_serde", SERDE).await;
-    door.write("one", r#"{"value":9007199254740993}"#).await;
-    let mut stream = door.stream("one/records", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("one", "value_serde", SERDE).await;
+    server.write("one", r#"{"value":9007199254740993}"#).await;
+    let mut stream = server.stream("one/records", "").await;
     let got = record_of(&mut stream).await;
     assert!(got.contains(r#""value":9007199254740993,"headers""#), "{got}");
-    door.bind("one", "value_serde", "\0asm serde curly").await;
-    door.write("one", r#"{"value":"a"}"#).await;
+    server.bind("one", "value_serde", "\0asm serde curly").await;
+    server.write("one", r#"{"value":"a"}"#).await;
     let got = record_of(&mut stream).await;
     assert!(got.contains("id: *2\n") && got.contains(r#""value":"a""#), "{got}");
-    assert_eq!(door.stored("one")[1].1.as_deref(), Some(r#"{"a"}"#));
+    assert_eq!(server.stored("one")[1].1.as_deref(), Some(r#"{"a"}"#));
 }
 
 #[tokio::test]
 async fn instances_are_kept_from_request_to_request() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("one", "value_serde", SERDE).await;
-    let before = *door.plugins.instances.lock().unwrap();
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("one", "value_serde", SERDE).await;
+    let before = *server.plugins.instances.lock().unwrap();
     for _ in 0..5 {
-        assert_eq!(door.write("one", r#"{"value":1},{"value":2}"#).await.0, 200);
-        assert_eq!(door.read("one/records").await.0, 200);
+        assert_eq!(server.write("one", r#"{"value":1},{"value":2}"#).await.0, 200);
+        assert_eq!(server.read("one/records").await.0, 200);
     }
-    assert_eq!(*door.plugins.instances.lock().unwrap(), before + 1);
-    let (_, _, metrics) = door.call("GET", "/metrics", "", "").await;
+    assert_eq!(*server.plugins.instances.lock().unwrap(), before + 1);
+    let (_, _, metrics) = server.call("GET", "/metrics", "", "").await;
     let line = r#"millstream_plugin_count_total{topic="one",role="value_serde",name="encoded"} 10"#;
     assert!(metrics.lines().any(|got| got == line), "{metrics}");
 }
 
 #[tokio::test]
 async fn a_serde_that_cannot_run_hides_nothing_and_writes_nothing() {
-    let door = Door::open(Limits::default()).await;
-    door.bind("one", "value_serde", SERDE).await;
-    door.write("one", r#"{"value":1}"#).await;
-    // As if another node had bound what this one cannot make.
+    let server = TestServer::open(Limits::default()).await;
+    server.bind("one", "value_serde", SERDE).await;
+    server.write("one", r#"{"value":1}"#).await;
+    // Simulate another node binding a plugin that this node cannot start.
     let digest = crate::fake_plugins::digest_of(SERDE.as_bytes());
     let record = format!(r#"{{"key":"topic/one","value":{{"value_serde":"{digest}","config":{{"unwelcome":""}}}}}}"#);
-    door.write(plugin::deployment::DEPLOYMENTS_TOPIC, &record).await;
-    let (status, body) = door.write("one", r#"{"value":2}"#).await;
+    server.write(plugin::deployment::DEPLOYMENTS_TOPIC, &record).await;
+    let (status, body) = server.write("one", r#"{"value":2}"#).await;
     assert!(
         status == 503 && body.contains("plugin_unavailable") && body.contains("`unwelcome` is set"),
         "{body}"
     );
-    let (status, body) = door.read("one/records").await;
+    let (status, body) = server.read("one/records").await;
     assert!(
         status == 200 && body.contains(r#""value_base64":"PDE+""#) && body.contains("`unwelcome` is set"),
         "{body}"
     );
-    assert_eq!(door.node.log_end("one"), 1);
+    assert_eq!(server.node.log_end("one"), 1);
 }

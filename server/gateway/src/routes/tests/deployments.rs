@@ -1,4 +1,4 @@
-//! Modules, processors and the plugins of topics, as they are deployed.
+//! Tests deploying modules, processors and topic plugins.
 
 use std::sync::atomic::Ordering;
 
@@ -15,13 +15,13 @@ const WASM: &str = "Content-Type: application/wasm\r\n";
 const JSON: &str = "Content-Type: application/json\r\n";
 const AGGREGATOR: &str = "\0asm aggregator delays";
 
-impl Door {
+impl TestServer {
     pub(super) async fn upload(&self, module: &str) -> (u16, String) {
         let (status, _, body) = self.call("POST", "/api/v1/modules", WASM, module).await;
         (status, body)
     }
 
-    /// Uploads a module that is not there yet; its digest.
+    /// Uploads a new module and returns its digest.
     pub(super) async fn module(&self, module: &str) -> String {
         let (status, body) = self.upload(module).await;
         assert_eq!(status, 201, "{body}");
@@ -52,19 +52,19 @@ fn name(name: &str) -> ProcessorName {
 
 #[tokio::test]
 async fn a_module_is_there_when_its_upload_is_answered_and_is_written_once() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let module = format!("{AGGREGATOR} {}", "x".repeat(2 * PIECE_BYTES_MAX));
-    let digest = door.module(&module).await;
-    let written = door.node.records(PLUGINS_TOPIC);
+    let digest = server.module(&module).await;
+    let written = server.node.records(PLUGINS_TOPIC);
     assert_eq!(written.len(), 4, "three pieces and the record that it is whole");
     assert!(
         written
             .iter()
             .all(|record| record.value.as_ref().unwrap().len() <= PIECE_BYTES_MAX)
     );
-    let (status, again) = door.upload(&module).await;
-    assert_eq!((status, door.node.log_end(PLUGINS_TOPIC)), (200, 4), "{again}");
-    let (status, got) = door.json("GET", &format!("modules/{digest}"), "").await;
+    let (status, again) = server.upload(&module).await;
+    assert_eq!((status, server.node.log_end(PLUGINS_TOPIC)), (200, 4), "{again}");
+    let (status, got) = server.json("GET", &format!("modules/{digest}"), "").await;
     assert_eq!(
         (status, got["sha256"].as_str(), got["size"].as_u64()),
         (200, Some(&*digest), Some(module.len() as u64))
@@ -73,7 +73,7 @@ async fn a_module_is_there_when_its_upload_is_answered_and_is_written_once() {
         "sha256": digest, "size": module.len(), "world": "window-aggregator", "name": "delays", "version": "1.0.0",
         "doc": "A double.", "parameters": [],
     });
-    let (_, all) = door.json("GET", "modules", "").await;
+    let (_, all) = server.json("GET", "modules", "").await;
     assert_eq!(all, serde_json::json!({"modules": [expected]}));
     let topic = Created {
         name: PLUGINS_TOPIC.to_owned(),
@@ -84,12 +84,12 @@ async fn a_module_is_there_when_its_upload_is_answered_and_is_written_once() {
             format!("max.message.bytes={}", (1 << 20) + (64 << 10)),
         ],
     };
-    assert_eq!(door.node.created(), [topic]);
+    assert_eq!(server.node.created(), [topic]);
 }
 
 #[tokio::test]
 async fn a_module_that_cannot_run_is_refused_by_name_and_nothing_is_written() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     for (module, code, named) in [
         ("", "not_wasm", "\\\\0asm"),
         ("MZ", "not_wasm", "\\\\0asm"),
@@ -105,7 +105,7 @@ async fn a_module_that_cannot_run_is_refused_by_name_and_nothing_is_written() {
             "wasi:clocks/wall-clock",
         ),
     ] {
-        let (status, body) = door.upload(module).await;
+        let (status, body) = server.upload(module).await;
         assert_eq!(status, 422, "{body}");
         assert!(
             body.contains(&format!(r#""code":"{code}""#)) && body.contains(named),
@@ -119,7 +119,7 @@ async fn a_module_that_cannot_run_is_refused_by_name_and_nothing_is_written() {
         "application/wasm+x",
     ] {
         let header = format!("Content-Type: {kind}\r\n");
-        let (status, _, body) = door.call("POST", "/api/v1/modules", &header, AGGREGATOR).await;
+        let (status, _, body) = server.call("POST", "/api/v1/modules", &header, AGGREGATOR).await;
         assert!(
             status == 415 && body.contains("unsupported_media_type"),
             "{kind}: {body}"
@@ -127,40 +127,40 @@ async fn a_module_that_cannot_run_is_refused_by_name_and_nothing_is_written() {
     }
     let text = format!(
         "POST /api/v1/modules HTTP/1.1\r\nHost: localhost:{}\r\nConnection: close\r\n{WASM}Content-Length: {}\r\n\r\n",
-        door.port,
+        server.port,
         (64 << 20) + 1
     );
-    let (status, _, body) = door.exchange(&text).await;
+    let (status, _, body) = server.exchange(&text).await;
     assert!(status == 413 && body.contains("body_too_large"), "{body}");
-    assert!(door.node.created().is_empty());
+    assert!(server.node.created().is_empty());
 }
 
 #[tokio::test]
 async fn two_uploads_of_one_module_at_once_both_succeed() {
-    let door = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let module = format!("{AGGREGATOR} {}", "x".repeat(PIECE_BYTES_MAX));
-    let (one, other) = tokio::join!(door.upload(&module), door.upload(&module));
+    let (one, other) = tokio::join!(server.upload(&module), server.upload(&module));
     let mut statuses = [one.0, other.0];
     statuses.sort_unstable();
     assert_eq!(statuses, [200, 201], "{} {}", one.1, other.1);
-    assert_eq!(door.node.log_end(PLUGINS_TOPIC), 3);
+    assert_eq!(server.node.log_end(PLUGINS_TOPIC), 3);
 }
 
 #[tokio::test]
 async fn an_upload_that_broke_off_is_made_whole_by_the_next() {
-    let door = Door::open(Limits::default()).await;
-    door.module("\0asm aggregator other").await;
+    let server = TestServer::open(Limits::default()).await;
+    server.module("\0asm aggregator other").await;
     let piece = format!(
         r#"{{"key":"{}/000000","value":"\u0000asm aggr"}}"#,
         digest_of(AGGREGATOR.as_bytes())
     );
     let body = format!(r#"{{"records":[{piece}]}}"#);
     let target = format!("/api/v1/topics/{PLUGINS_TOPIC}/records?value_format=text");
-    assert_eq!(door.call("POST", &target, JSON, &body).await.0, 200);
+    assert_eq!(server.call("POST", &target, JSON, &body).await.0, 200);
     let digest = digest_of(AGGREGATOR.as_bytes()).to_string();
-    assert_eq!(door.json("GET", &format!("modules/{digest}"), "").await.0, 404);
-    assert_eq!(door.module(AGGREGATOR).await, digest);
-    assert_eq!(door.json("GET", &format!("modules/{digest}"), "").await.0, 200);
+    assert_eq!(server.json("GET", &format!("modules/{digest}"), "").await.0, 404);
+    assert_eq!(server.module(AGGREGATOR).await, digest);
+    assert_eq!(server.json("GET", &format!("modules/{digest}"), "").await.0, 200);
 }
 
 #[tokio::test]
@@ -170,16 +170,16 @@ async fn modules_arrive_so_many_at_a_time() {
         body_wait_max: Duration::from_millis(20),
         ..Limits::default()
     };
-    let door = Door::open(limits).await;
-    let mut slow = door.connect().await;
+    let server = TestServer::open(limits).await;
+    let mut slow = server.connect().await;
     let text = format!(
         "POST /api/v1/modules HTTP/1.1\r\nHost: localhost:{}\r\n{WASM}Content-Length: 10\r\n\r\n\0",
-        door.port
+        server.port
     );
     slow.write_all(text.as_bytes()).await.unwrap();
-    // Until the slow one has been given the place, others are served.
+    // Other uploads succeed until the slow one has the permit.
     let refused = loop {
-        let (status, body) = door.upload(AGGREGATOR).await;
+        let (status, body) = server.upload(AGGREGATOR).await;
         if status >= 300 {
             break (status, body);
         }
@@ -187,7 +187,7 @@ async fn modules_arrive_so_many_at_a_time() {
     assert!(refused.0 == 503 && refused.1.contains("overloaded"), "{}", refused.1);
     drop(slow);
     let served = loop {
-        let (status, _) = door.upload(AGGREGATOR).await;
+        let (status, _) = server.upload(AGGREGATOR).await;
         if status != 503 {
             break status;
         }
@@ -197,34 +197,37 @@ async fn modules_arrive_so_many_at_a_time() {
 
 #[tokio::test]
 async fn a_module_that_is_used_stays_and_says_by_what() {
-    let door = Door::open(Limits::default()).await;
-    let (digest, serde) = (door.module(AGGREGATOR).await, door.module("\0asm serde angle").await);
-    assert_eq!(door.deploy("delays", &spec(&digest)).await.0, 201);
+    let server = TestServer::open(Limits::default()).await;
+    let (digest, serde) = (
+        server.module(AGGREGATOR).await,
+        server.module("\0asm serde angle").await,
+    );
+    assert_eq!(server.deploy("delays", &spec(&digest)).await.0, 201);
     let binding = format!(r#"{{"value_serde":"{serde}"}}"#);
-    assert_eq!(door.json("PUT", "topics/one/plugins", &binding).await.0, 201);
+    assert_eq!(server.json("PUT", "topics/one/plugins", &binding).await.0, 201);
     for (digest, user) in [(&digest, "processor delays"), (&serde, "topic one")] {
-        let (status, body) = door.json("DELETE", &format!("modules/{digest}"), "").await;
+        let (status, body) = server.json("DELETE", &format!("modules/{digest}"), "").await;
         assert_eq!((status, body["code"].as_str()), (409, Some("module_in_use")));
         assert!(body["detail"].as_str().unwrap().contains(user), "{body}");
     }
-    assert_eq!(door.json("DELETE", "processors/delays", "").await.0, 204);
-    assert_eq!(door.json("DELETE", "topics/one/plugins", "").await.0, 204);
+    assert_eq!(server.json("DELETE", "processors/delays", "").await.0, 204);
+    assert_eq!(server.json("DELETE", "topics/one/plugins", "").await.0, 204);
     for digest in [&digest, &serde] {
-        assert_eq!(door.json("DELETE", &format!("modules/{digest}"), "").await.0, 204);
-        let (status, body) = door.json("DELETE", &format!("modules/{digest}"), "").await;
+        assert_eq!(server.json("DELETE", &format!("modules/{digest}"), "").await.0, 204);
+        let (status, body) = server.json("DELETE", &format!("modules/{digest}"), "").await;
         assert_eq!((status, body["code"].as_str()), (404, Some("unknown_module")));
     }
-    let left = door.node.records(PLUGINS_TOPIC);
+    let left = server.node.records(PLUGINS_TOPIC);
     let tombstones = left.iter().filter(|record| record.value.is_none()).count();
     assert_eq!(tombstones, 4, "each module's record and its one piece");
-    assert_eq!(door.json("GET", "modules/abc", "").await.1["code"], "invalid_digest");
+    assert_eq!(server.json("GET", "modules/abc", "").await.1["code"], "invalid_digest");
 }
 
 #[tokio::test]
 async fn a_processor_gets_the_topics_that_it_needs() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
-    let (status, body) = door.deploy("delays", &spec(&digest)).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
+    let (status, body) = server.deploy("delays", &spec(&digest)).await;
     let mut expected = spec(&digest);
     for (field, value) in [
         ("name", "delays"),
@@ -240,12 +243,15 @@ async fn a_processor_gets_the_topics_that_it_needs() {
     expected["last_rejection"] = serde_json::Value::Null;
     expected["config"] = serde_json::json!({});
     assert_eq!((status, &body), (201, &expected));
-    assert_eq!(door.json("GET", "processors/delays", "").await, (200, expected.clone()));
     assert_eq!(
-        door.json("GET", "processors", "").await.1,
+        server.json("GET", "processors/delays", "").await,
+        (200, expected.clone())
+    );
+    assert_eq!(
+        server.json("GET", "processors", "").await.1,
         serde_json::json!({"processors": [expected]})
     );
-    let created = door.node.created();
+    let created = server.node.created();
     let created: BTreeMap<&str, &Created> = created.iter().map(|topic| (topic.name.as_str(), topic)).collect();
     for topic in ["results", "delays-dead-letter", "delays-changelog"] {
         assert_eq!(
@@ -267,52 +273,55 @@ async fn a_processor_gets_the_topics_that_it_needs() {
 
 #[tokio::test]
 async fn what_changes_nothing_keeps_its_version_and_writes_nothing() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
     let mut spec = spec(&digest);
-    assert_eq!(door.deploy("delays", &spec).await.0, 201);
-    let (status, body) = door.deploy("delays", &spec).await;
+    assert_eq!(server.deploy("delays", &spec).await.0, 201);
+    let (status, body) = server.deploy("delays", &spec).await;
     assert_eq!(
-        (status, &body["version"], door.node.log_end(DEPLOYMENTS_TOPIC)),
+        (status, &body["version"], server.node.log_end(DEPLOYMENTS_TOPIC)),
         (200, &1.into(), 1)
     );
     spec["config"] = serde_json::json!({"field": "delay"});
-    let (status, body) = door.deploy("delays", &spec).await;
+    let (status, body) = server.deploy("delays", &spec).await;
     assert_eq!(
-        (status, &body["version"], door.node.log_end(DEPLOYMENTS_TOPIC)),
+        (status, &body["version"], server.node.log_end(DEPLOYMENTS_TOPIC)),
         (200, &2.into(), 2)
     );
     assert_eq!(body["config"]["field"], "delay");
-    // Tumbling windows advance by their size, whether that is said or not.
+    // Tumbling windows advance by their size, with or without `advance_ms`.
     spec["window"] = serde_json::json!({"type": "tumbling", "size_ms": 5, "grace_ms": 0});
-    assert_eq!(door.deploy("delays", &spec).await.1["version"], 3);
+    assert_eq!(server.deploy("delays", &spec).await.1["version"], 3);
     spec["window"]["advance_ms"] = 5.into();
-    assert_eq!(door.deploy("delays", &spec).await.1["version"], 3);
+    assert_eq!(server.deploy("delays", &spec).await.1["version"], 3);
 }
 
 #[tokio::test]
 async fn a_topic_that_grew_or_went_is_mended_by_the_same_request() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
     let mut spec = spec(&digest);
     spec["input"] = "one".into();
-    assert_eq!(door.deploy("delays", &spec).await.0, 201);
+    assert_eq!(server.deploy("delays", &spec).await.0, 201);
     assert_eq!(
-        door.json("POST", "topics/one/partitions", r#"{"count":4}"#).await.0,
+        server.json("POST", "topics/one/partitions", r#"{"count":4}"#).await.0,
         204
     );
-    door.node.delete_topic("results");
-    assert_eq!(door.deploy("delays", &spec).await.0, 200);
+    server.node.delete_topic("results");
+    assert_eq!(server.deploy("delays", &spec).await.0, 200);
     for topic in ["delays-changelog", "delays-dead-letter", "results"] {
-        assert_eq!(door.node.partitions(topic), Some(4), "{topic}");
+        assert_eq!(server.node.partitions(topic), Some(4), "{topic}");
     }
 }
 
 #[tokio::test]
 async fn each_field_that_cannot_be_is_named() {
-    let door = Door::open(Limits::default()).await;
-    let (digest, serde) = (door.module(AGGREGATOR).await, door.module("\0asm serde angle").await);
-    let needy = door.module("\0asm aggregator needy").await;
+    let server = TestServer::open(Limits::default()).await;
+    let (digest, serde) = (
+        server.module(AGGREGATOR).await,
+        server.module("\0asm serde angle").await,
+    );
+    let needy = server.module("\0asm aggregator needy").await;
     let long = serde_json::json!({"x": "y".repeat(64 << 10)});
     let many: BTreeMap<String, String> = (0..257).map(|number| (number.to_string(), String::new())).collect();
     let cases: Vec<(&str, serde_json::Value, &str)> = vec![
@@ -354,7 +363,7 @@ async fn each_field_that_cannot_be_is_named() {
         let mut spec = spec(&digest);
         spec["config"] = serde_json::Value::Null;
         *spec.pointer_mut(place).unwrap() = value.clone();
-        let (status, body) = door.deploy("p", &spec).await;
+        let (status, body) = server.deploy("p", &spec).await;
         assert_eq!(
             (status, body["field"].as_str()),
             (422, Some(field)),
@@ -371,13 +380,13 @@ async fn each_field_that_cannot_be_is_named() {
         ("[]", "object"),
         ("", ""),
     ] {
-        let (status, body) = door.json("PUT", "processors/p", bad).await;
+        let (status, body) = server.json("PUT", "processors/p", bad).await;
         assert_eq!(status, 400, "{bad}: {body}");
         assert!(body["detail"].as_str().unwrap().contains(named), "{body}");
     }
-    assert_eq!(door.node.log_end(DEPLOYMENTS_TOPIC), 0);
+    assert_eq!(server.node.log_end(DEPLOYMENTS_TOPIC), 0);
     assert_eq!(
-        door.node.partitions("p-changelog"),
+        server.node.partitions("p-changelog"),
         None,
         "nothing is created for what cannot be"
     );
@@ -385,10 +394,10 @@ async fn each_field_that_cannot_be_is_named() {
 
 #[tokio::test]
 async fn only_names_that_topics_can_be_named_after_are_names() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
     for bad in ["a%2Fb", "a%20b", "%2E%2E", "__own", &"x".repeat(201), "%C3%A4", "a%00"] {
-        let (status, body) = door.deploy(bad, &spec(&digest)).await;
+        let (status, body) = server.deploy(bad, &spec(&digest)).await;
         assert_eq!(
             (status, body["code"].as_str()),
             (422, Some("invalid_processor_name")),
@@ -396,7 +405,7 @@ async fn only_names_that_topics_can_be_named_after_are_names() {
         );
     }
     for good in ["a.b_c-D9", &"x".repeat(200)] {
-        assert_eq!(door.deploy(good, &spec(&digest)).await.0, 201, "{good}");
+        assert_eq!(server.deploy(good, &spec(&digest)).await.0, 201, "{good}");
     }
     for (method, target) in [
         ("GET", ""),
@@ -406,7 +415,7 @@ async fn only_names_that_topics_can_be_named_after_are_names() {
         ("GET", "/status"),
         ("GET", "/logs"),
     ] {
-        let (status, body) = door.json(method, &format!("processors/absent{target}"), "").await;
+        let (status, body) = server.json(method, &format!("processors/absent{target}"), "").await;
         assert_eq!(
             (status, body["code"].as_str()),
             (404, Some("unknown_processor")),
@@ -417,87 +426,87 @@ async fn only_names_that_topics_can_be_named_after_are_names() {
 
 #[tokio::test]
 async fn changes_at_once_are_made_one_after_the_other() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
     let deploy = async |size: i64| {
         let mut spec = spec(&digest);
         spec["window"] = serde_json::json!({"type": "tumbling", "size_ms": size, "grace_ms": 0});
-        let (status, body) = door.deploy("delays", &spec).await;
+        let (status, body) = server.deploy("delays", &spec).await;
         assert!(status == 200 || status == 201, "{body}");
         body["version"].as_u64().unwrap()
     };
     let (one, two, three, four) = tokio::join!(deploy(1), deploy(2), deploy(3), deploy(4));
     let versions = BTreeSet::from([one, two, three, four]);
     assert_eq!(versions, BTreeSet::from([1, 2, 3, 4]));
-    assert_eq!(door.json("GET", "processors/delays", "").await.1["version"], 4);
+    assert_eq!(server.json("GET", "processors/delays", "").await.1["version"], 4);
 }
 
 #[tokio::test]
 async fn an_answer_waits_until_the_node_has_seen_the_change() {
-    let door = Arc::new(Door::open(Limits::default()).await);
-    let digest = door.module(AGGREGATOR).await;
-    door.plugins.hold(true);
+    let server = Arc::new(TestServer::open(Limits::default()).await);
+    let digest = server.module(AGGREGATOR).await;
+    server.plugins.hold(true);
     let asking = tokio::spawn({
-        let (door, spec) = (door.clone(), spec(&digest));
-        async move { door.deploy("delays", &spec).await }
+        let (server, spec) = (server.clone(), spec(&digest));
+        async move { server.deploy("delays", &spec).await }
     });
-    while door.plugins.looks.load(Ordering::SeqCst) < 2 {
+    while server.plugins.looks.load(Ordering::SeqCst) < 2 {
         assert!(!asking.is_finished(), "answered before the node has seen it");
         tokio::task::yield_now().await;
     }
-    door.plugins.hold(false);
+    server.plugins.hold(false);
     assert_eq!(asking.await.unwrap().0, 201);
 }
 
 #[tokio::test]
 async fn just_after_a_start_nothing_goes_past_the_plugins_that_are_not_known_yet() {
-    let door = Arc::new(Door::open(Limits::default()).await);
-    door.plugins.set_behind(true);
+    let server = Arc::new(TestServer::open(Limits::default()).await);
+    server.plugins.set_behind(true);
     for (method, target, body) in [
         ("GET", "processors", ""),
         ("GET", "modules", ""),
         ("GET", "topics/one/plugins", ""),
         ("POST", "topics/one/records", r#"{"records":[{"value":1}]}"#),
     ] {
-        door.plugins.looks.store(0, Ordering::SeqCst);
+        server.plugins.looks.store(0, Ordering::SeqCst);
         let asking = tokio::spawn({
-            let door = door.clone();
-            async move { door.json(method, target, body).await }
+            let server = server.clone();
+            async move { server.json(method, target, body).await }
         });
-        while door.plugins.looks.load(Ordering::SeqCst) < 2 {
+        while server.plugins.looks.load(Ordering::SeqCst) < 2 {
             assert!(
                 !asking.is_finished(),
                 "{target} answered before it is known what is deployed"
             );
             tokio::task::yield_now().await;
         }
-        assert_eq!(door.node.log_end("one"), 0, "{target}");
-        door.plugins.set_behind(false);
+        assert_eq!(server.node.log_end("one"), 0, "{target}");
+        server.plugins.set_behind(false);
         assert_eq!(asking.await.unwrap().0, 200, "{target}");
-        door.plugins.set_behind(true);
+        server.plugins.set_behind(true);
     }
 }
 
 #[tokio::test]
 async fn what_is_deployed_is_not_deleted_with_its_topic() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
-    let (status, body) = door.json("DELETE", &format!("topics/{PLUGINS_TOPIC}"), "").await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
+    let (status, body) = server.json("DELETE", &format!("topics/{PLUGINS_TOPIC}"), "").await;
     assert_eq!((status, body["code"].as_str()), (409, Some("internal_topic")), "{body}");
-    let (_, topic) = door.json("GET", "topics", "").await;
+    let (_, topic) = server.json("GET", "topics", "").await;
     let topic = topic["topics"]
         .as_array()
         .unwrap()
         .iter()
         .find(|topic| topic["name"] == PLUGINS_TOPIC);
     assert_eq!(topic.unwrap()["internal"], true);
-    assert_eq!(door.json("GET", &format!("modules/{digest}"), "").await.0, 200);
+    assert_eq!(server.json("GET", &format!("modules/{digest}"), "").await.0, 200);
 }
 
 #[tokio::test]
 async fn somebodys_topic_is_not_taken_for_a_changelog() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
     for (policy, key, status) in [
         ("delete", None, 409),
         ("compact", Some("a"), 409),
@@ -506,36 +515,36 @@ async fn somebodys_topic_is_not_taken_for_a_changelog() {
         let topic = serde_json::json!({
             "name": "delays-changelog", "partitions": 3, "configs": {"cleanup.policy": policy},
         });
-        assert_eq!(door.json("POST", "topics", &topic.to_string()).await.0, 201);
+        assert_eq!(server.json("POST", "topics", &topic.to_string()).await.0, 201);
         if let Some(key) = key {
             let records = serde_json::json!({"records": [{"key": key, "value": "precious", "partition": 2}]});
-            let written = door
+            let written = server
                 .json("POST", "topics/delays-changelog/records", &records.to_string())
                 .await;
             assert_eq!(written.0, 200, "{}", written.1);
         }
-        let (got, body) = door.deploy("delays", &spec(&digest)).await;
+        let (got, body) = server.deploy("delays", &spec(&digest)).await;
         assert_eq!(got, status, "{policy} {key:?}: {body}");
         if status == 409 {
             assert_eq!(body["code"], "changelog_exists");
-            assert_eq!(door.node.partitions("results"), None, "nothing is made for it");
-            door.node.delete_topic("delays-changelog");
+            assert_eq!(server.node.partitions("results"), None, "nothing is made for it");
+            server.node.delete_topic("delays-changelog");
         }
     }
 }
 
 #[tokio::test]
 async fn what_would_orphan_state_is_a_conflict_that_says_what_to_do() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
-    assert_eq!(door.deploy("delays", &spec(&digest)).await.0, 201);
-    let refuse = |refusal| *door.plugins.refusal.lock().unwrap() = Some(refusal);
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
+    assert_eq!(server.deploy("delays", &spec(&digest)).await.0, 201);
+    let refuse = |refusal| *server.plugins.refusal.lock().unwrap() = Some(refusal);
     refuse(DeploymentError::OrphansState(
         "its windows have another size".to_owned(),
     ));
     let mut changed = spec(&digest);
     changed["window"]["size_ms"] = 1_800_000.into();
-    let (status, body) = door.deploy("delays", &changed).await;
+    let (status, body) = server.deploy("delays", &changed).await;
     assert_eq!((status, body["code"].as_str()), (409, Some("orphans_state")));
     let detail = body["detail"].as_str().unwrap();
     assert!(
@@ -546,51 +555,53 @@ async fn what_would_orphan_state_is_a_conflict_that_says_what_to_do() {
         field: "window.size_ms",
         reason: "too small".to_owned(),
     });
-    let (status, body) = door.deploy("delays", &changed).await;
+    let (status, body) = server.deploy("delays", &changed).await;
     assert_eq!((status, body["field"].as_str()), (422, Some("window.size_ms")));
-    assert_eq!(door.json("GET", "processors/delays", "").await.1["version"], 1);
+    assert_eq!(server.json("GET", "processors/delays", "").await.1["version"], 1);
 }
 
 #[tokio::test]
 async fn pausing_keeps_the_version_and_a_paused_processor_is_changed_paused() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
     let mut spec = spec(&digest);
-    door.deploy("delays", &spec).await;
+    server.deploy("delays", &spec).await;
     for (how, state) in [
         ("pause", "paused"),
         ("pause", "paused"),
         ("resume", "running"),
         ("pause", "paused"),
     ] {
-        let (status, body) = door.json("POST", &format!("processors/delays/{how}"), "").await;
+        let (status, body) = server.json("POST", &format!("processors/delays/{how}"), "").await;
         assert_eq!(
             (status, &body["state"], &body["version"]),
             (200, &state.into(), &1.into())
         );
     }
     spec["emit"] = "final".into();
-    let (_, body) = door.deploy("delays", &spec).await;
+    let (_, body) = server.deploy("delays", &spec).await;
     assert_eq!((&body["state"], &body["version"]), (&"paused".into(), &2.into()));
-    assert_eq!(door.json("POST", "processors/delays/resume", "{}").await.0, 200);
-    let (status, _) = door.json("POST", "processors/delays/resume", r#"{"version":1}"#).await;
+    assert_eq!(server.json("POST", "processors/delays/resume", "{}").await.0, 200);
+    let (status, _) = server
+        .json("POST", "processors/delays/resume", r#"{"version":1}"#)
+        .await;
     assert_eq!(status, 400);
 }
 
 #[tokio::test]
 async fn a_processor_has_failed_when_a_task_has_stopped() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
-    door.deploy("delays", &spec(&digest)).await;
-    let (_, body) = door.json("GET", "processors/delays/status", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
+    server.deploy("delays", &spec(&digest)).await;
+    let (_, body) = server.json("GET", "processors/delays/status", "").await;
     assert_eq!(
         body,
         serde_json::json!({"state": "running", "version": 1, "tasks": [], "future_rows": 0, "last_rejection": null})
     );
     let reason = "it broke at everything".to_owned();
     let tasks = vec![task(0, TaskPhase::Running), task(1, TaskPhase::Stopped { reason })];
-    door.plugins.phases.lock().unwrap().insert(name("delays"), tasks);
-    let (status, body) = door.json("GET", "processors/delays/status", "").await;
+    server.plugins.phases.lock().unwrap().insert(name("delays"), tasks);
+    let (status, body) = server.json("GET", "processors/delays/status", "").await;
     assert_eq!((status, &body["state"]), (200, &"failed".into()));
     let expected = serde_json::json!({
         "partition": 1, "broker": 1, "position": 40, "end_offset": 42, "lag": 2, "stream_time": 1000, "late": 3,
@@ -599,7 +610,7 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
     });
     assert_eq!(body["tasks"][1], expected);
     assert!(body["tasks"][0].get("reason").is_none());
-    let (_, _, metrics) = door.call("GET", "/metrics", "", "").await;
+    let (_, _, metrics) = server.call("GET", "/metrics", "", "").await;
     for line in [
         r#"millstream_processor_lag_records{processor="delays"} 4"#,
         r#"millstream_processor_processed_total{processor="delays"} 80"#,
@@ -614,37 +625,37 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
 
 #[tokio::test]
 async fn a_deleted_processor_takes_its_state_with_it_unless_that_is_kept() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
     for (query, kept) in [("", None), ("?keep_state=false", None), ("?keep_state=true", Some(3))] {
-        assert_eq!(door.deploy("delays", &spec(&digest)).await.0, 201);
+        assert_eq!(server.deploy("delays", &spec(&digest)).await.0, 201);
         assert_eq!(
-            door.json("DELETE", &format!("processors/delays{query}"), "").await.0,
+            server.json("DELETE", &format!("processors/delays{query}"), "").await.0,
             204
         );
-        assert_eq!(door.json("GET", "processors/delays", "").await.0, 404);
-        assert_eq!(door.node.partitions("delays-changelog"), kept, "{query}");
-        assert_eq!(door.node.partitions("delays-dead-letter"), Some(3));
-        assert_eq!(door.node.partitions("results"), Some(3));
+        assert_eq!(server.json("GET", "processors/delays", "").await.0, 404);
+        assert_eq!(server.node.partitions("delays-changelog"), kept, "{query}");
+        assert_eq!(server.node.partitions("delays-dead-letter"), Some(3));
+        assert_eq!(server.node.partitions("results"), Some(3));
     }
-    assert_eq!(door.json("DELETE", "processors/delays?keep=true", "").await.0, 400);
+    assert_eq!(server.json("DELETE", "processors/delays?keep=true", "").await.0, 400);
 }
 
 #[tokio::test]
 async fn secrets_are_taken_and_not_shown() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module("\0asm aggregator needy").await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module("\0asm aggregator needy").await;
     let mut spec = spec(&digest);
     spec["config"] = serde_json::json!({"field": "delay", "token": "hush"});
-    let (status, body) = door.deploy("delays", &spec).await;
+    let (status, body) = server.deploy("delays", &spec).await;
     assert_eq!((status, &body["config"]), (201, &serde_json::json!({"field": "delay"})));
-    assert_eq!(door.deploy("delays", &spec).await.1["version"], 1);
+    assert_eq!(server.deploy("delays", &spec).await.1["version"], 1);
     spec["config"]["token"] = "other".into();
-    assert_eq!(door.deploy("delays", &spec).await.1["version"], 2);
+    assert_eq!(server.deploy("delays", &spec).await.1["version"], 2);
 }
 
-fn log(door: &Door, at: i64, message: &str) {
-    let logs = door
+fn log(server: &TestServer, at: i64, message: &str) {
+    let logs = server
         .plugins
         .logs
         .lock()
@@ -664,15 +675,15 @@ fn log(door: &Door, at: i64, message: &str) {
 
 #[tokio::test]
 async fn logs_are_read_on_from_where_they_were_left() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
-    door.deploy("delays", &spec(&digest)).await;
-    let (status, body) = door.json("GET", "processors/delays/logs", "").await;
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
+    server.deploy("delays", &spec(&digest)).await;
+    let (status, body) = server.json("GET", "processors/delays/logs", "").await;
     assert_eq!(
         (status, body),
         (200, serde_json::json!({"entries": [], "left_out": 0, "next": 0}))
     );
-    (0..5).for_each(|number| log(&door, number, &format!("m{number}")));
+    (0..5).for_each(|number| log(&server, number, &format!("m{number}")));
     let messages = |body: &serde_json::Value| -> Vec<String> {
         let entries = body["entries"].as_array().unwrap();
         entries
@@ -680,7 +691,7 @@ async fn logs_are_read_on_from_where_they_were_left() {
             .map(|entry| entry["message"].as_str().unwrap().to_owned())
             .collect()
     };
-    let (_, body) = door.json("GET", "processors/delays/logs?limit=2", "").await;
+    let (_, body) = server.json("GET", "processors/delays/logs?limit=2", "").await;
     assert_eq!(
         (messages(&body), &body["next"]),
         (vec!["m3".to_owned(), "m4".to_owned()], &5.into())
@@ -690,18 +701,18 @@ async fn logs_are_read_on_from_where_they_were_left() {
         "fields": [{"name": "row", "value": "7"}],
     });
     assert_eq!(body["entries"][1], expected);
-    let (_, body) = door.json("GET", "processors/delays/logs?from=1&limit=2", "").await;
+    let (_, body) = server.json("GET", "processors/delays/logs?from=1&limit=2", "").await;
     assert_eq!(
         (messages(&body), &body["next"]),
         (vec!["m1".to_owned(), "m2".to_owned()], &3.into())
     );
-    let (_, body) = door.json("GET", "processors/delays/logs?from=5", "").await;
+    let (_, body) = server.json("GET", "processors/delays/logs?from=5", "").await;
     assert_eq!((messages(&body).len(), &body["next"]), (0, &5.into()));
-    let (_, body) = door.json("GET", "processors/delays/logs?from=99", "").await;
+    let (_, body) = server.json("GET", "processors/delays/logs?from=99", "").await;
     assert_eq!(messages(&body).len(), 5, "the program has started anew");
     for bad in ["limit=0", "limit=2001", "from=-1", "form=1"] {
         assert_eq!(
-            door.json("GET", &format!("processors/delays/logs?{bad}"), "").await.0,
+            server.json("GET", &format!("processors/delays/logs?{bad}"), "").await.0,
             400,
             "{bad}"
         );
@@ -710,12 +721,12 @@ async fn logs_are_read_on_from_where_they_were_left() {
 
 #[tokio::test]
 async fn a_stream_of_logs_goes_on_after_its_last_event_and_says_why_it_ends() {
-    let door = Door::open(Limits::default()).await;
-    let digest = door.module(AGGREGATOR).await;
-    door.deploy("delays", &spec(&digest)).await;
-    log(&door, 0, "first");
-    log(&door, 1, "second\nline");
-    let mut stream = door
+    let server = TestServer::open(Limits::default()).await;
+    let digest = server.module(AGGREGATOR).await;
+    server.deploy("delays", &spec(&digest)).await;
+    log(&server, 0, "first");
+    log(&server, 1, "second\nline");
+    let mut stream = server
         .events("/api/v1/processors/delays/logs", "Last-Event-ID: 1\r\n")
         .await;
     let got = until(&mut stream, "\n\n").await;
@@ -723,10 +734,10 @@ async fn a_stream_of_logs_goes_on_after_its_last_event_and_says_why_it_ends() {
         got.contains("id: 2\nevent: log\ndata: {\"sequence\":1,") && got.contains(r"second\nline"),
         "{got}"
     );
-    log(&door, 2, "third");
+    log(&server, 2, "third");
     let got = until(&mut stream, "\n\n").await;
     assert!(got.contains("id: 3\n") && got.contains("third"), "{got}");
-    assert_eq!(door.json("DELETE", "processors/delays", "").await.0, 204);
+    assert_eq!(server.json("DELETE", "processors/delays", "").await.0, 204);
     let got = until(&mut stream, "\n\n").await;
     assert!(
         got.contains("event: error\n") && got.contains("unknown_processor"),
@@ -737,29 +748,32 @@ async fn a_stream_of_logs_goes_on_after_its_last_event_and_says_why_it_ends() {
 
 #[tokio::test]
 async fn plugins_are_bound_to_a_topic_and_taken_away() {
-    let door = Door::open(Limits::default()).await;
-    let (serde, aggregator) = (door.module("\0asm serde angle").await, door.module(AGGREGATOR).await);
+    let server = TestServer::open(Limits::default()).await;
+    let (serde, aggregator) = (
+        server.module("\0asm serde angle").await,
+        server.module(AGGREGATOR).await,
+    );
     assert_eq!(
-        door.json("GET", "topics/one/plugins", "").await,
+        server.json("GET", "topics/one/plugins", "").await,
         (200, serde_json::json!({"config": {}}))
     );
-    assert_eq!(door.json("GET", "topics/absent/plugins", "").await.0, 404);
+    assert_eq!(server.json("GET", "topics/absent/plugins", "").await.0, 404);
     assert_eq!(
-        door.json("DELETE", "topics/one/plugins", "").await.1["code"],
+        server.json("DELETE", "topics/one/plugins", "").await.1["code"],
         "no_topic_plugins"
     );
     let binding = format!(r#"{{"value_serde":"{serde}","config":{{"a":"b"}}}}"#);
     let expected = serde_json::json!({"value_serde": serde, "config": {"a": "b"}});
     assert_eq!(
-        door.json("PUT", "topics/one/plugins", &binding).await,
+        server.json("PUT", "topics/one/plugins", &binding).await,
         (201, expected.clone())
     );
     assert_eq!(
-        door.json("PUT", "topics/one/plugins", &binding).await,
+        server.json("PUT", "topics/one/plugins", &binding).await,
         (200, expected.clone())
     );
-    assert_eq!(door.node.log_end(DEPLOYMENTS_TOPIC), 1);
-    assert_eq!(door.json("GET", "topics/one/plugins", "").await, (200, expected));
+    assert_eq!(server.node.log_end(DEPLOYMENTS_TOPIC), 1);
+    assert_eq!(server.json("GET", "topics/one/plugins", "").await, (200, expected));
     let unknown = "0".repeat(64);
     for (bad, field, code) in [
         ("{}".to_owned(), "key_serde", "invalid_field"),
@@ -782,29 +796,29 @@ async fn plugins_are_bound_to_a_topic_and_taken_away() {
             "invalid_field",
         ),
     ] {
-        let (status, body) = door.json("PUT", "topics/three/plugins", &bad).await;
+        let (status, body) = server.json("PUT", "topics/three/plugins", &bad).await;
         assert_eq!(
             (status, body["field"].as_str(), body["code"].as_str()),
             (422, Some(field), Some(code)),
             "{bad}: {body}"
         );
     }
-    let (status, _) = door.json("PUT", "topics/absent/plugins", &binding).await;
+    let (status, _) = server.json("PUT", "topics/absent/plugins", &binding).await;
     assert_eq!(status, 404);
     assert_eq!(
-        door.json("PUT", "topics/one/plugins", r#"{"validator":"x"}"#).await.0,
+        server.json("PUT", "topics/one/plugins", r#"{"validator":"x"}"#).await.0,
         400
     );
-    assert_eq!(door.json("DELETE", "topics/one/plugins", "").await.0, 204);
+    assert_eq!(server.json("DELETE", "topics/one/plugins", "").await.0, 204);
     assert_eq!(
-        door.json("GET", "topics/one/plugins", "").await.1,
+        server.json("GET", "topics/one/plugins", "").await.1,
         serde_json::json!({"config": {}})
     );
 }
 
 #[tokio::test]
 async fn an_omitted_future_bound_keeps_the_deployed_one() {
-    let server = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let mut omitted = spec(&server.module(AGGREGATOR).await);
     omitted["window"]["grace_ms"] = 500.into();
     assert_eq!(server.deploy("p", &omitted).await.1["max_future_ms"], 60_500);
@@ -832,7 +846,7 @@ async fn an_omitted_future_bound_keeps_the_deployed_one() {
 
 #[tokio::test]
 async fn a_rejecting_task_shows_in_status_list_and_metrics() {
-    let server = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     server.deploy("p", &spec(&server.module(AGGREGATOR).await)).await;
     let mut tasks = vec![task(0, TaskPhase::Running), task(1, TaskPhase::Running)];
     tasks[0].last_rejection = Some("earlier".into());
@@ -853,7 +867,7 @@ async fn a_rejecting_task_shows_in_status_list_and_metrics() {
 
 #[tokio::test]
 async fn a_compressed_module_is_deployed_from_an_rfc_3339_time() {
-    let server = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let module = AGGREGATOR.as_bytes();
     proxies::post(
         &server,

@@ -22,7 +22,7 @@ pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
     all(GzEncoder::new(plain, Compression::best()))
 }
 
-pub(super) async fn post(server: &Door, target: &str, kind: &str, encoding: &str, body: &[u8]) -> (u16, String) {
+pub(super) async fn post(server: &TestServer, target: &str, kind: &str, encoding: &str, body: &[u8]) -> (u16, String) {
     let head = format!(
         "POST {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: {kind}\r\n\
          Content-Encoding: {encoding}\r\nContent-Length: {}\r\n\r\n",
@@ -32,7 +32,7 @@ pub(super) async fn post(server: &Door, target: &str, kind: &str, encoding: &str
     (status, body)
 }
 
-async fn produce(server: &Door, encoding: &str, body: &[u8]) -> (u16, String) {
+async fn produce(server: &TestServer, encoding: &str, body: &[u8]) -> (u16, String) {
     post(server, "/api/v1/topics/one/records", "application/json", encoding, body).await
 }
 
@@ -48,7 +48,7 @@ async fn closed(stream: &mut TcpStream) {
 
 #[tokio::test]
 async fn compressed_bodies_and_byte_order_marks_are_accepted() {
-    let server = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     let marked = [b"\xef\xbb\xbf", RECORDS].concat();
     let cases = [
         ("gzip", gzip(RECORDS)),
@@ -68,7 +68,7 @@ async fn compressed_bodies_and_byte_order_marks_are_accepted() {
 
 #[tokio::test]
 async fn encoding_errors_name_the_encoding() {
-    let server = Door::open(Limits {
+    let server = TestServer::open(Limits {
         body_bytes_max: 1000,
         ..Limits::default()
     })
@@ -89,7 +89,7 @@ async fn encoding_errors_name_the_encoding() {
 
 #[tokio::test]
 async fn decompressed_bytes_count_against_the_memory_for_bodies() {
-    let server = Door::open(Limits {
+    let server = TestServer::open(Limits {
         bodies_bytes_max: 4096,
         ..Limits::default()
     })
@@ -100,7 +100,7 @@ async fn decompressed_bytes_count_against_the_memory_for_bodies() {
 
 #[tokio::test]
 async fn only_health_probes_may_omit_the_host() {
-    let server = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     server.readiness.send_replace(Readiness::Ready);
     for (request, expected) in [
         ("GET /health/live HTTP/1.0", 200),
@@ -121,7 +121,7 @@ async fn only_health_probes_may_omit_the_host() {
 
 #[tokio::test]
 async fn an_empty_event_id_or_cursor_counts_as_absent() {
-    let server = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     server.write("one", r#"{"value":1}"#).await;
     let mut stream = server
         .stream("one/records?from=earliest&cursor=", "Last-Event-ID: \r\n")
@@ -131,7 +131,7 @@ async fn an_empty_event_id_or_cursor_counts_as_absent() {
 
 #[tokio::test]
 async fn redirects_and_links_are_relative() {
-    let server = Door::open(Limits::default()).await;
+    let server = TestServer::open(Limits::default()).await;
     for target in ["/", "/ui"] {
         let (status, head, _) = server.call("GET", target, "", "").await;
         assert!(status == 307 && head.contains("location: ui/\r\n"), "{head}");
@@ -144,7 +144,7 @@ async fn redirects_and_links_are_relative() {
 }
 
 /// A connection that has served one request. On a busy machine the server may close a new connection before that.
-async fn kept_connection(server: &Door) -> TcpStream {
+async fn kept_connection(server: &TestServer) -> TcpStream {
     for _ in 0..100 {
         let mut stream = server.connect().await;
         if stream.write_all(PROBE).await.is_ok() && stream.read_u8().await.is_ok() {
@@ -157,7 +157,7 @@ async fn kept_connection(server: &Door) -> TcpStream {
 
 #[tokio::test]
 async fn a_kept_connection_outlives_the_deadline_for_the_first_request() {
-    let server = Door::open(Limits {
+    let server = TestServer::open(Limits {
         header_wait_max: Duration::from_millis(50),
         ..Limits::default()
     })
@@ -184,7 +184,7 @@ async fn a_kept_connection_closes_after_the_idle_time_or_when_its_slot_is_needed
             ..Limits::default()
         },
     ] {
-        let server = Door::open(limits).await;
+        let server = TestServer::open(limits).await;
         closed(&mut kept_connection(&server).await).await;
     }
 }

@@ -1,13 +1,14 @@
-//! Changes of every kind against the answers that Kafka gave.
+//! Compares configuration changes with Kafka's recorded responses.
 
 use super::*;
 use model::ErrorCode;
 use proptest::prelude::*;
 
-/// Changes and what Apache Kafka 4.4.0 said to each; made by tests/golden/ConfigGolden.java from the cases' own columns.
+/// Changes and Apache Kafka 4.4.0's responses. tests/golden/ConfigGolden.java generates the responses from the input
+/// columns.
 const GOLDEN: &str = include_str!("../../../golden/alter_configs.txt");
 
-/// Where we answer otherwise, and why.
+/// The intended differences from Kafka, with reasons.
 const DEVIATIONS: &[(&str, &str)] = &[
     (
         "SET retention.ms=5",
@@ -40,7 +41,7 @@ const DEVIATIONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Messages that are Java's own accidents.
+/// Kafka messages that come from Java implementation details.
 const OTHER_WORDS: &[&str] = &[
     "begin 0, end -1",
     "org.apache.kafka.common.config.ConfigException",
@@ -99,7 +100,7 @@ fn target(kind: &str, name: &str) -> Target {
     }
 }
 
-/// What DescribeConfigs would show of the values that are set.
+/// The explicitly set values as DescribeConfigs shows them.
 fn shown(target: Target, set: &Configs) -> Configs {
     set.iter()
         .map(|(name, text)| {
@@ -220,7 +221,7 @@ fn a_change_that_changes_nothing_is_no_record_of_a_topic_but_one_of_a_broker() {
 }
 
 proptest! {
-    /// What a successful change leads to can be changed again by nothing.
+    /// The result of a successful change passes validation again.
     #[test]
     fn what_was_accepted_is_accepted_again(
         key in proptest::sample::select(super::super::all(Scope::Topic).collect::<Vec<_>>()),

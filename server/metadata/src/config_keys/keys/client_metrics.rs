@@ -6,13 +6,13 @@ use super::super::definition::{KeyDefinition, int, list};
 pub(super) const KEYS: &[KeyDefinition] = &[
     int("interval.ms")
         .default("300000")
-        .doc("The time between two pushes of a client's metrics."),
+        .doc("The interval at which a client pushes its metrics."),
     list("match")
         .default("")
         .check(Check::Entries)
-        .doc("Which clients are meant, as parameter=pattern."),
+        .doc("The clients that the subscription applies to, as parameter=pattern."),
     list("metrics")
         .default("")
         .check(Check::Entries)
-        .doc("Prefixes of the metrics that are asked for; * for all."),
+        .doc("The name prefixes of the metrics to collect. Use * for all metrics."),
 ];

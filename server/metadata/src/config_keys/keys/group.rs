@@ -8,52 +8,52 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("1000")
         .at_least(0)
         .synonyms(&[same("group.consumer.assignment.interval.ms")])
-        .doc("The time between two assignments in this consumer group."),
+        .doc("The interval between assignment updates for this consumer group."),
     boolean("consumer.assignor.offload.enable")
         .default("true")
         .internal()
         .synonyms(&[same("group.consumer.assignor.offload.enable")])
-        .doc("Whether assignments of this group are computed beside the coordinator's own work."),
+        .doc("Whether assignments for this group are computed in the background."),
     int("consumer.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
         .synonyms(&[same("group.consumer.heartbeat.interval.ms")])
-        .doc("The heartbeat interval of members in this consumer group."),
+        .doc("The heartbeat interval for this consumer group."),
     int("consumer.session.timeout.ms")
         .default("45000")
         .at_least(1)
         .synonyms(&[same("group.consumer.session.timeout.ms")])
-        .doc("The time after which a silent member is gone in this consumer group."),
+        .doc("The session timeout for this consumer group. A member that sends no heartbeat for this long is removed."),
     boolean("errors.deadletterqueue.copy.record.enable")
         .default("false")
-        .doc("Whether a dead letter carries the record itself."),
+        .doc("Whether a dead-letter record includes the original record."),
     string("errors.deadletterqueue.topic.name")
         .default("")
-        .doc("The topic for this share group's dead letters; empty for none."),
+        .doc("The dead-letter topic of this share group. Empty disables it."),
     int("share.assignment.interval.ms")
         .default("1000")
         .at_least(0)
         .synonyms(&[same("group.share.assignment.interval.ms")])
-        .doc("The time between two assignments in this share group."),
+        .doc("The interval between assignment updates for this share group."),
     boolean("share.assignor.offload.enable")
         .default("true")
         .internal()
         .synonyms(&[same("group.share.assignor.offload.enable")])
-        .doc("Whether assignments of this group are computed beside the coordinator's own work."),
+        .doc("Whether assignments for this group are computed in the background."),
     string("share.auto.offset.reset")
         .default("latest")
         .check(Check::OffsetReset)
-        .doc("Where a new share group begins."),
+        .doc("The position at which a new share group starts reading."),
     int("share.delivery.count.limit")
         .default("5")
         .at_least(2)
         .synonyms(&[same("group.share.delivery.count.limit")])
-        .doc("The number of deliveries of a record in this share group."),
+        .doc("The limit on delivery attempts per record for this share group."),
     int("share.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
         .synonyms(&[same("group.share.heartbeat.interval.ms")])
-        .doc("The heartbeat interval of members in this share group."),
+        .doc("The heartbeat interval for this share group."),
     string("share.isolation.level")
         .default("read_uncommitted")
         .check(Check::OneOf(&["read_committed", "read_uncommitted"]))
@@ -62,12 +62,12 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("2000")
         .at_least(100)
         .synonyms(&[same("group.share.partition.max.record.locks")])
-        .doc("The number of locked records of a partition in this share group."),
+        .doc("The limit on locked records per partition for this share group."),
     int("share.record.lock.duration.ms")
         .default("30000")
         .at_least(1000)
         .synonyms(&[same("group.share.record.lock.duration.ms")])
-        .doc("The time that a record is locked for its receiver in this share group."),
+        .doc("The record lock duration for this share group."),
     boolean("share.renew.acknowledge.enable")
         .default("true")
         .doc("Whether members may extend a record's lock."),
@@ -75,58 +75,58 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("45000")
         .at_least(1)
         .synonyms(&[same("group.share.session.timeout.ms")])
-        .doc("The time after which a silent member is gone in this share group."),
+        .doc("The session timeout for this share group. A member that sends no heartbeat for this long is removed."),
     long("streams.acceptable.recovery.lag")
         .default("10000")
         .at_least(0)
         .internal()
         .synonyms(&[same("group.streams.acceptable.recovery.lag")])
-        .doc("How far behind a client may be and still count as caught up."),
+        .doc("The maximum lag at which a client still counts as caught up."),
     int("streams.assignment.interval.ms")
         .default("1000")
         .at_least(0)
         .synonyms(&[same("group.streams.assignment.interval.ms")])
-        .doc("The time between two assignments in this streams group."),
+        .doc("The interval between assignment updates for this streams group."),
     string("streams.assignor.name")
         .synonyms(&[same("group.streams.assignors")])
-        .doc("The assignor of this group, one of those that the broker has."),
+        .doc("The task assignor of this group. It must be listed in group.streams.assignors."),
     boolean("streams.assignor.offload.enable")
         .default("true")
         .internal()
         .synonyms(&[same("group.streams.assignor.offload.enable")])
-        .doc("Whether assignments of this group are computed beside the coordinator's own work."),
+        .doc("Whether assignments for this group are computed in the background."),
     int("streams.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
         .synonyms(&[same("group.streams.heartbeat.interval.ms")])
-        .doc("The heartbeat interval of members in this streams group."),
+        .doc("The heartbeat interval for this streams group."),
     int("streams.initial.rebalance.delay.ms")
         .default("3000")
         .at_least(0)
         .synonyms(&[same("group.streams.initial.rebalance.delay.ms")])
-        .doc("How long the new group waits for more members."),
+        .doc("How long this group waits for more members before its first rebalance."),
     int("streams.num.standby.replicas")
         .default("0")
         .at_least(0)
         .synonyms(&[same("group.streams.num.standby.replicas")])
-        .doc("The standby replicas of each task."),
+        .doc("The number of standby replicas per task."),
     int("streams.num.warmup.replicas")
         .default("2")
         .at_least(0)
         .internal()
         .synonyms(&[same("group.streams.num.warmup.replicas")])
-        .doc("The most warmup replicas at a time."),
+        .doc("The maximum number of warmup replicas at one time."),
     list("streams.rack.aware.assignment.tags")
         .default("")
         .check(Check::Entries)
         .low()
         .synonyms(&[same("group.streams.rack.aware.assignment.tags")])
-        .doc("Client tags by which standby replicas are spread."),
+        .doc("The client tags used to spread standby replicas."),
     int("streams.session.timeout.ms")
         .default("45000")
         .at_least(1)
         .synonyms(&[same("group.streams.session.timeout.ms")])
-        .doc("The time after which a silent member is gone in this streams group."),
+        .doc("The session timeout for this streams group. A member that sends no heartbeat for this long is removed."),
     int("streams.task.offset.interval.ms")
         .default("60000")
         .at_least(1)

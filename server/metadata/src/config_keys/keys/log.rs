@@ -9,87 +9,87 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .check(Check::BetweenOr(1, 9, -1))
         .cluster_wide()
         .in_effect()
-        .doc("The gzip level where the broker compresses."),
+        .doc("The compression level when the broker compresses with gzip."),
     int("compression.lz4.level")
         .default("9")
         .between(1, 17)
         .cluster_wide()
         .in_effect()
-        .doc("The lz4 level where the broker compresses."),
+        .doc("The compression level when the broker compresses with lz4."),
     string("compression.type")
         .default("producer")
         .check(Check::OneOf(super::COMPRESSION_TYPES))
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("The form that batches are stored in; producer keeps what the producer chose."),
+        .doc("The compression codec of stored batches. The value 'producer' keeps the codec that the producer used."),
     int("compression.zstd.level")
         .default("3")
         .between(-131_072, 22)
         .cluster_wide()
         .in_effect()
-        .doc("The zstd level where the broker compresses."),
+        .doc("The compression level when the broker compresses with zstd."),
     long("log.cleaner.backoff.ms")
         .default("15000")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("The wait of the cleaner when there is nothing to clean."),
+        .doc("How long the log cleaner waits when no log needs compaction."),
     long("log.cleaner.dedupe.buffer.size")
         .default("134217728")
         .cluster_wide()
         .in_effect()
-        .doc("The memory of the cleaner's key map."),
+        .doc("The memory for the log cleaner's key map, in bytes."),
     long("log.cleaner.delete.retention.ms")
         .default("86400000")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("How long tombstones stay in a compacted log."),
+        .doc("How long tombstones are kept in a compacted log."),
     boolean("log.cleaner.enable")
         .default("true")
         .in_effect()
-        .doc("Whether compacted topics are compacted."),
+        .doc("Whether the log cleaner runs. Without it, topics are not compacted."),
     double("log.cleaner.io.buffer.load.factor")
         .default("0.9")
         .cluster_wide()
         .in_effect()
-        .doc("How full the cleaner's key map may get."),
+        .doc("The maximum load factor of the log cleaner's key map."),
     int("log.cleaner.io.buffer.size")
         .default("524288")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("The cleaner's buffers for reading and writing."),
+        .doc("The size of the log cleaner's read and write buffers, in bytes."),
     double("log.cleaner.io.max.bytes.per.second")
         .default("1.7976931348623157E308")
         .cluster_wide()
         .in_effect()
-        .doc("Bytes a second that the cleaner reads and writes."),
+        .doc("The limit on the log cleaner's reads and writes, in bytes per second."),
     long("log.cleaner.max.compaction.lag.ms")
         .default("9223372036854775807")
         .at_least(1)
         .cluster_wide()
         .in_effect()
-        .doc("After this time a record is due for compaction whatever the ratio."),
+        .doc("The age at which a record is due for compaction, regardless of the dirty ratio."),
     double("log.cleaner.min.cleanable.ratio")
         .default("0.5")
         .check(Check::DoubleBetween(0.0, 1.0))
         .cluster_wide()
         .in_effect()
-        .doc("The share of dirty bytes from which a log is cleaned."),
+        .doc("The fraction of uncompacted bytes at which a log becomes eligible for compaction."),
     long("log.cleaner.min.compaction.lag.ms")
         .default("0")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("For this time a record is left alone."),
+        .doc("The minimum age of a record before it can be compacted."),
     int("log.cleaner.threads")
         .default("1")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("How many threads the cleaner has."),
+        .doc("The number of log cleaner threads."),
     list("log.cleanup.policy")
         .default("delete")
         .check(Check::EntriesOf(super::CLEANUP_POLICIES))
@@ -101,186 +101,186 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .check(Check::SomeEntries)
         .high()
         .in_effect()
-        .doc("Where the log lives, if log.dirs is not set."),
+        .doc("The log directory. Used only if log.dirs is not set."),
     long("log.dir.failure.timeout.ms")
         .default("30000")
         .at_least(1)
         .low()
         .in_effect()
-        .doc("How long a broker waits to tell the controller of a failed directory before it stops."),
+        .doc("How long a broker tries to report a failed log directory to the controller before it shuts down."),
     list("log.dirs")
         .check(Check::SomeEntries)
         .high()
         .in_effect()
-        .doc("Where the log lives, one directory a disk."),
+        .doc("The directories that store partition logs, usually one per disk."),
     long("log.flush.interval.messages")
         .default("9223372036854775807")
         .at_least(1)
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("After how many records the log is flushed in replicated mode."),
+        .doc("The number of records after which a log is synced to disk, with millstream.acks.durability=replicated."),
     long("log.flush.interval.ms")
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("After what time the log is flushed in replicated mode."),
+        .doc("The time after which a log is synced to disk, with millstream.acks.durability=replicated."),
     int("log.flush.offset.checkpoint.interval.ms")
         .default("60000")
         .at_least(0)
         .high()
         .in_effect()
-        .doc("The time between two recovery point checkpoints."),
+        .doc("How often the recovery point checkpoint is written."),
     long("log.flush.scheduler.interval.ms")
         .default("9223372036854775807")
         .high()
         .in_effect()
-        .doc("How often logs are looked at for a flush; also the default of log.flush.interval.ms."),
+        .doc("How often logs are checked for a due flush. Also the default of log.flush.interval.ms."),
     int("log.flush.start.offset.checkpoint.interval.ms")
         .default("60000")
         .at_least(0)
         .high()
-        .doc("The time between two log start offset checkpoints."),
+        .doc("How often the log start offset checkpoint is written."),
     int("log.index.interval.bytes")
         .default("4096")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("About how many log bytes there are for one index entry."),
+        .doc("The approximate number of log bytes between index entries."),
     int("log.index.size.max.bytes")
         .default("10485760")
         .at_least(4)
         .cluster_wide()
         .in_effect()
-        .doc("The largest offset index."),
+        .doc("The maximum size of a segment's offset index."),
     long("log.initial.task.delay.ms")
         .default("30000")
         .at_least(0)
         .low()
         .internal()
         .in_effect()
-        .doc("The wait after start before retention and other background work begin."),
+        .doc("The delay after startup before retention and other background tasks begin."),
     long("log.local.retention.bytes")
         .default("-2")
         .at_least(-2)
         .cluster_wide()
-        .doc("What stays on local disks of a partition with remote storage; -2 for as much as is retained."),
+        .doc("The bytes kept on local disk per partition with remote storage. -2 uses log.retention.bytes."),
     long("log.local.retention.ms")
         .default("-2")
         .at_least(-2)
         .cluster_wide()
-        .doc("How long records with remote storage stay on local disks; -2 for as long as they are retained."),
+        .doc("How long records are kept on local disk with remote storage. -2 uses log.retention.ms."),
     long("log.message.timestamp.after.max.ms")
         .default("3600000")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("How far in the future a record's timestamp may lie."),
+        .doc("How far a record's timestamp may be ahead of the broker's clock."),
     long("log.message.timestamp.before.max.ms")
         .default("9223372036854775807")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("How far in the past a record's timestamp may lie."),
+        .doc("How far a record's timestamp may be behind the broker's clock."),
     string("log.message.timestamp.type")
         .default("CreateTime")
         .check(Check::OneOf(super::TIMESTAMP_TYPES))
         .cluster_wide()
         .in_effect()
-        .doc("Whether records bear the producer's time or that of their append."),
+        .doc("Whether record timestamps are set by the producer (CreateTime) or the broker (LogAppendTime)."),
     boolean("log.preallocate")
         .default("false")
         .cluster_wide()
-        .doc("Whether a new segment's file gets its full size at once."),
+        .doc("Whether disk space for a segment is allocated when the segment is created."),
     long("log.remote.copy.lag.bytes")
         .default("-1")
         .at_least(-1)
         .cluster_wide()
-        .doc("How many bytes behind the end of the log copying to remote storage may stay."),
+        .doc("How many bytes the copy in remote storage may lag behind the end of the log."),
     long("log.remote.copy.lag.ms")
         .default("0")
         .at_least(-1)
         .cluster_wide()
-        .doc("How long copying to remote storage may wait."),
+        .doc("How long copying to remote storage may be delayed."),
     long("log.retention.bytes")
         .default("-1")
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("The size from which a partition's oldest segments go; -1 for no limit."),
+        .doc("The partition size above which the oldest segments are deleted. -1 means no limit."),
     long("log.retention.check.interval.ms")
         .default("300000")
         .at_least(1)
         .in_effect()
-        .doc("The time between two looks for segments to delete."),
+        .doc("How often the broker checks for segments to delete."),
     int("log.retention.hours")
         .default("168")
         .high()
         .in_effect()
-        .doc("How long records are kept, if neither minutes nor milliseconds are set."),
+        .doc("How long records are kept. Used only if log.retention.ms and log.retention.minutes are not set."),
     int("log.retention.minutes")
         .high()
         .in_effect()
-        .doc("How long records are kept, if milliseconds are not set."),
+        .doc("How long records are kept. Used only if log.retention.ms is not set."),
     long("log.retention.ms")
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("How long records are kept; -1 for ever."),
+        .doc("How long records are kept. -1 means no limit."),
     int("log.roll.hours")
         .default("168")
         .at_least(1)
         .high()
         .in_effect()
-        .doc("After what time a new segment begins, if log.roll.ms is not set."),
+        .doc("The age at which the active segment is rolled. Used only if log.roll.ms is not set."),
     int("log.roll.jitter.hours")
         .default("0")
         .at_least(0)
         .high()
         .in_effect()
-        .doc("The greatest random part taken off the roll time, if log.roll.jitter.ms is not set."),
+        .doc("The maximum random jitter subtracted from the roll time. Used only if log.roll.jitter.ms is not set."),
     long("log.roll.jitter.ms")
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("The greatest random part taken off the roll time."),
+        .doc("The maximum random jitter subtracted from the roll time."),
     long("log.roll.ms")
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("After what time a new segment begins even if the last is not full."),
+        .doc("The age at which the active segment is rolled, even if it is not full."),
     int("log.segment.bytes")
         .default("1073741824")
         .at_least(1_048_576)
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("The size at which a new segment begins."),
+        .doc("The size at which the active segment is rolled."),
     long("log.segment.delete.delay.ms")
         .default("60000")
         .at_least(0)
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("The wait before the files of a deleted segment go."),
+        .doc("The delay before the files of a deleted segment are removed."),
     int("max.decompressed.message.bytes")
         .default("2147483639")
         .between(1, 2_147_483_639)
         .cluster_wide()
         .in_effect()
-        .doc("The most bytes that a compressed batch may unpack to."),
+        .doc("The maximum size of a record batch after decompression."),
     int("message.max.bytes")
         .default("1048588")
         .at_least(0)
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("The largest batch, after compression."),
+        .doc("The maximum size of a record batch after compression."),
     int("min.insync.replicas")
         .default("1")
         .at_least(1)
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("How many replicas must have a record before acks=all is answered."),
+        .doc("The minimum number of in-sync replicas that a write with acks=all requires."),
 ];

@@ -8,15 +8,15 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .check(Check::SomeEntries)
         .high()
         .in_effect()
-        .doc("The addresses given to clients and other brokers, where they differ from the listeners."),
+        .doc("The addresses that clients and other brokers connect to, if they differ from listeners."),
     long("connections.max.idle.ms")
         .default("600000")
         .in_effect()
-        .doc("How long a connection may say nothing before it is closed."),
+        .doc("How long a connection may be idle before it is closed."),
     int("delete.records.purgatory.purge.interval.requests")
         .default("1")
-        .no_meaning()
-        .doc("After how many requests finished waits of DeleteRecords are dropped."),
+        .not_applicable()
+        .doc("The number of requests between purges of Kafka's DeleteRecords purgatory."),
     list("early.start.listeners")
         .check(Check::Entries)
         .high()
@@ -25,99 +25,99 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("57671680")
         .at_least(1024)
         .in_effect()
-        .doc("The most bytes of one Fetch answer."),
+        .doc("The maximum size of a Fetch response."),
     int("fetch.purgatory.purge.interval.requests")
         .default("1000")
-        .no_meaning()
-        .doc("After how many requests finished waits of Fetch are dropped."),
+        .not_applicable()
+        .doc("The number of requests between purges of Kafka's Fetch purgatory."),
     string("inter.broker.listener.name")
         .in_effect()
-        .doc("The listener by which brokers speak to each other."),
+        .doc("The listener used for traffic between brokers."),
     string("listener.security.protocol.map")
         .default("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT")
         .low()
         .per_broker()
         .in_effect()
-        .doc("Which protocol each listener speaks, as NAME:PROTOCOL."),
+        .doc("The security protocol of each listener, as NAME:PROTOCOL."),
     list("listeners")
         .default("PLAINTEXT://:9092")
         .check(Check::SomeEntries)
         .high()
         .per_broker()
         .in_effect()
-        .doc("The sockets to open, as NAME://host:port."),
+        .doc("The addresses that the node listens on, as NAME://host:port."),
     int("max.connection.creation.rate")
         .default("2147483647")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("New connections a second."),
+        .doc("The maximum number of new connections per second."),
     int("max.connections")
         .default("2147483647")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("Connections at a time."),
+        .doc("The maximum number of open connections."),
     int("max.connections.per.ip")
         .default("2147483647")
         .at_least(0)
         .cluster_wide()
         .in_effect()
-        .doc("Connections at a time from one address."),
+        .doc("The maximum number of open connections from one IP address."),
     string("max.connections.per.ip.overrides")
         .default("")
         .cluster_wide()
         .in_effect()
-        .doc("Other limits for some addresses, as host:count."),
+        .doc("Overrides of max.connections.per.ip for individual addresses, as host:count."),
     int("max.incremental.fetch.session.cache.slots")
         .default("1000")
         .at_least(0)
-        .doc("How many incremental fetch sessions are kept."),
+        .doc("The maximum number of cached incremental fetch sessions."),
     int("max.request.partition.size.limit")
         .default("2000")
         .at_least(1)
         .in_effect()
-        .doc("The most partitions of one request or answer of a description."),
+        .doc("The maximum number of partitions described in one request or response."),
     int("num.io.threads")
         .default("8")
         .at_least(1)
         .high()
         .cluster_wide()
-        .no_meaning()
-        .doc("How many threads handle requests in Kafka."),
+        .not_applicable()
+        .doc("The number of request handler threads in Kafka."),
     int("num.network.threads")
         .default("3")
         .at_least(1)
         .high()
         .cluster_wide()
-        .no_meaning()
-        .doc("How many threads serve sockets in Kafka."),
+        .not_applicable()
+        .doc("The number of network threads in Kafka."),
     int("producer.purgatory.purge.interval.requests")
         .default("1000")
-        .no_meaning()
-        .doc("After how many requests finished waits of Produce are dropped."),
+        .not_applicable()
+        .doc("The number of requests between purges of Kafka's Produce purgatory."),
     long("queued.max.request.bytes")
         .default("-1")
-        .doc("The most bytes of requests that wait; -1 for no limit."),
+        .doc("The maximum total size of queued requests. -1 means no limit."),
     int("queued.max.requests")
         .default("500")
         .at_least(1)
         .high()
-        .doc("The most requests that wait before sockets are no longer read."),
+        .doc("The number of queued requests at which the broker stops reading from sockets."),
     int("request.timeout.ms")
         .default("30000")
         .high()
-        .doc("How long a request between nodes may take."),
+        .doc("The timeout for requests between nodes."),
     int("share.fetch.purgatory.purge.interval.requests")
         .default("1000")
-        .no_meaning()
-        .doc("After how many requests finished waits of ShareFetch are dropped."),
+        .not_applicable()
+        .doc("The number of requests between purges of Kafka's ShareFetch purgatory."),
     long("socket.connection.setup.timeout.max.ms")
         .default("30000")
-        .doc("The longest time for opening a connection to another node."),
+        .doc("The maximum timeout for connecting to another node."),
     long("socket.connection.setup.timeout.ms")
         .default("10000")
-        .doc("The first time limit for opening a connection to another node."),
+        .doc("The initial timeout for connecting to another node."),
     int("socket.listen.backlog.size")
         .default("50")
         .at_least(1)
@@ -127,16 +127,16 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("102400")
         .high()
         .in_effect()
-        .doc("The receive buffer of a socket; -1 leaves it to the system."),
+        .doc("The socket receive buffer size. -1 uses the operating system's default."),
     int("socket.request.max.bytes")
         .default("104857600")
         .at_least(1)
         .high()
         .in_effect()
-        .doc("The largest request that is read."),
+        .doc("The maximum size of a request."),
     int("socket.send.buffer.bytes")
         .default("102400")
         .high()
         .in_effect()
-        .doc("The send buffer of a socket; -1 leaves it to the system."),
+        .doc("The socket send buffer size. -1 uses the operating system's default."),
 ];

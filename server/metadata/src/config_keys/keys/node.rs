@@ -6,24 +6,24 @@ use super::super::definition::{KeyDefinition, boolean, class, int, list, long, s
 pub(super) const KEYS: &[KeyDefinition] = &[
     class("alter.config.policy.class.name")
         .low()
-        .no_meaning()
-        .doc("A Java class that judges configuration changes."),
+        .not_applicable()
+        .doc("A Java class that validates configuration changes."),
     boolean("auto.create.topics.enable")
         .default("true")
         .high()
         .in_effect()
-        .doc("Whether a client's question for a missing topic creates it."),
+        .doc("Whether a missing topic is created when a client requests its metadata."),
     int("background.threads")
         .default("10")
         .at_least(1)
         .high()
         .cluster_wide()
-        .no_meaning()
-        .doc("How many threads Kafka has for odd jobs."),
+        .not_applicable()
+        .doc("The number of threads for background tasks in Kafka."),
     int("broker.heartbeat.interval.ms")
         .default("2000")
         .in_effect()
-        .doc("The time between two heartbeats of a broker to the controller."),
+        .doc("How often a broker sends a heartbeat to the controller."),
     int("broker.id")
         .default("-1")
         .high()
@@ -31,11 +31,11 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("The older name of node.id."),
     string("broker.rack")
         .in_effect()
-        .doc("Where the broker stands, for placing replicas apart and reading nearby."),
+        .doc("The broker's rack, used for rack-aware replica placement and fetching."),
     int("broker.session.timeout.ms")
         .default("9000")
         .in_effect()
-        .doc("How long a broker without heartbeats still counts as alive."),
+        .doc("How long the controller waits for a heartbeat before it fences a broker."),
     list("config.providers")
         .default("")
         .check(Check::Entries)
@@ -45,13 +45,13 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("The providers that resolve placeholders in the static configuration: env, file and directory."),
     boolean("controlled.shutdown.enable")
         .default("true")
-        .doc("Whether a stopping broker hands its leaderships over first."),
+        .doc("Whether a broker transfers partition leadership before it shuts down."),
     list("controller.listener.names")
         .required()
         .check(Check::SomeEntries)
         .high()
         .in_effect()
-        .doc("The listeners that controllers use, the first for brokers that call them."),
+        .doc("The names of the controller listeners. Brokers connect to the first one."),
     long("controller.performance.always.log.threshold.ms")
         .default("2000")
         .at_least(0)
@@ -61,11 +61,11 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("60000")
         .at_least(100)
         .internal()
-        .doc("The time between two reports on controller events."),
+        .doc("How often controller event statistics are reported."),
     int("controller.quorum.append.linger.ms")
         .default("25")
         .at_least(0)
-        .doc("How long the active controller gathers writes before it syncs them."),
+        .doc("How long the active controller batches writes before it syncs them."),
     boolean("controller.quorum.auto.join.enable")
         .default("false")
         .low()
@@ -74,12 +74,12 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("")
         .check(Check::BootstrapServers)
         .high()
-        .doc("Addresses at which controllers are found at first."),
+        .doc("The addresses used to discover the controller quorum, as host:port."),
     int("controller.quorum.election.backoff.max.ms")
         .default("1000")
         .at_least(0)
         .high()
-        .doc("The longest wait before a lost election is tried again."),
+        .doc("The maximum delay before a failed election is retried."),
     int("controller.quorum.election.timeout.ms")
         .default("1000")
         .at_least(0)
@@ -89,48 +89,51 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("1048576")
         .at_least(1)
         .low()
-        .doc("The most metadata log bytes that one fetch brings."),
+        .doc("The maximum number of metadata log bytes in one fetch."),
     int("controller.quorum.fetch.snapshot.max.bytes")
         .default("1048576")
         .at_least(1)
         .low()
-        .doc("The most snapshot bytes that one fetch brings."),
+        .doc("The maximum number of snapshot bytes in one fetch."),
     int("controller.quorum.fetch.timeout.ms")
         .default("2000")
         .at_least(0)
         .high()
-        .doc("How long a voter goes without the leader's word before it stands for election."),
+        .doc("How long a voter waits for a response from the leader before it starts an election."),
     int("controller.quorum.request.timeout.ms")
         .default("2000")
         .at_least(0)
-        .doc("How long a request within the quorum may take."),
+        .doc("The timeout for requests within the controller quorum."),
     int("controller.quorum.retry.backoff.ms")
         .default("20")
         .at_least(0)
         .low()
-        .doc("The wait before a failed request within the quorum is sent again."),
+        .doc("The delay before a failed request within the controller quorum is retried."),
     list("controller.quorum.voters")
         .default("")
         .check(Check::Voters)
         .high()
         .in_effect()
-        .doc("The fixed voters, as id@host:port; the older way to found a quorum."),
+        .doc(
+            "The voters of a static controller quorum, as id@host:port. The older alternative to \
+             controller.quorum.bootstrap.servers.",
+        ),
     int("controller.socket.timeout.ms")
         .default("30000")
-        .doc("How long a request from controller to broker may take."),
+        .doc("The timeout for requests from the controller to a broker."),
     list("cordoned.log.dirs")
         .default("")
         .check(Check::Entries)
         .per_broker()
-        .doc("Log directories that get no new replicas; * for all."),
+        .doc("The log directories that receive no new replicas. Use * for all directories."),
     class("create.topic.policy.class.name")
         .low()
-        .no_meaning()
-        .doc("A Java class that judges new topics."),
+        .not_applicable()
+        .doc("A Java class that validates new topics."),
     int("default.replication.factor")
         .default("1")
         .in_effect()
-        .doc("The replicas of a topic that is created without a number."),
+        .doc("The replication factor of topics that are created without one."),
     boolean("delete.topic.enable")
         .default("true")
         .high()
@@ -143,7 +146,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("60000")
         .low()
         .internal()
-        .doc("The wait before deleted metadata log files go."),
+        .doc("The delay before deleted metadata log files are removed."),
     int("internal.metadata.log.segment.bytes")
         .low()
         .internal()
@@ -157,30 +160,30 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("10")
         .at_least(1)
         .low()
-        .no_meaning()
-        .doc("How often Kafka's metrics reporters are asked."),
+        .not_applicable()
+        .doc("The polling interval of Kafka's metrics reporters."),
     list("kafka.metrics.reporters")
         .default("")
         .check(Check::Entries)
         .low()
-        .no_meaning()
+        .not_applicable()
         .doc("Java classes that report metrics."),
     string("metadata.log.dir")
         .high()
         .in_effect()
-        .doc("Where the metadata log lives, if not in the first log directory."),
+        .doc("The directory of the metadata log. Defaults to the first log directory."),
     long("metadata.log.max.record.bytes.between.snapshots")
         .default("20971520")
         .at_least(1)
         .high()
         .in_effect()
-        .doc("After how many bytes a new metadata snapshot is made."),
+        .doc("The number of metadata log bytes after which a new snapshot is written."),
     long("metadata.log.max.snapshot.interval.ms")
         .default("3600000")
         .at_least(0)
         .high()
         .in_effect()
-        .doc("After what time a new metadata snapshot is made; 0 for never."),
+        .doc("The time after which a new metadata snapshot is written. 0 disables time-based snapshots."),
     int("metadata.log.segment.bytes")
         .default("1073741824")
         .at_least(8_388_608)
@@ -191,91 +194,91 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("604800000")
         .high()
         .in_effect()
-        .doc("After what time a new metadata log segment begins."),
+        .doc("The age at which the active metadata log segment is rolled."),
     int("metadata.max.idle.interval.ms")
         .default("500")
         .at_least(0)
         .low()
         .in_effect()
-        .doc("How often an idle controller writes a no-op record; 0 for never."),
+        .doc("How often an idle controller writes a no-op record. 0 disables these records."),
     long("metadata.max.retention.bytes")
         .default("104857600")
         .high()
         .in_effect()
-        .doc("The size from which old metadata segments and snapshots go."),
+        .doc("The total size above which old metadata segments and snapshots are deleted."),
     long("metadata.max.retention.ms")
         .default("604800000")
         .high()
         .in_effect()
-        .doc("The age from which old metadata segments and snapshots go."),
+        .doc("The age at which old metadata segments and snapshots are deleted."),
     list("metric.reporters")
         .default("org.apache.kafka.common.metrics.JmxReporter")
         .check(Check::Entries)
         .low()
         .cluster_wide()
-        .no_meaning()
+        .not_applicable()
         .doc("Java classes that report metrics."),
     int("metrics.num.samples")
         .default("2")
         .at_least(1)
         .low()
-        .no_meaning()
+        .not_applicable()
         .doc("How many samples Kafka's metrics are computed over."),
     string("metrics.recording.level")
         .default("INFO")
         .low()
-        .no_meaning()
-        .doc("How detailed Kafka's metrics are."),
+        .not_applicable()
+        .doc("The level of detail of Kafka's metrics."),
     long("metrics.sample.window.ms")
         .default("30000")
         .at_least(1)
         .low()
-        .no_meaning()
-        .doc("How long one sample of Kafka's metrics is."),
+        .not_applicable()
+        .doc("The duration of one sample of Kafka's metrics."),
     int("node.id")
         .required()
         .at_least(0)
         .high()
         .in_effect()
-        .doc("The node's number in the cluster."),
+        .doc("The id of this node in the cluster."),
     int("num.partitions")
         .default("1")
         .at_least(1)
         .in_effect()
-        .doc("The partitions of a topic that is created without a number."),
+        .doc("The partition count of topics that are created without one."),
     int("num.recovery.threads.per.data.dir")
         .default("2")
         .at_least(1)
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("How many logs of a directory are opened, and recovered, at a time."),
+        .doc("The number of logs that are opened and recovered in parallel in each log directory."),
     list("process.roles")
         .required()
         .check(Check::SomeEntriesOf(&["broker", "controller"]))
         .high()
         .in_effect()
-        .doc("What the node is: broker, controller, or both."),
+        .doc("The roles of this node: broker, controller or both."),
     long("server.max.startup.time.ms")
         .default("9223372036854775807")
         .at_least(0)
         .internal()
-        .doc("How long starting may take."),
+        .doc("The timeout for node startup."),
     int("telemetry.max.bytes")
         .default("1048576")
         .at_least(1)
         .low()
-        .doc("The largest push of client metrics."),
+        .doc("The maximum size of one push of client metrics."),
     boolean("unstable.api.versions.enable")
         .default("false")
         .high()
         .internal()
-        .no_meaning()
-        .doc("Whether Kafka shows unfinished protocol versions."),
+        .not_applicable()
+        .doc("Whether Kafka advertises unstable API versions."),
     boolean("unstable.feature.versions.enable")
         .default("false")
         .high()
         .internal()
-        .no_meaning()
-        .doc("Whether Kafka shows unfinished feature levels."),
+        .not_applicable()
+        .doc("Whether Kafka advertises unstable feature levels."),
 ];

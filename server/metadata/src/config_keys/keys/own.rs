@@ -1,6 +1,6 @@
-//! Keys that Apache Kafka does not have, all under `millstream.`.
+//! Millstream-specific keys, all prefixed with `millstream.`.
 //!
-//! They are a node's own: nothing private goes into the cluster metadata, so none can be set while the cluster runs.
+//! They are local to a node and are never stored in the cluster metadata, so they cannot be set dynamically.
 
 use super::super::check::Check;
 use super::super::definition::{KeyDefinition, list, long, same, string};
@@ -15,7 +15,8 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .high()
         .in_effect()
         .doc(
-            "What an acknowledged record has behind it: fsync on every in-sync replica, or their memory (replicated).",
+            "When a record is acknowledged: after every in-sync replica has synced it to disk (fsync), or has it in \
+             memory (replicated).",
         ),
     list("millstream.http.allowed.hosts")
         .default("")
@@ -38,28 +39,28 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .check(Check::Entries)
         .high()
         .in_effect()
-        .doc("Addresses of the HTTP gateway, as http://host:port; empty for none."),
+        .doc("The addresses of the HTTP API, as http://host:port. Empty disables the HTTP API."),
     long("millstream.log.reserve.bytes")
         .default("33554432")
         .at_least(0)
         .in_effect()
         .doc(
-            "Room held back in each log directory for deletion, checkpoints and restarts on a full disk, a sixteenth of \
-             the disk at most; 0 for none.",
+            "The space reserved in each log directory so that deletion, checkpoints and restarts work on a full \
+             disk. Limited to 1/16 of the disk. 0 disables the reserve.",
         ),
     long("millstream.log.scrub.bytes.per.second")
         .default("4194304")
         .at_least(0)
         .in_effect()
-        .doc("How fast the logs are read through in search of damage that nobody has come upon; 0 for not at all."),
+        .doc("The rate at which logs are scanned for corruption in the background. 0 disables the scan."),
     string("millstream.produce.validation")
         .default("records")
         .check(Check::OneOf(VALIDATIONS))
         .in_effect()
-        .doc("How far produced batches are checked: header and checksum (batch), or every record in them (records)."),
+        .doc("How produced batches are validated: header and checksum only (batch), or every record (records)."),
 ];
 
-/// What topics have by the broker's keys of the same names. They cannot be set on a topic.
+/// Topic keys inherited from the broker keys with the same names. They cannot be set on a topic.
 pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
     string("millstream.acks.durability")
         .default("fsync")
@@ -68,7 +69,8 @@ pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
         .internal()
         .synonyms(&[same("millstream.acks.durability")])
         .doc(
-            "What an acknowledged record has behind it: fsync on every in-sync replica, or their memory (replicated).",
+            "When a record is acknowledged: after every in-sync replica has synced it to disk (fsync), or has it in \
+             memory (replicated).",
         ),
     string("millstream.produce.validation")
         .default("records")
@@ -76,5 +78,5 @@ pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
         .in_effect()
         .internal()
         .synonyms(&[same("millstream.produce.validation")])
-        .doc("How far produced batches are checked: header and checksum (batch), or every record in them (records)."),
+        .doc("How produced batches are validated: header and checksum only (batch), or every record (records)."),
 ];

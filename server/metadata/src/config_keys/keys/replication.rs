@@ -7,45 +7,45 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("11")
         .at_least(1)
         .low()
-        .doc("How many samples the quota of moves between log directories keeps."),
+        .doc("The number of samples kept for the quota on moves between log directories."),
     int("alter.log.dirs.replication.quota.window.size.seconds")
         .default("1")
         .at_least(1)
         .low()
-        .doc("How long one sample of that quota is."),
+        .doc("The duration of one quota sample."),
     boolean("auto.leader.rebalance.enable")
         .default("true")
         .high()
-        .doc("Whether leadership goes back to preferred replicas by itself."),
+        .doc("Whether leadership returns to preferred replicas automatically."),
     class("client.quota.callback.class")
         .low()
-        .no_meaning()
+        .not_applicable()
         .doc("A Java class that decides client quotas."),
     int("controller.quota.window.num")
         .default("11")
         .at_least(1)
         .low()
-        .doc("How many samples the quota of controller mutations keeps."),
+        .doc("The number of samples kept for the controller mutation quota."),
     int("controller.quota.window.size.seconds")
         .default("1")
         .at_least(1)
         .low()
-        .doc("How long one sample of that quota is."),
+        .doc("The duration of one quota sample."),
     long("follower.replication.throttled.rate")
         .default("9223372036854775807")
         .at_least(0)
         .cluster_wide()
-        .doc("Bytes a second that followers fetch for throttled partitions."),
+        .doc("The fetch rate limit of followers for throttled partitions, in bytes per second."),
     long("leader.imbalance.check.interval.seconds")
         .default("300")
         .at_least(1)
         .high()
-        .doc("The time between two looks for leaders that are not the preferred replica."),
+        .doc("How often the controller checks for leaders that are not the preferred replica."),
     long("leader.replication.throttled.rate")
         .default("9223372036854775807")
         .at_least(0)
         .cluster_wide()
-        .doc("Bytes a second that leaders send for throttled partitions."),
+        .doc("The send rate limit of leaders for throttled partitions, in bytes per second."),
     int("num.replica.alter.log.dirs.threads")
         .high()
         .doc("How many threads move replicas between log directories."),
@@ -54,81 +54,84 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .at_least(1)
         .high()
         .cluster_wide()
-        .doc("How many fetchers there are for each leader's broker."),
+        .doc("The number of replica fetchers per source broker."),
     int("quota.window.num")
         .default("11")
         .at_least(1)
         .low()
-        .doc("How many samples client quotas keep."),
+        .doc("The number of samples kept for client quotas."),
     int("quota.window.size.seconds")
         .default("1")
         .at_least(1)
         .low()
-        .doc("How long one sample of client quotas is."),
+        .doc("The duration of one sample for client quotas."),
     long("replica.alter.log.dirs.io.max.bytes.per.second")
         .default("9223372036854775807")
         .at_least(0)
         .in_effect()
         .cluster_wide()
-        .doc("Bytes a second for moves between log directories."),
+        .doc("The rate limit for moves between log directories, in bytes per second."),
     int("replica.fetch.backoff.ms")
         .default("1000")
         .at_least(0)
-        .doc("The wait of a follower after a failed fetch."),
+        .doc("How long a follower waits after a failed fetch."),
     int("replica.fetch.max.bytes")
         .default("1048576")
         .at_least(0)
-        .doc("The bytes that a follower asks for of one partition."),
+        .doc("The number of bytes that a follower requests per partition."),
     int("replica.fetch.min.bytes")
         .default("1")
         .high()
-        .doc("The bytes that a follower's fetch waits for."),
+        .doc("The minimum number of bytes that a follower's fetch waits for."),
     int("replica.fetch.response.max.bytes")
         .default("10485760")
         .at_least(0)
-        .doc("The bytes that a follower asks for in one fetch."),
+        .doc("The total number of bytes that a follower requests in one fetch."),
     int("replica.fetch.wait.max.ms")
         .default("500")
         .high()
-        .doc("How long a follower's fetch waits."),
+        .doc("The maximum time that a follower's fetch waits for data."),
     long("replica.high.watermark.checkpoint.interval.ms")
         .default("5000")
         .high()
-        .doc("The time between two high watermark checkpoints."),
+        .doc("How often the high watermark checkpoint is written."),
     long("replica.lag.time.max.ms")
         .default("30000")
         .high()
-        .doc("How long a follower may be behind before it leaves the in-sync replicas."),
+        .doc("How long a follower may lag before it is removed from the in-sync replicas."),
     string("replica.selector.class")
-        .no_meaning()
-        .doc("A Java class that sends readers to near replicas."),
+        .not_applicable()
+        .doc("A Java class that selects the replica that a consumer reads from."),
     int("replica.socket.receive.buffer.bytes")
         .default("65536")
         .high()
-        .doc("The receive buffer of a follower's socket."),
+        .doc("The socket receive buffer size of a follower."),
     int("replica.socket.timeout.ms")
         .default("30000")
         .high()
-        .doc("How long a follower's request may take."),
+        .doc("The timeout for a follower's requests."),
     int("replication.quota.window.num")
         .default("11")
         .at_least(1)
         .low()
-        .doc("How many samples replication quotas keep."),
+        .doc("The number of samples kept for replication quotas."),
     int("replication.quota.window.size.seconds")
         .default("1")
         .at_least(1)
         .low()
-        .doc("How long one sample of replication quotas is."),
+        .doc("The duration of one sample for replication quotas."),
     boolean("unclean.leader.election.enable")
         .default("false")
         .high()
         .cluster_wide()
         .in_effect()
-        .doc("Whether a replica that is not in sync may lead when no other is left; loses records."),
+        .doc(
+            "Whether an out-of-sync replica can become leader when no other replica is available. This can lose \
+             records.",
+        ),
     long("unclean.leader.election.interval.ms")
         .default("300000")
         .at_least(1)
         .internal()
-        .doc("How often partitions without leader are looked at for that."),
+        .doc("How often leaderless partitions are checked for an unclean leader election."),
 ];

@@ -336,7 +336,7 @@ fn protection_cannot_be_requested_at_run_time_either() {
     }
 }
 
-/// What Java's `Properties.store` would write.
+/// Escapes text like Java's `Properties.store`.
 fn escaped(text: &str) -> String {
     let mut out = String::new();
     for character in text.chars() {

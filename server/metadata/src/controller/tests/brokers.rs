@@ -257,7 +257,7 @@ fn a_level_without_cordoned_directories_has_none_in_log_and_snapshot() {
     assert_eq!(cluster.log.len(), before, "nothing that the level does not have");
 }
 
-/// A cluster of broker 0 with two directories and a topic of two partitions, of which the first lies in the first.
+/// Creates broker 0 with two directories and a two-partition topic. The first partition is in the first directory.
 fn with_two_directories() -> (Cluster, [Uuid; 2]) {
     let mut cluster = Cluster::founded();
     let directories = [Uuid::from_bytes([1; 16]), Uuid::from_bytes([2; 16])];
@@ -332,7 +332,7 @@ fn what_lies_in_a_failed_directory_has_no_leader_until_the_broker_comes_back_wit
     let at = cluster.log.len();
     cluster.heartbeat(&offline).unwrap();
     assert_eq!(cluster.log.len(), at, "told again, known already");
-    // What is created now lies in the only directory that is left.
+    // New partitions use the only remaining directory.
     cluster.create(vec![topic("u", 1, 1)]);
     assert_eq!(cluster.partition("u", 0).directories, [directories[0]]);
     for (incarnation, back) in [(2, &directories[..1]), (3, &directories[..])] {

@@ -9,7 +9,7 @@ const LOG: &[u8] = include_bytes!("../../../golden/cluster_metadata/000000000000
 const SNAPSHOT: &[u8] = include_bytes!("../../../golden/cluster_metadata/00000000000000000083-0000000001.checkpoint");
 const FORMATTED: &[u8] = include_bytes!("../../../golden/cluster_metadata/00000000000000000000-0000000000.checkpoint");
 
-/// Where a batch ends, its epoch and time, and its data records with their bytes; control batches have none.
+/// A batch's end offset, epoch, timestamp and data records with their bytes. Control batches have no data records.
 type WrittenBatch = (Offset, i32, i64, Vec<(MetadataRecord, Bytes)>);
 
 fn batches(file: &'static [u8]) -> Vec<WrittenBatch> {
@@ -66,7 +66,7 @@ fn kafkas_log_replays_to_what_its_snapshot_says() {
     theirs.iter().for_each(|record| loaded.record(record).unwrap());
     loaded.batch_ended(image.end_offset, image.epoch, image.last_timestamp);
     assert_eq!(loaded.image(), &image);
-    // The same records of the same kinds in the same order of kinds; within a kind Kafka's order is that of its hashes.
+    // The records and the order of record types match. Within a type, Kafka uses hash order.
     let ours: Vec<MetadataRecord> = image.records().collect();
     let kinds = |records: &[MetadataRecord]| records.iter().map(MetadataRecord::record_type).collect::<Vec<_>>();
     assert_eq!(kinds(&ours), kinds(&theirs));

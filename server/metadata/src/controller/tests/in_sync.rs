@@ -11,11 +11,11 @@ fn three() -> Cluster {
         broker_ids: vec![0, 1, 2],
         ..Default::default()
     };
-    let by_hand = CreatableTopic {
+    let manual_assignment = CreatableTopic {
         assignments: vec![assignment],
         ..topic("t", -1, -1)
     };
-    let configured = with_configs(by_hand, &[("min.insync.replicas", Some("2"))]);
+    let configured = with_configs(manual_assignment, &[("min.insync.replicas", Some("2"))]);
     assert_eq!(cluster.create(vec![configured]), [(ErrorCode::None, None)]);
     cluster
 }
@@ -63,7 +63,7 @@ fn the_leader_shrinks_and_expands_the_in_sync_replicas() {
         "leader Some(0) isr [0, 1] elr [] last [] Recovered epochs 0 1"
     );
     assert_eq!(propose(&mut cluster, 0, smaller), ErrorCode::InvalidUpdateVersion);
-    // Below the minimum of two, who leaves stays eligible.
+    // A replica that is removed below the minimum of two stays eligible.
     let alone = proposal(&cluster, &[0]);
     assert_eq!(propose(&mut cluster, 0, alone), ErrorCode::None);
     assert_eq!(
@@ -164,7 +164,7 @@ fn leadership_goes_down_the_replicas_and_waits_for_an_eligible_one() {
     );
 }
 
-/// The bytes are those that Apache Kafka 4.4.0's controller wrote for the same request, but for the topic's id.
+/// The bytes match Apache Kafka 4.4.0's for the same request, except for the topic id.
 #[test]
 fn an_unclean_leader_tells_that_it_has_recovered() {
     let mut cluster = Cluster::with_brokers(1);

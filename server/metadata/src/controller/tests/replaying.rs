@@ -1,4 +1,4 @@
-//! The controller as a whole: founding records, and that its log alone gives its state.
+//! Tests of bootstrap records and of rebuilding the controller's state from its log.
 
 use protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 

@@ -1,11 +1,11 @@
-//! CreateTopics and DeleteTopics: the words of refusals are those that Kafka 4.4.0 answered.
+//! Tests of CreateTopics and DeleteTopics. The expected error messages come from Kafka 4.4.0.
 
 use protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 
 use super::*;
 
-fn by_hand(name: &str, assignments: &[(i32, &[i32])]) -> CreatableTopic {
+fn manual_assignment(name: &str, assignments: &[(i32, &[i32])]) -> CreatableTopic {
     let assignment = |(partition_index, broker_ids): &(i32, &[i32])| CreatableReplicaAssignment {
         partition_index: *partition_index,
         broker_ids: broker_ids.to_vec(),
@@ -81,22 +81,22 @@ fn refusals_of_new_topics_are_in_kafkas_words() {
             "Topic 'a_b' collides with existing topic: a.b",
         ),
         (
-            by_hand("t", &[(0, &[0]), (2, &[0])]),
+            manual_assignment("t", &[(0, &[0]), (2, &[0])]),
             assignment,
             "partitions should be a consecutive 0-based integer sequence",
         ),
         (
-            by_hand("t", &[(0, &[9])]),
+            manual_assignment("t", &[(0, &[9])]),
             assignment,
             &includes("broker 9, but no such broker is registered."),
         ),
         (
-            by_hand("t", &[(0, &[0, 0])]),
+            manual_assignment("t", &[(0, &[0, 0])]),
             assignment,
             &includes("the broker 0 more than once."),
         ),
         (
-            by_hand("t", &[(0, &[])]),
+            manual_assignment("t", &[(0, &[])]),
             assignment,
             &includes("an empty replica list."),
         ),

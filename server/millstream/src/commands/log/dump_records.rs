@@ -8,7 +8,7 @@ use model::record_batch::{
 use protocol::internal_records::control::ControlRecord;
 use serde_json::{Map, Value, json};
 use storage::RealDisk;
-use storage::inspect::{BatchAt, BatchFile, Step, Stretch};
+use storage::inspect::{BatchAt, BatchFile, Step, UnreadableRange};
 
 use super::decoder::Decoded;
 use super::dump::Sink;
@@ -41,7 +41,7 @@ fn heading(name: &str, base_offset: i64) -> String {
     }
 }
 
-fn dump_stretch(sink: &mut Sink<'_>, stretch: &Stretch, ends_file: bool, name: &str) -> anyhow::Result<()> {
+fn dump_stretch(sink: &mut Sink<'_>, stretch: &UnreadableRange, ends_file: bool, name: &str) -> anyhow::Result<()> {
     let bytes = stretch.to - stretch.from;
     if sink.json {
         let reason = stretch.reason.to_string();

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use clap::Args;
 use model::Timestamp;
-use quorum::exchange::{Beside, Direction, Exchange, Plan, Request};
+use quorum::exchange::{Direction, Exchange, ExtraFile, Plan, Request};
 use serde_json::json;
 use storage::RealDisk;
 use storage::inspect::Target;
@@ -50,7 +50,7 @@ impl ExchangeArgs {
         &self,
         exchange: Exchange<RealDisk>,
         target: &Path,
-        beside: &[Beside<'_>],
+        beside: &[ExtraFile<'_>],
     ) -> anyhow::Result<bool> {
         let plan = exchange.plan().clone();
         if self.dry_run {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 use metadata::config_keys::ServerProperties;
-use quorum::exchange::{Beside, Direction, LOG_FOLDER};
+use quorum::exchange::{Direction, ExtraFile, LOG_FOLDER};
 
 use super::exchange::{ExchangeArgs, target_directory};
 use super::server_properties::{Written, write};
@@ -49,7 +49,7 @@ pub(super) fn run(args: &ExportArgs) -> anyhow::Result<()> {
     };
     let exchange = args.exchange.examine(&args.source, Direction::Export)?;
     let Written { text, left_out } = write(exchange.plan(), &given, log_directory);
-    let beside = [Beside {
+    let beside = [ExtraFile {
         name: SERVER_PROPERTIES,
         text: &text,
     }];

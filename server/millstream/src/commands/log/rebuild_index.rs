@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::json;
 use storage::RealDisk;
-use storage::inspect::rebuild::{Audience, RebuildOptions, Rebuilt, Tally, rebuild};
+use storage::inspect::rebuild::{RebuildObserver, RebuildOptions, Rebuilt, Tally, rebuild};
 use storage::inspect::{Finding, Watcher};
 
 use crate::cli::OutputArgs;
@@ -75,7 +75,7 @@ impl Watcher for Printer {
     fn read(&mut self, _bytes: u64) {}
 }
 
-impl Audience for Printer {
+impl RebuildObserver for Printer {
     fn rebuilt(&mut self, file: Rebuilt) {
         if self.failed.is_some() {
             return;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::{Value, json};
 use storage::RealDisk;
-use storage::inspect::verify::{Looked, VerifyOptions, size_bytes, verify};
+use storage::inspect::verify::{VerifyOptions, VerifyTotals, size_bytes, verify};
 use storage::inspect::{Finding, Severity, Watcher};
 
 use crate::cli::OutputArgs;
@@ -63,7 +63,7 @@ pub(super) fn run(args: &VerifyArgs) -> anyhow::Result<bool> {
         counts: [0; 3],
         failed: None,
     };
-    let mut looked = Looked::default();
+    let mut looked = VerifyTotals::default();
     for target in &targets {
         let one = verify(&RealDisk, target, options, &mut printer)?;
         looked.partitions += one.partitions;

@@ -1,4 +1,4 @@
-//! Sources as they may be found, and what is decided about each.
+//! Tests of the plans and errors for different sources.
 
 use metadata::Replay;
 use model::{Offset, PartitionIndex, ProducerId, Timestamp, TopicName};
@@ -15,7 +15,7 @@ const DIRECTORY: Uuid = Uuid::from_bytes([9; 16]);
 const OTHER: Uuid = Uuid::from_bytes([8; 16]);
 const TOPIC: Uuid = Uuid::from_bytes([7; 16]);
 
-/// What a test changes of a source that can be taken over.
+/// A valid source that each test modifies.
 struct Found {
     properties: MetaProperties,
     metadata_properties: MetaProperties,
@@ -198,17 +198,23 @@ fn a_node_alone_is_taken_over_with_its_ids_and_epochs() {
 
 #[test]
 fn what_is_not_this_nodes_alone_is_refused() {
-    assert!(refusal(|found| found.inventory.clean = false).starts_with("the directory was not stopped in good order"));
+    assert!(refusal(|found| found.inventory.clean = false).starts_with("the node was not shut down cleanly"));
     assert!(refusal(|found| found.metadata.voters = VoterSet::new([voter(1, OTHER)])).contains("controllers are 1:"));
     let more = VoterSet::new([voter(5, DIRECTORY), voter(6, OTHER)]);
     assert!(refusal(|found| found.metadata.voters = more).contains("controllers are 5, 6:"));
-    assert!(refusal(|found| found.metadata.voters = VoterSet::default()).contains("nothing says who votes"));
-    assert!(refusal(|found| found.metadata.voters = VoterSet::new([voter(5, OTHER)])).contains("votes under"));
+    assert!(refusal(|found| found.metadata.voters = VoterSet::default()).contains("cannot determine the voters"));
+    assert!(
+        refusal(|found| found.metadata.voters = VoterSet::new([voter(5, OTHER)]))
+            .contains("is a voter with directory id")
+    );
     assert!(refusal(|found| found.records[1] = broker(6, true, OTHER)).contains("never registered"));
     assert!(refusal(|found| found.records.push(broker(6, false, OTHER))).contains("broker 6 belongs"));
-    assert!(refusal(|found| found.records[3] = partition(TOPIC, 6, DIRECTORY)).contains("first-0 lies on brokers 6:"));
+    assert!(
+        refusal(|found| found.records[3] = partition(TOPIC, 6, DIRECTORY))
+            .contains("first-0 has replicas on brokers 6:")
+    );
     assert!(refusal(|found| found.records[3] = partition(TOPIC, 5, OTHER)).contains("another log directory"));
-    assert!(refusal(|found| found.records[1] = broker(5, true, OTHER)).contains("this one has"));
+    assert!(refusal(|found| found.records[1] = broker(5, true, OTHER)).contains("this directory has id"));
     let two = broker_with(5, true, &[DIRECTORY, OTHER]);
     assert!(refusal(|found| found.records[1] = two).contains("the node has 2 log directories"));
     let cluster = |found: &mut Found| found.metadata_properties.cluster_id = Some("d".to_owned());
@@ -219,13 +225,13 @@ fn what_is_not_this_nodes_alone_is_refused() {
 #[test]
 fn a_directory_that_is_newer_than_its_metadata_is_refused() {
     let newer = |found: &mut Found| found.inventory.partitions[0].latest_epoch = Some(LeaderEpoch::new(3));
-    assert!(refusal(newer).contains("leader epoch 3, the metadata knows of 2"));
+    assert!(refusal(newer).contains("leader epoch 3 in its log but 2 in the metadata"));
 }
 
 #[test]
 fn segments_that_are_elsewhere_are_not_left_behind() {
     let remote = |found: &mut Found| found.records.push(config(2, "first", REMOTE_STORAGE, "true"));
-    assert!(refusal(remote).contains("topic first keeps segments in remote storage"));
+    assert!(refusal(remote).contains("topic first uses remote storage"));
 }
 
 #[test]
@@ -236,7 +242,7 @@ fn voters_of_the_configuration_go_into_the_log() {
         voter.endpoints.clear();
         found.metadata.voters = VoterSet::new([voter]);
     };
-    assert!(refusal(by_configuration).contains("nothing says where the controller listens"));
+    assert!(refusal(by_configuration).contains("cannot determine the controller's endpoint"));
     let registered = |found: &mut Found| {
         by_configuration(found);
         let endpoint = register_controller_record::ControllerEndpoint {
@@ -308,19 +314,19 @@ fn nothing_that_has_no_effect_here_goes_unsaid() {
         found.inventory.left_out.push(LeftOut::Leftover("/d/x.deleted".into()));
     });
     let begins = [
-        "broker 6 is registered, fenced",
-        "the metadata does not know gone-0",
-        "1 access control entries are kept and not enforced",
+        "broker 6 is registered but is fenced",
+        "gone-0 is not in the metadata",
+        "1 access control entries are kept but not enforced",
         "quotas of 1 entities",
-        "no.such.key of topic first is kept and has no effect",
+        "no.such.key of topic first is kept but has no effect",
         "interval.ms of client metrics subscription subscription",
-        "1 groups of the consumer protocol",
+        "1 groups use the consumer protocol",
         "1 share groups",
         "__transaction_state is kept",
         "first-0 holds 2 aborted transactions",
-        "first-0 holds a transaction of producer 3 that began at offset 11",
-        "the metadata does not know __consumer_offsets-0.0123",
-        "/d/readme is nothing of a log directory",
+        "first-0 holds an open transaction of producer 3 that began at offset 11",
+        "__consumer_offsets-0.0123",
+        "/d/readme is omitted: it is not a known part",
     ];
     assert_eq!(told.len(), begins.len(), "{told:#?}");
     for (told, begin) in told.iter().zip(begins) {
@@ -336,7 +342,7 @@ fn a_folder_of_an_earlier_topic_of_the_name_is_none_of_this_one() {
     assert_eq!(told.len(), 2, "{told:?}");
     let missing = Notice::FolderMissing { partition: first() }.to_string();
     assert!(
-        told[0] == missing && told[1].contains("does not know first-0"),
+        told[0] == missing && told[1].contains("first-0 is not in the metadata"),
         "{told:?}"
     );
 }
@@ -354,8 +360,8 @@ fn what_only_we_know_stays_here_when_kafka_takes_over() {
     let told: Vec<String> = plan.notices.iter().map(ToString::to_string).collect();
     assert_eq!(told.len(), 3, "{told:?}");
     assert!(told[2].starts_with("first-0 holds damaged records"));
-    assert!(told[0].starts_with("millstream.acks.durability of all brokers is left out"));
-    assert!(told[1].starts_with("__millstream_plugins is Millstream's own"));
+    assert!(told[0].starts_with("millstream.acks.durability of all brokers is omitted"));
+    assert!(told[1].starts_with("__millstream_plugins is an internal Millstream topic"));
     let keys: Vec<String> = plan
         .records()
         .filter_map(|record| match record {

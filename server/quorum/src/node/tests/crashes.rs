@@ -1,20 +1,20 @@
-//! Random operations with power lost at a random call of the disk, again and again on the same disk.
+//! Runs random operations with repeated power failures at random I/O calls on the same disk.
 
 use storage::disk::{File, OpenMode};
 
 use super::*;
 
-/// Runs of one seed each.
+/// The number of runs, each with its own seed.
 const SEEDS: u64 = 120;
 /// How often the power is lost in a run.
 const CRASHES: usize = 6;
 const OPERATIONS_MAX: u64 = 40;
 
-/// What was acknowledged: topics with their ids and partition counts, and the producer ids given out.
+/// The acknowledged state: topics with their ids and partition counts, and the allocated producer ids.
 #[derive(Default)]
 struct Acknowledged {
     topics: BTreeMap<String, (Uuid, usize)>,
-    /// A deletion or growth that was not acknowledged may have happened all the same.
+    /// Unacknowledged deletions and partition increases, which may still have been applied.
     unsure: BTreeMap<String, (Option<usize>, bool)>,
     next_producer_id: i64,
     epoch: i32,
@@ -147,7 +147,7 @@ fn run(seed: u64) -> usize {
     let mut random = Seeded(seed);
     let mut known = Acknowledged::default();
     let mut options = options(directory_id, 0);
-    // Small enough for segments to roll and for old log to go.
+    // Small enough for segments to roll and be deleted.
     options.log.segment_size_bytes = 2048;
     options.log.retention_bytes = 4096;
     let mut millis = 0;
@@ -173,7 +173,7 @@ fn run(seed: u64) -> usize {
     }
     let mut node = open(&disk, options, at(millis + 1)).unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
     check(&node, &mut known, seed);
-    // Still of use.
+    // The node must still work.
     join(&mut node, 200, at(millis + 2)).unwrap();
     call(&mut node, create("after", 1), at(millis + 3)).unwrap();
     assert!(node.latest.topics.partition("after", PartitionIndex::new(0)).is_some());
@@ -183,7 +183,7 @@ fn run(seed: u64) -> usize {
 #[test]
 fn what_was_acknowledged_survives_power_loss_at_any_call_of_the_disk() {
     let crashes: usize = (0..SEEDS).map(run).sum();
-    // Otherwise nothing was shown.
+    // Without crashes the test would prove nothing.
     assert!(crashes > CRASHES * SEEDS as usize / 2, "{crashes} crashes");
 }
 
@@ -244,7 +244,7 @@ fn a_full_disk_takes_no_new_topics_but_lets_others_be_deleted() {
     let stuffing = disk.open(&directory().join("stuffing"), OpenMode::Create).unwrap();
     let room = disk.room(&directory()).unwrap().available_bytes;
     stuffing.allocate(room - 10).unwrap();
-    // The first that meets the full disk is lucky; from then on what is left is for others.
+    // The first request on the full disk succeeds. The remaining space is then kept for other operations.
     call(&mut node, create("u", 1), at(4)).unwrap();
     let refusal = node
         .call(&Request::from(create("v", 1)), 7, at(5), &mut Seeded(1))

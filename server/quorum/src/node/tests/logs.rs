@@ -1,11 +1,11 @@
-//! What the node writes: the first records of a fresh cluster, restarts, snapshots.
+//! Tests of the records that the node writes for a new cluster, restarts and snapshots.
 
 use model::record_batch::{Batches, DecompressionLimit, records};
 use storage::disk::{Disk, read_small_file};
 
 use super::*;
 
-/// Offsets and kinds of the log's records, a line a batch.
+/// Returns the offsets and types of the log's records, one line per batch.
 fn written(disk: &SimDisk) -> String {
     let path = directory().join("__cluster_metadata-0/00000000000000000000.log");
     let bytes = bytes::Bytes::from(read_small_file(disk, &path, 1 << 20).unwrap());
@@ -106,7 +106,7 @@ fn a_start_from_a_snapshot_gives_the_same_image_as_one_from_the_log() {
     let node = open(&disk, options(directory_id, 1), at(7)).unwrap();
     assert_eq!(node.latest.topics, image.topics);
     assert_eq!(node.latest.cluster, image.cluster);
-    // A snapshot that a crash cut short has no name to be found by.
+    // A snapshot interrupted by a crash never gets its final name.
     let part = folder.join("00000000000000000099-0000000009.checkpoint.part");
     disk.open(&part, storage::disk::OpenMode::Create).unwrap();
     node.stop(at(8)).unwrap();

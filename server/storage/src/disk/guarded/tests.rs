@@ -1,4 +1,4 @@
-//! A directory's disk that fails and fills, simulated.
+//! Tests for a log directory on a simulated disk that fails or fills up.
 
 use std::io::ErrorKind;
 use std::sync::atomic::AtomicUsize;
@@ -38,7 +38,7 @@ fn nothing_is_written_or_synced_after_a_failed_sync_and_what_is_there_is_read() 
         count.fetch_add(1, Ordering::SeqCst);
     });
     let file = put(&disk, "a", b"hello").unwrap();
-    // Whatever a sync says, it is the end: even that there is no room.
+    // Any sync error fails the directory, even a full disk.
     sim.inject(fault(Operation::Sync, ErrorKind::StorageFull));
     file.sync().unwrap_err();
     assert_eq!(disk.failure_kind(), Some(FailureKind::Dead));
@@ -116,12 +116,12 @@ fn the_reserve_is_let_go_on_a_full_disk_and_taken_again_when_there_is_twice_its_
     sim.set_capacity(Some(64_000));
     disk.set_reserve(1_000).unwrap();
     assert_eq!(disk.figures().reserve_bytes, 1_000);
-    assert!(disk.takes_growth());
+    assert!(disk.accepts_new_data());
     let stuffing = put(&disk, "stuffing", &vec![1; 62_950]).unwrap();
     let more = put(&disk, "more", &[2; 500]).unwrap();
     let figures = disk.figures();
     assert!(figures.is_full && figures.reserve_bytes == 0);
-    assert!(!disk.takes_growth(), "what is left is for others");
+    assert!(!disk.accepts_new_data(), "what is left is for others");
     more.write_all_at(&[IoSlice::new(&[3; 500])], 500).unwrap();
     let full = more.write_all_at(&[IoSlice::new(&[3; 500])], 1_000).unwrap_err();
     assert!(is_full(&full));
@@ -131,11 +131,11 @@ fn the_reserve_is_let_go_on_a_full_disk_and_taken_again_when_there_is_twice_its_
         needed_bytes: 2_000,
     };
     assert_eq!(disk.shortage(), Some(shortage), "what the operator is told");
-    // Just short of what is wanted: the reserve, and as much again.
+    // Slightly less than the required space, which is twice the reserve.
     stuffing.truncate(62_950 - 1_949).unwrap();
-    assert!(!disk.takes_growth());
+    assert!(!disk.accepts_new_data());
     stuffing.truncate(62_950 - 1_950).unwrap();
-    assert!(disk.takes_growth());
+    assert!(disk.accepts_new_data());
     let figures = disk.figures();
     assert!(!figures.is_full && figures.reserve_bytes == 1_000);
     assert_eq!(disk.shortage(), None);
@@ -149,13 +149,13 @@ fn a_directory_that_is_opened_on_a_full_disk_takes_no_growth_unless_its_reserve_
     put(&disk, "stuffing", &vec![1; 63_000]).unwrap();
     let again = GuardedDisk::new(sim.clone(), Path::new(ROOT));
     again.set_reserve(1_000).unwrap();
-    assert!(again.takes_growth(), "the reserve is there");
+    assert!(again.accepts_new_data(), "the reserve is there");
     put(&again, "more", &[1; 10]).unwrap();
     let again = GuardedDisk::new(sim.clone(), Path::new(ROOT));
     again.set_reserve(1_000).unwrap();
-    assert!(!again.takes_growth());
+    assert!(!again.accepts_new_data());
     again.remove_file(Path::new("/log/stuffing")).unwrap();
-    assert!(again.takes_growth());
+    assert!(again.accepts_new_data());
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn the_reserve_is_a_small_part_of_its_file_system_and_may_be_done_without() {
     put(&without, "stuffing", &vec![1; 64_000]).unwrap();
     let full = put(&without, "more", b"x").err().unwrap();
     assert!(
-        is_full(&full) && without.takes_growth(),
+        is_full(&full) && without.accepts_new_data(),
         "every append asks the disk itself"
     );
 }

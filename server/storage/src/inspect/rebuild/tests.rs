@@ -1,4 +1,4 @@
-//! Indexes made anew give the answers that the lost ones gave, and the log is as it was.
+//! Tests that rebuilt indexes return the same results as the originals and that the log is unchanged.
 
 use model::record_batch::DecompressionLimit;
 
@@ -26,7 +26,7 @@ impl Watcher for Heard {
     }
 }
 
-impl Audience for Heard {
+impl RebuildObserver for Heard {
     fn rebuilt(&mut self, file: Rebuilt) {
         if file.changed {
             let name = file.path.file_name().unwrap().to_str().unwrap();
@@ -65,7 +65,7 @@ fn faults(disk: &SimDisk) -> Vec<&'static str> {
     notes.findings.iter().map(|finding| finding.fault.name()).collect()
 }
 
-/// What a node answers by time and by offset.
+/// Returns the results of lookups by timestamp and by offset.
 fn answers(disk: &SimDisk) -> String {
     let start = Start {
         clean: true,
@@ -140,7 +140,7 @@ fn a_snapshot_that_can_be_read_is_believed_and_one_that_cannot_is_made_anew() {
     let disk = directory();
     let good = content(&disk, &at(&format!("{SECOND}.snapshot")));
     put(&disk, &at(&format!("{SECOND}.snapshot")), b"nothing");
-    // Of a producer whose batches are gone.
+    // A producer whose batches have been deleted.
     let other = {
         let (_, mut header) = batches(&disk, FIRST)[0];
         header.producer_id = 77;
@@ -178,7 +178,7 @@ fn behind_damage_nothing_is_said_of_producers() {
         tally.bytes_unreadable,
         batches(&disk, FIRST)[2].0 as u64 - position as u64
     );
-    // The one that was of no use is gone, none was made.
+    // The invalid snapshot was removed and not replaced.
     assert!(
         heard.changed.contains(&format!("{SECOND}.snapshot")),
         "{:?}",

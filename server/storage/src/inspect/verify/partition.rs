@@ -1,11 +1,11 @@
-//! One partition's folder: the names in it, its segments one after the other, and what stands beside them.
+//! Verifies one partition directory: its file names, each segment, and the auxiliary files.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use model::{LeaderEpoch, Offset};
 
-use super::{Looked, Recorded, VerifyOptions};
+use super::{Recorded, VerifyOptions, VerifyTotals};
 use crate::disk::{DirectoryEntry, Disk, OpenMode, read_small_file};
 use crate::epoch_files::CHECKPOINT_BYTES_MAX;
 use crate::file_names::{CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, SWAP_SUFFIX, TEMPORARY_SUFFIX};
@@ -16,28 +16,28 @@ use crate::inspect::snapshot_check::SnapshotChecks;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_directory::{PARTITION_METADATA, SMALL_FILE_BYTES_MAX, parse_partition_metadata};
 
-/// The snapshots of the metadata log are files of batches of this name's end.
+/// The suffix of metadata log snapshots, which also consist of batches.
 const METADATA_SNAPSHOT_SUFFIX: &str = ".checkpoint";
 
-/// A look at one partition.
+/// The state of one partition's verification.
 pub(super) struct PartitionCheck<'a, D: Disk> {
     pub(super) disk: &'a D,
     pub(super) directory: &'a Path,
     pub(super) recorded: Recorded,
     pub(super) options: VerifyOptions,
     pub(super) watcher: &'a mut dyn Watcher,
-    pub(super) looked: &'a mut Looked,
+    pub(super) looked: &'a mut VerifyTotals,
     entries: Vec<DirectoryEntry>,
     pub(super) snapshots: SnapshotChecks<'a, D>,
     epochs: Option<LeaderEpochs>,
-    /// Told once: what follows from one wrong entry is no news.
+    /// An epoch fault is reported only once, because one wrong entry affects many batches.
     epochs_told: bool,
     last_epoch: Option<LeaderEpoch>,
-    /// The offset that is to come next.
+    /// The next expected offset.
     pub(super) expected: Option<Offset>,
-    /// Whether the cleaner was seen at work: gaps are as they should be.
+    /// Whether the log shows signs of compaction, so that gaps are expected.
     pub(super) is_compacted: bool,
-    /// Read since the watcher was last told.
+    /// The bytes read since the last progress report.
     pub(super) bytes_untold: u64,
 }
 
@@ -48,7 +48,7 @@ impl<'a, D: Disk> PartitionCheck<'a, D> {
         recorded: Recorded,
         options: VerifyOptions,
         watcher: &'a mut dyn Watcher,
-        looked: &'a mut Looked,
+        looked: &'a mut VerifyTotals,
     ) -> io::Result<Self> {
         let entries = disk.list(directory)?;
         let is_compacted = recorded.cleaned_to.is_some();
@@ -167,9 +167,9 @@ impl<'a, D: Disk> PartitionCheck<'a, D> {
         self.directory.join(LEADER_EPOCH_CHECKPOINT)
     }
 
-    /// The leader epoch of a sound batch against the one before it and against the checkpoint.
+    /// Checks the leader epoch of a valid batch against the previous batch and the checkpoint.
     pub(super) fn check_epoch(&mut self, path: &Path, position: u64, offsets: (Offset, Offset), found: LeaderEpoch) {
-        // One wrong epoch is told once, not again with each batch that follows.
+        // Report a wrong epoch once, not for every following batch.
         if let Some(before) = self.last_epoch.replace(found).filter(|before| *before > found) {
             self.found_at(path, position, Some(offsets), Fault::EpochGoesBack { before, found });
             return;
@@ -184,7 +184,7 @@ impl<'a, D: Disk> PartitionCheck<'a, D> {
             return;
         };
         let listed = epochs.epoch_of(offsets.0);
-        // What lies before the log's start is not listed any more.
+        // The checkpoint does not cover offsets below the log start offset.
         let is_readable = self.recorded.log_start.is_none_or(|start| offsets.1 > start);
         if listed != Some(found) && is_readable && !self.is_before_the_list(offsets) {
             self.epochs_told = true;
@@ -193,13 +193,14 @@ impl<'a, D: Disk> PartitionCheck<'a, D> {
         }
     }
 
-    /// Whether a batch begins before the first epoch of the list and reaches into it: the log start may lie within it.
+    /// Whether a batch spans the start of the first listed epoch. This happens if the log start offset is inside the
+    /// batch.
     fn is_before_the_list(&self, offsets: (Offset, Offset)) -> bool {
         let first = self.epochs.as_ref().and_then(|epochs| epochs.entries().first());
         first.is_some_and(|first| offsets.0 < first.start_offset && first.start_offset < offsets.1)
     }
 
-    /// The snapshots that the metadata log has: files of batches that begin at offset 0.
+    /// Checks the metadata log's snapshots, which are batch files that start at offset 0.
     fn check_metadata_snapshots(&mut self) {
         let names: Vec<String> = self
             .entries
@@ -238,9 +239,9 @@ impl<'a, D: Disk> PartitionCheck<'a, D> {
         }
     }
 
-    /// What the checkpoints say against where the log ends.
+    /// Checks the checkpoints against the log end offset.
     fn finish(mut self, is_empty: bool) {
-        self.tell_read();
+        self.report_progress();
         let recorded = self.recorded;
         let end = match self.expected {
             Some(end) => end,
@@ -274,7 +275,7 @@ impl<'a, D: Disk> PartitionCheck<'a, D> {
         self.snapshots.finish(end, self.watcher);
     }
 
-    pub(super) fn tell_read(&mut self) {
+    pub(super) fn report_progress(&mut self) {
         self.watcher.read(std::mem::take(&mut self.bytes_untold));
     }
 

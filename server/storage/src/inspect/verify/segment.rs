@@ -1,4 +1,4 @@
-//! One segment: its batches in their order, and its indexes in step with them.
+//! Verifies the batches and indexes of one segment in a single pass.
 
 use std::io;
 use std::path::Path;
@@ -10,24 +10,24 @@ use super::partition::PartitionCheck;
 use crate::batch_bases::{Bases, BatchBases};
 use crate::disk::{Disk, File};
 use crate::file_names::Kind;
-use crate::inspect::batch_file::{BatchAt, BatchFile, ReadBatchError, Step, Stretch};
+use crate::inspect::batch_file::{BatchAt, BatchFile, ReadBatchError, Step, UnreadableRange};
 use crate::inspect::finding::Fault;
 use crate::inspect::index_check::{OffsetIndexCheck, TimeIndexCheck, check_transaction_index};
 use crate::recovery::read_marker;
 
-/// The watcher hears of this many bytes at a time.
-const TELL_BYTES: u64 = 8 << 20;
-/// How often the end of a file is looked at again while a node writes to it.
+/// The number of bytes between progress reports.
+const PROGRESS_STEP_BYTES: u64 = 8 << 20;
+/// The maximum number of times to recheck the end of a file that a node is writing to.
 const GROWTHS_MAX: u32 = 100;
 
-/// The indexes of a segment as far as they are there.
+/// The checks for the index files that exist.
 struct Indexes<'f, F> {
     offsets: Option<OffsetIndexCheck<'f, F>>,
     times: Option<TimeIndexCheck<'f, F>>,
 }
 
 impl<F: File> Indexes<'_, F> {
-    /// Bytes up to `position` that say nothing.
+    /// Skips unreadable bytes up to `position`.
     fn pass_over(&mut self, position: u64) -> io::Result<()> {
         if let Some(times) = &mut self.times {
             times.pass_over_damage();
@@ -39,23 +39,23 @@ impl<F: File> Indexes<'_, F> {
     }
 }
 
-/// Where the walk is in a segment.
-struct Place<'p> {
+/// The progress of the scan through a segment.
+struct SegmentScan<'p> {
     path: &'p Path,
     base: Offset,
     is_last: bool,
     batches: u64,
-    /// Where the last batch begins.
+    /// The position of the last batch.
     last_position: u64,
-    /// Where batches begin, if that was written down.
+    /// The batch base offsets from the `.bases` file, if there is one.
     bases: Option<Bases>,
 }
 
 impl<D: Disk> PartitionCheck<'_, D> {
-    /// Looks at the segment at `base`; `is_last` if it is the one that is written to.
+    /// Checks the segment at `base`. `is_last` is true for the active segment.
     pub(super) fn check_segment(&mut self, base: Offset, is_last: bool) {
         let path = Kind::Log.path(self.directory, base);
-        // The indexes' sizes before the log's: a running node writes the log first.
+        // Read the index sizes before the log size, because a running node writes the log first.
         let offset_file = self.open_sized(Kind::OffsetIndex, base);
         let time_file = self.open_sized(Kind::TimeIndex, base);
         let mut log = match BatchFile::open(self.disk, &path) {
@@ -82,7 +82,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
             offsets: self.readable(Kind::OffsetIndex, base, offsets),
             times: self.readable(Kind::TimeIndex, base, times),
         };
-        let mut place = Place {
+        let mut place = SegmentScan {
             path: &path,
             base,
             is_last,
@@ -102,7 +102,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
         self.readable(Kind::TransactionIndex, base, Some(transactions));
     }
 
-    /// Tells of a file that the disk does not give.
+    /// Reports an I/O error as a finding.
     fn readable<T>(&mut self, kind: Kind, base: Offset, read: Option<io::Result<T>>) -> Option<T> {
         match read? {
             Ok(read) => Some(read),
@@ -129,7 +129,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
         bases
     }
 
-    /// An empty segment holds the place of the offset in its name.
+    /// Checks an empty segment, whose name still marks an offset in the log.
     fn check_empty(&mut self, path: &Path, base: Offset) {
         let end = self.expected.unwrap_or(base);
         if end < base && !self.is_compacted {
@@ -147,7 +147,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
     fn walk_segment(
         &mut self,
         log: &mut BatchFile<D::File>,
-        place: &mut Place<'_>,
+        place: &mut SegmentScan<'_>,
         indexes: &mut Indexes<'_, D::File>,
     ) -> io::Result<()> {
         let mut from = 0;
@@ -155,7 +155,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
             let mut tail = None;
             let size = log.size_bytes();
             log.walk(from, |step| -> io::Result<bool> {
-                // What ends the last file and is not whole may be in the middle of being written.
+                // An incomplete batch at the end of the last segment may be a write in progress.
                 let is_whole = matches!(&step, Step::Batch(batch) if batch.is_sound);
                 if !is_whole && step.bytes().end == size && place.is_last {
                     tail = Some(step);
@@ -170,15 +170,16 @@ impl<D: Disk> PartitionCheck<'_, D> {
             }
             from = tail.bytes().start;
         }
-        // It grows faster than it is read: what was read is in order.
+        // The file grows faster than it is read. The data read so far is in order.
         Ok(())
     }
 
-    /// The end of the last segment is no sound batch: what a crash leaves, if nothing was ever recorded as being there.
+    /// Handles invalid bytes at the end of the last segment. They are a torn tail from a crash, unless they were
+    /// recorded as synced.
     fn check_tail(
         &mut self,
         log: &BatchFile<D::File>,
-        place: &mut Place<'_>,
+        place: &mut SegmentScan<'_>,
         indexes: &mut Indexes<'_, D::File>,
         tail: Step,
     ) -> io::Result<()> {
@@ -191,22 +192,22 @@ impl<D: Disk> PartitionCheck<'_, D> {
         let bytes = log.size_bytes() - position;
         self.expect_at_least(place.base);
         self.found_at(place.path, position, None, Fault::TornTail { bytes });
-        // Entries that point into it go with it.
+        // Index entries that point into the tail are removed with it.
         indexes.pass_over(log.size_bytes())
     }
 
     fn step(
         &mut self,
         log: &BatchFile<D::File>,
-        place: &mut Place<'_>,
+        place: &mut SegmentScan<'_>,
         indexes: &mut Indexes<'_, D::File>,
         step: Step,
     ) -> io::Result<()> {
         let bytes = step.bytes();
         self.looked.bytes += bytes.end - bytes.start;
         self.bytes_untold += bytes.end - bytes.start;
-        if self.bytes_untold >= TELL_BYTES {
-            self.tell_read();
+        if self.bytes_untold >= PROGRESS_STEP_BYTES {
+            self.report_progress();
         }
         match step {
             Step::Batch(batch) if batch.is_sound => self.sound(log, place, indexes, &batch),
@@ -214,7 +215,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
                 let offsets = (batch.header.first_offset(), batch.header.next_offset());
                 self.found_at(place.path, batch.position, Some(offsets), Fault::Checksum);
                 self.damaged(indexes, batch.end())?;
-                // Its offsets lie outside of the checksum; what follows shows whether they were right.
+                // The checksum does not cover the offsets. The next batch shows whether they are correct.
                 if self.expected.is_none_or(|expected| expected <= offsets.0) {
                     self.expected = Some(offsets.1);
                 }
@@ -226,9 +227,9 @@ impl<D: Disk> PartitionCheck<'_, D> {
 
     fn unreadable(
         &mut self,
-        place: &Place<'_>,
+        place: &SegmentScan<'_>,
         indexes: &mut Indexes<'_, D::File>,
-        stretch: &Stretch,
+        stretch: &UnreadableRange,
     ) -> io::Result<()> {
         let bytes = stretch.to - stretch.from;
         let reason = stretch.reason.clone();
@@ -245,7 +246,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
     fn sound(
         &mut self,
         log: &BatchFile<D::File>,
-        place: &mut Place<'_>,
+        place: &mut SegmentScan<'_>,
         indexes: &mut Indexes<'_, D::File>,
         batch: &BatchAt,
     ) -> io::Result<()> {
@@ -259,7 +260,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
         }
         let goes_back = self.check_order(place, header, *position);
         if goes_back {
-            // Whichever of the two was wrong, the log goes on from here: told once.
+            // Either batch could be wrong. Continue from this one so that the fault is reported once.
             self.expected = Some(offsets.1);
             return self.damaged(indexes, batch.end());
         }
@@ -293,8 +294,8 @@ impl<D: Disk> PartitionCheck<'_, D> {
         }
     }
 
-    /// True if the batch begins at an offset that the log had passed.
-    fn check_order(&mut self, place: &Place<'_>, header: &BatchHeader, position: u64) -> bool {
+    /// Returns true if the batch starts below the expected offset.
+    fn check_order(&mut self, place: &SegmentScan<'_>, header: &BatchHeader, position: u64) -> bool {
         let first = header.first_offset();
         let expected = match self.expected {
             Some(expected) if place.batches > 1 => expected,
@@ -306,7 +307,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
             self.found_at(place.path, position, offsets, Fault::OffsetsGoBack { expected });
             return true;
         }
-        // Where the log begins is where it begins: what came before was deleted.
+        // Offsets before the first segment were deleted and are not a gap.
         let from = self.expected.unwrap_or(place.base);
         let is_gap = first > from && !self.is_compacted;
         if is_gap {
@@ -317,7 +318,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
         false
     }
 
-    fn check_records(&mut self, log: &BatchFile<D::File>, place: &Place<'_>, batch: &BatchAt) -> io::Result<()> {
+    fn check_records(&mut self, log: &BatchFile<D::File>, place: &SegmentScan<'_>, batch: &BatchAt) -> io::Result<()> {
         let offsets = Some((batch.header.first_offset(), batch.header.next_offset()));
         let bytes = match log.read(batch) {
             Ok(bytes) => bytes,
@@ -338,7 +339,8 @@ impl<D: Disk> PartitionCheck<'_, D> {
         Ok(())
     }
 
-    /// Tells of an index that is not there beside batches. The first batch may have come with it since it was looked for.
+    /// Reports a missing index of a non-empty segment. Checks again first, because the first append may have just
+    /// created it.
     fn find_index(&mut self, kind: Kind, base: Offset, is_open: bool) {
         let path = kind.path(self.directory, base);
         if !is_open && matches!(self.open(&path), Ok(None)) {
@@ -358,10 +360,11 @@ impl<D: Disk> PartitionCheck<'_, D> {
         None
     }
 
-    fn finish_indexes(&mut self, place: &Place<'_>, indexes: Indexes<'_, D::File>, log_bytes: u64) {
+    fn finish_indexes(&mut self, place: &SegmentScan<'_>, indexes: Indexes<'_, D::File>, log_bytes: u64) {
         if let Some(offsets) = indexes.offsets {
             let path = Kind::OffsetIndex.path(self.directory, place.base);
-            // The first entry is of a batch behind the interval; of the active segment some entries wait in memory.
+            // The first entry is added only after one index interval, and the active segment buffers some entries in
+            // memory.
             let wants_entries = place.last_position > 2 * u64::from(self.options.index_interval_bytes)
                 && (!place.is_last || self.recorded.clean);
             if wants_entries && offsets.is_empty() {

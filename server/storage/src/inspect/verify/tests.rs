@@ -1,4 +1,4 @@
-//! Each kind of damage, and that it is told: where, and only it.
+//! Tests that each kind of corruption is reported at the right location, with no other findings.
 
 use model::record_batch::{BASE_OFFSET_AT, HEADER_BYTES};
 
@@ -11,7 +11,7 @@ use crate::inspect::fixture::{
 use crate::producer_state::ProducerStates;
 use crate::write_checkpoint;
 
-fn look(disk: &SimDisk, records: bool) -> (Looked, Notes) {
+fn look(disk: &SimDisk, records: bool) -> (VerifyTotals, Notes) {
     let options = VerifyOptions {
         records,
         index_interval_bytes: INTERVAL_BYTES,
@@ -50,7 +50,7 @@ fn a_sound_directory_has_nothing_to_tell() {
     let bytes = size_bytes(&disk, &target).unwrap();
     assert_eq!(
         looked,
-        Looked {
+        VerifyTotals {
             partitions: 1,
             segments: 3,
             batches: 11,
@@ -275,7 +275,7 @@ fn an_index_is_missing_cut_out_of_order_or_wrong() {
     let beyond = |bytes: &mut Vec<u8>| bytes.extend([0, 0, 1, 0, 0, 1, 0, 0]);
     let entries = content(&directory(), &at(&format!("{FIRST}.index"))).len();
     assert_eq!(index(&beyond), format!("index-beyond-log .index@{entries}"));
-    // Room that was set aside is no entry.
+    // Preallocated space is not an entry.
     let disk = directory();
     change(&disk, &format!("{LAST}.index"), |bytes| bytes.resize(800, 0));
     assert_eq!(findings(&disk), Vec::<String>::new());
@@ -356,20 +356,20 @@ fn a_producer_snapshot_is_held_to_the_log() {
         bytes[last] ^= 1;
     });
     assert_eq!(findings(&disk), [format!("snapshot-unreadable {name}")]);
-    // Sound in itself, but the producer's last batch was another.
+    // The snapshot is well formed but has the wrong last batch for the producer.
     let disk = directory();
     let (_, header) = batches(&disk, FIRST)[2];
     let mut producers = ProducerStates::default();
     producers.note(&header, None);
     put(&disk, &at(&name), &producers.to_snapshot());
     assert_eq!(findings(&disk), [format!("snapshot-differs {name}")]);
-    // A batch that comes behind the snapshot.
+    // A batch after the snapshot's offset.
     let (_, header) = batches(&disk, SECOND)[0];
     let mut producers = ProducerStates::default();
     producers.note(&header, None);
     put(&disk, &at(&name), &producers.to_snapshot());
     assert_eq!(findings(&disk), [format!("snapshot-differs {name}")]);
-    // Silent producers are forgotten.
+    // Idle producers expire.
     put(&disk, &at(&name), &ProducerStates::default().to_snapshot());
     assert_eq!(findings(&disk), Vec::<String>::new());
     let far = "00000000000000000099.snapshot";
@@ -567,7 +567,7 @@ fn bytes_of_chance_are_never_too_much() {
                 }
             });
         }
-        // It comes to an end, without a panic.
+        // Verification must finish without a panic.
         look(&disk, true);
     }
 }

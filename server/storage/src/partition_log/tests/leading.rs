@@ -1,4 +1,4 @@
-//! Batches that came together.
+//! Tests for appending several batches together.
 
 use super::*;
 
@@ -12,7 +12,7 @@ fn damaged() -> Bytes {
     bytes.into()
 }
 
-/// All that there is to see of a log, but for what files hold ahead of its end.
+/// Returns the observable state of a log, excluding preallocated space.
 fn seen(disk: &SimDisk, log: &mut PartitionLog<SimDisk>) -> (Vec<(String, Vec<u8>)>, ProducerStates) {
     log.close().unwrap();
     let path = Path::new("/t-0");

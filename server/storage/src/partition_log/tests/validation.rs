@@ -1,4 +1,4 @@
-//! What a leader refuses, and what it changes in a batch before it is written.
+//! Tests for how a leader validates and modifies a batch before writing it.
 
 use super::*;
 
@@ -82,7 +82,7 @@ fn a_compacted_topic_names_the_records_without_key() {
 #[test]
 fn compressed_batches_are_kept_as_they_are_unless_a_rule_opens_them() {
     let broken = |options: LogOptions| {
-        // A sound checksum over a payload that no codec can read.
+        // A valid checksum over a payload that no codec can read.
         let mut bytes = batch_with(
             BatchOptions {
                 compression: Compression::Zstd,

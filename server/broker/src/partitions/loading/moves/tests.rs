@@ -1,4 +1,4 @@
-//! Moves on a real disk: what is wanted, exchanged, left behind and found again.
+//! Tests of moves on a real disk: requests, log replacement, source cleanup and restarts.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn open(root: &Path) -> LogDirectories {
             node_id: Some(BrokerId::new(1)),
             directory_id: Some(Uuid::from_bytes([id; 16])),
         };
-        // It is there already the second time.
+        // It already exists on the second call.
         let _ = format(&RealDisk, &path, &properties);
         LogDirectory::open(LogDisk::new(RealDisk, &path), &path, Uuid::ZERO).unwrap()
     });
@@ -64,13 +64,13 @@ fn folders(root: &Path, at: usize) -> Vec<String> {
         .collect()
 }
 
-fn relocate(directories: &LogDirectories, partition: &Arc<Partition>) -> Result<(), MoveEnd> {
+fn relocate(directories: &LogDirectories, partition: &Arc<Partition>) -> Result<(), MoveError> {
     let moving = directories.next_move().unwrap();
     let disk = directories.target_disk(&moving).unwrap();
     let mut copying = partition.with_replica(|it| Copying::begin(it.log(), disk, moving.future.clone()));
     while copying.step(100).unwrap().behind > 0 {}
     let now = Timestamp::from_millis(1);
-    let moved = partition.rehouse(|replica| {
+    let moved = partition.replace_log(|replica| {
         let log = directories.exchange(&moving, &mut copying, replica, 1 << 20, now)?;
         Ok((log, ()))
     });
@@ -106,13 +106,19 @@ async fn a_partition_goes_on_in_the_other_directory() {
     let partition = partition(&directories, Placement::Anywhere);
     let (_, committed) = partition.append(&batch(), Origin::Client, now, true).unwrap();
     committed.unwrap().await.unwrap().unwrap();
-    assert!(directories.want_move(&place(), TOPIC, 1).unwrap());
-    assert!(!directories.want_move(&place(), TOPIC, 1).unwrap(), "asked for already");
+    assert!(directories.request_move(&place(), TOPIC, 1).unwrap());
+    assert!(
+        !directories.request_move(&place(), TOPIC, 1).unwrap(),
+        "asked for already"
+    );
     assert_eq!(directories.futures(Path::new(&path(root, 1))).len(), 1);
     relocate(&directories, &partition).unwrap();
     assert!(directories.futures(Path::new(&path(root, 1))).is_empty());
     assert_eq!(partition.log_directory(), Path::new(&path(root, 1)));
-    assert_eq!(directories.lies_in(&place()), Some(Uuid::from_bytes([10; 16])));
+    assert_eq!(
+        directories.current_directory(&place()),
+        Some(Uuid::from_bytes([10; 16]))
+    );
     let (appended, committed) = partition.append(&batch(), Origin::Client, now, true).unwrap();
     assert_eq!(appended.first_offset, Offset::new(1));
     committed.unwrap().await.unwrap().unwrap();
@@ -132,10 +138,10 @@ fn what_a_log_has_left_behind_stays_until_the_controller_knows_and_keeps_others_
     let root = temporary.path();
     let directories = open(root);
     let running = partition(&directories, Placement::Anywhere);
-    directories.want_move(&place(), TOPIC, 1).unwrap();
+    directories.request_move(&place(), TOPIC, 1).unwrap();
     relocate(&directories, &running).unwrap();
     drop((running, directories));
-    // The node is started again, and the other disk has gone.
+    // The node restarts without the other disk.
     std::fs::rename(path(root, 1), root.join("elsewhere")).unwrap();
     let only = LogDirectory::open(
         LogDisk::new(RealDisk, Path::new(&path(root, 0))),
@@ -152,8 +158,8 @@ fn what_a_log_has_left_behind_stays_until_the_controller_knows_and_keeps_others_
     let now = Monotonic::from_start(Duration::from_secs(1));
     directories.unlink_due(now.plus(Duration::from_secs(600)));
     assert_eq!(folders(root, 0).len(), 1);
-    // The topic is gone: so is what is left of it.
-    directories.release_left(&Image::default(), BrokerId::new(1), now);
+    // Deleting the topic also deletes its leftover directories.
+    directories.release_move_sources(&Image::default(), BrokerId::new(1), now);
     directories.unlink_due(now.plus(Duration::from_secs(600)));
     assert!(folders(root, 0).is_empty());
 }
@@ -164,7 +170,7 @@ fn a_move_is_begun_anew_by_the_next_start_and_given_up_for_the_directory_that_it
     let root = temporary.path();
     let directories = open(root);
     let running = partition(&directories, Placement::Anywhere);
-    directories.want_move(&place(), TOPIC, 1).unwrap();
+    directories.request_move(&place(), TOPIC, 1).unwrap();
     drop((running, directories));
     let directories = open(root);
     assert!(directories.next_move().is_none());
@@ -174,7 +180,7 @@ fn a_move_is_begun_anew_by_the_next_start_and_given_up_for_the_directory_that_it
     assert_eq!(folders(root, 1).len(), 2, "the copy that was, and the one that will be");
     directories.discard_abandoned();
     assert_eq!(folders(root, 1).len(), 1);
-    assert!(directories.want_move(&place(), TOPIC, 0).unwrap());
+    assert!(directories.request_move(&place(), TOPIC, 0).unwrap());
     assert!(directories.next_move().is_none());
     directories.discard_abandoned();
     assert!(folders(root, 1).is_empty());
@@ -188,7 +194,7 @@ fn a_topic_that_goes_takes_its_copy_along() {
     let root = temporary.path();
     let directories = open(root);
     let running = partition(&directories, Placement::Anywhere);
-    directories.want_move(&place(), TOPIC, 1).unwrap();
+    directories.request_move(&place(), TOPIC, 1).unwrap();
     running.delete();
     let now = Monotonic::from_start(Duration::from_secs(1));
     directories.delete(&place(), TOPIC, now).unwrap();

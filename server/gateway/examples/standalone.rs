@@ -1,5 +1,6 @@
-//! The HTTP door before any Kafka cluster: `door BOOTSTRAP [PORT]`, for tests of the door by itself. Ends with its input.
-//! There is no node behind it that could run plugins, so it takes no modules.
+//! Runs the HTTP API against any Kafka cluster, to test it in isolation. The arguments are `BOOTSTRAP [PORT]`.
+//!
+//! Exits when standard input closes. Module uploads fail because there is no node to run plugins.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,12 +17,12 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-/// Runs nothing, and knows of nothing.
+/// A plugin host with no modules or deployments.
 struct NoPlugins;
 
 impl Host for NoPlugins {
     fn load(&self, _: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
-        Err(ModuleError::Compile("no plugins are run behind this door".to_owned()))
+        Err(ModuleError::Compile("this server does not run plugins".to_owned()))
     }
 }
 
@@ -90,7 +91,7 @@ impl RunningPlugins for NoPlugins {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
-    let bootstrap = arguments.next().ok_or("usage: door BOOTSTRAP [PORT]")?;
+    let bootstrap = arguments.next().ok_or("usage: standalone BOOTSTRAP [PORT]")?;
     let port = arguments.next().unwrap_or_else(|| "0".to_owned()).parse::<u16>()?;
     let (readiness_sender, readiness) = watch::channel(Readiness::Starting("the cluster".to_owned()));
     let options = Options {

@@ -1,4 +1,5 @@
-//! The node's sockets: bound early, so that a port in use is told before anything is written, and opened late.
+//! The node's listeners. They are bound early, so that a port conflict is reported before anything is written, and
+//! accept connections later.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -15,21 +16,21 @@ use tokio::net::TcpListener;
 
 use crate::connection_quotas;
 
-/// How long a new connection may be silent before its first request.
+/// The maximum idle time of a new connection before its first request.
 const FIRST_REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
-/// How long a client may read nothing of an answer.
+/// The maximum time that a client may stall while reading a response.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(60);
-/// For idle connections that may stay: no process lives so long.
+/// The idle timeout used when idle connections are never closed.
 const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 
 /// The bound sockets of both roles.
-pub(crate) struct Doors {
+pub(crate) struct Listeners {
     pub(crate) broker: Vec<Listener>,
     pub(crate) controller: Vec<Listener>,
     pub(crate) http: Vec<TcpListener>,
 }
 
-/// Where others are told to find this node.
+/// The endpoints that this node advertises.
 pub(crate) struct AdvertisedEndpoints {
     pub(crate) broker: Vec<Advertised>,
     pub(crate) controller: Vec<Advertised>,
@@ -46,17 +47,17 @@ impl AdvertisedEndpoints {
     }
 }
 
-impl Doors {
+impl Listeners {
     pub(crate) async fn bind(settings: &BrokerSettings) -> anyhow::Result<Self> {
         let limits = limits(&settings.connections).await;
-        Ok(Doors {
+        Ok(Listeners {
             broker: bind(&settings.listeners.broker, &limits).await?,
             controller: bind(&settings.listeners.controller, &limits).await?,
             http: bind_http(&settings.http_listeners).await?,
         })
     }
 
-    /// The advertised addresses, with the ports that the system chose and the machine's name filled in.
+    /// Returns the advertised addresses, with system-assigned ports and the host name filled in.
     pub(crate) fn advertised(&self, settings: &BrokerSettings) -> anyhow::Result<AdvertisedEndpoints> {
         Ok(AdvertisedEndpoints {
             broker: advertise(&settings.listeners.advertised, &self.broker)?,
@@ -125,7 +126,7 @@ async fn bind(settings: &[Setting], limits: &ListenerLimits) -> anyhow::Result<V
     for setting in settings {
         if setting.protocol != SecurityProtocol::Plaintext {
             bail!(
-                "listener {} is {:?}: only PLAINTEXT is supported so far",
+                "listener {} uses {:?}: only PLAINTEXT is supported",
                 setting.name,
                 setting.protocol
             );
@@ -140,7 +141,7 @@ async fn bind_http(addresses: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>>
     let mut bound = Vec::new();
     for address in addresses {
         let listener = TcpListener::bind(address).await;
-        bound.push(listener.with_context(|| format!("binding the HTTP listener to {address}"))?);
+        bound.push(listener.with_context(|| format!("cannot bind the HTTP listener to {address}"))?);
     }
     Ok(bound)
 }
@@ -149,7 +150,10 @@ fn advertise(endpoints: &[Endpoint], bound: &[Listener]) -> anyhow::Result<Vec<A
     let advertised = endpoints.iter().map(|endpoint| {
         let socket = bound.iter().find(|listener| listener.name() == endpoint.name);
         let port = match (endpoint.address.port, socket) {
-            (0, Some(listener)) => listener.local_address().context("asking for a listener's port")?.port(),
+            (0, Some(listener)) => listener
+                .local_address()
+                .context("cannot determine the port of a listener")?
+                .port(),
             (port, _) => port,
         };
         let host = match endpoint.address.host.as_str() {
