@@ -4,6 +4,7 @@
 //! to [`Controller::replay`] and sends the response after the commit. Only broker heartbeats are kept outside the
 //! image, because the next controller does not need them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::{BrokerId, ControllerEpoch, ErrorCode, Monotonic, Offset, Timestamp, Uuid};
@@ -270,6 +271,12 @@ impl Controller {
         }
         Ok(broker)
     }
+}
+
+/// The keys that occur more than once. A request can have a million entries, too many to compare in pairs.
+fn duplicates<K: Ord>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
+    let mut seen = BTreeSet::new();
+    keys.filter_map(|key| seen.replace(key)).collect()
 }
 
 /// Rejects records that do not fit in one batch.

@@ -12,7 +12,7 @@ use protocol::messages::incremental_alter_configs_response::{
 };
 
 use super::internal_topics::check_cleanup_policy;
-use super::{Controller, Outcome, Refusal, check_batch};
+use super::{Controller, Outcome, Refusal, check_batch, duplicates};
 use crate::config_keys::{Change, Operation, Target, alter};
 use crate::image::{ConfigResource, ConfigResourceType};
 
@@ -28,11 +28,9 @@ impl Controller {
         request: &IncrementalAlterConfigsRequest,
     ) -> Result<Outcome<IncrementalAlterConfigsResponse>, Refusal> {
         let mut outcome = Outcome::of(IncrementalAlterConfigsResponse::default());
+        let repeated = duplicates(request.resources.iter().map(|it| (it.resource_type, &it.resource_name)));
         for resource in &request.resources {
-            let same = |other: &&AlterConfigsResource| {
-                (other.resource_type, &other.resource_name) == (resource.resource_type, &resource.resource_name)
-            };
-            let decided = if request.resources.iter().filter(same).count() > 1 {
+            let decided = if repeated.contains(&(resource.resource_type, &resource.resource_name)) {
                 Err(Refusal::new(
                     ErrorCode::InvalidRequest,
                     "Each resource must appear at most once.",

@@ -7,7 +7,7 @@ use protocol::internal_records::metadata::{MetadataRecord, PartitionRecord};
 use protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
 use protocol::messages::create_partitions_response::{CreatePartitionsResponse, CreatePartitionsTopicResult};
 
-use super::{Controller, Entropy, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch};
+use super::{Controller, Entropy, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
 use crate::image::{PartitionImage, TopicImage, wire_ids};
 use crate::placement::{UsableBroker, place};
 
@@ -21,13 +21,13 @@ impl Controller {
     ) -> Result<Outcome<CreatePartitionsResponse>, Refusal> {
         self.check_additional(request)?;
         let mut outcome = Outcome::of(CreatePartitionsResponse::default());
+        let repeated = duplicates(request.topics.iter().map(|topic| &topic.name));
         let mut seen = BTreeSet::new();
         for topic in &request.topics {
-            let repeated = request.topics.iter().filter(|other| other.name == topic.name).count() > 1;
             if !seen.insert(&topic.name) {
                 continue;
             }
-            let decided = if repeated {
+            let decided = if repeated.contains(&topic.name) {
                 Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
             } else {
                 self.add_partitions(topic, context.entropy)

@@ -10,7 +10,7 @@ use protocol::internal_records::metadata::{ConfigRecord, MetadataRecord, TopicRe
 use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse};
 
-use super::{Controller, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch};
+use super::{Controller, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
 use crate::config_keys::{ConfigEntry, Configs, Described, check_topic, describe};
 use crate::image::ConfigResourceType;
 
@@ -33,13 +33,13 @@ impl Controller {
     ) -> Result<Outcome<CreateTopicsResponse>, Refusal> {
         self.check_partition_total(request)?;
         let mut outcome = Outcome::of(CreateTopicsResponse::default());
+        let repeated = duplicates(request.topics.iter().map(|topic| &topic.name));
         let mut seen = BTreeSet::new();
         for topic in &request.topics {
             if !seen.insert(&topic.name) {
                 continue;
             }
-            let repeated = request.topics.iter().filter(|other| other.name == topic.name).count() > 1;
-            let created = if repeated {
+            let created = if repeated.contains(&topic.name) {
                 Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
             } else {
                 self.create_topic(topic, context)

@@ -8,7 +8,7 @@ use protocol::internal_records::metadata::RemoveTopicRecord;
 use protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use protocol::messages::delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
 
-use super::{Controller, Outcome, Refusal, check_batch};
+use super::{Controller, Outcome, Refusal, check_batch, duplicates};
 
 /// The last version with a plain list of topic names.
 const LAST_VERSION_OF_NAMES: i16 = 5;
@@ -41,8 +41,14 @@ impl Controller {
         };
         let mut outcome = Outcome::of(DeleteTopicsResponse::default());
         let mut removed = BTreeSet::new();
+        let names = duplicates(topics.iter().filter_map(|topic| topic.name.as_ref()));
+        let ids = duplicates(topics.iter().map(|topic| topic.topic_id));
         for topic in &topics {
-            let decided = self.find(topic, &topics).and_then(|(name, id)| {
+            let is_repeated = topic
+                .name
+                .as_ref()
+                .map_or(ids.contains(&topic.topic_id), |name| names.contains(name));
+            let decided = self.find(topic, is_repeated).and_then(|(name, id)| {
                 let duplicate = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic id.");
                 if removed.insert(id) {
                     Ok((name, id))
@@ -77,14 +83,14 @@ impl Controller {
         Ok(outcome)
     }
 
-    fn find(&self, topic: &DeleteTopicState, all: &[DeleteTopicState]) -> Result<(Text, TopicId), Refusal> {
+    fn find(&self, topic: &DeleteTopicState, is_repeated: bool) -> Result<(Text, TopicId), Refusal> {
         let invalid = |message: &str| Refusal::new(ErrorCode::InvalidRequest, message);
         let topics = &self.image().topics;
         match (&topic.name, topic.topic_id.is_zero()) {
             (Some(_), false) => Err(invalid("You may not specify both topic name and topic id.")),
             (None, true) => Err(invalid("Neither topic name nor id were specified.")),
             (Some(name), true) => {
-                if all.iter().filter(|other| other.name.as_ref() == Some(name)).count() > 1 {
+                if is_repeated {
                     return Err(invalid("Duplicate topic name."));
                 }
                 let known = topics.by_name(name);
@@ -93,7 +99,7 @@ impl Controller {
                     .ok_or(Refusal::bare(ErrorCode::UnknownTopicOrPartition))
             }
             (None, false) => {
-                if all.iter().filter(|other| other.topic_id == topic.topic_id).count() > 1 {
+                if is_repeated {
                     return Err(invalid("Duplicate topic id."));
                 }
                 let known = topics.by_id(topic.topic_id);
