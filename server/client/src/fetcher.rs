@@ -180,10 +180,11 @@ impl Client {
             Start::Offset(offset) => Ok(offset),
             Start::Earliest => Ok(list(OffsetSpec::Earliest).await?.unwrap_or_default()),
             Start::Latest => end().await,
-            Start::Time(timestamp) => match list(OffsetSpec::Time(timestamp)).await? {
-                Some(offset) => Ok(offset),
-                None => end().await,
-            },
+            Start::Time(timestamp) => {
+                // The end comes first: otherwise a record appended between the two lookups would be skipped.
+                let end = end().await?;
+                Ok(list(OffsetSpec::Time(timestamp)).await?.unwrap_or(end))
+            }
             Start::Last(count) => {
                 let earliest = list(OffsetSpec::Earliest).await?.unwrap_or_default();
                 let back = end()

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use plugin::Descriptor;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
+use plugin::{Descriptor, ModuleInfo};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -71,15 +71,28 @@ pub(crate) fn check_parameters(config: &BTreeMap<String, String>, descriptor: &D
 }
 
 /// The configuration without the parameters that a module marks as secret.
-pub(crate) fn shown_config<'a>(
+/// If a module is unavailable, any value may be a secret, so none is returned.
+pub(crate) fn shown_config(
     config: &BTreeMap<String, String>,
-    descriptors: impl Iterator<Item = &'a Descriptor>,
+    modules: impl IntoIterator<Item = Option<ModuleInfo>>,
 ) -> BTreeMap<String, String> {
     let mut shown = config.clone();
-    for parameter in descriptors.flat_map(|descriptor| &descriptor.parameters) {
-        if parameter.secret {
+    for module in modules {
+        let Some(module) = module else { return BTreeMap::new() };
+        for parameter in module.descriptor.parameters.iter().filter(|parameter| parameter.secret) {
             shown.remove(&parameter.name);
         }
     }
     shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_value_is_shown_while_the_module_is_unavailable() {
+        let config = BTreeMap::from([("token".to_owned(), "hush".to_owned())]);
+        assert_eq!(shown_config(&config, [None]), BTreeMap::new());
+    }
 }

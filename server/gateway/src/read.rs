@@ -193,16 +193,9 @@ impl Reader<'_> {
 
     /// A partition with no record at or after `time` starts at its end.
     async fn list_time(&self, wanted: &[PartitionIndex], time: Timestamp) -> Result<Positions, Problem> {
+        // The ends come first: otherwise a record appended between the two lookups would be skipped.
+        let mut positions = self.list(wanted, OffsetSpec::Latest).await?;
         let found = self.list_some(wanted, OffsetSpec::Time(time)).await?;
-        let lacking: Vec<PartitionIndex> = found
-            .iter()
-            .filter(|(_, offset)| offset.is_none())
-            .map(|(index, _)| *index)
-            .collect();
-        let mut positions = Positions::new();
-        if !lacking.is_empty() {
-            positions = self.list(&lacking, OffsetSpec::Latest).await?;
-        }
         positions.extend(found.into_iter().filter_map(|(index, offset)| Some((index, offset?))));
         Ok(positions)
     }

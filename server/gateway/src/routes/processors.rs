@@ -79,7 +79,6 @@ struct Nothing {}
 impl Processor {
     fn show(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Self {
         let module = gateway.plugins.module(&deployment.module);
-        let descriptors = module.iter().map(|module| &module.descriptor);
         let tasks = gateway
             .plugins
             .status(name)
@@ -98,7 +97,7 @@ impl Processor {
             window: ProcessorWindow::show(&deployment.window),
             emit: Emit::show(deployment.emit),
             max_future_ms: deployment.max_future_ms,
-            config: shown_config(&deployment.config, descriptors),
+            config: shown_config(&deployment.config, [module]),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
         }

@@ -80,14 +80,14 @@ impl BoundTopicPlugins {
     fn show(gateway: &Gateway, plugins: &TopicPlugins) -> Self {
         let modules: Vec<_> = roles(plugins)
             .iter()
-            .filter_map(|(_, digest)| gateway.plugins.module(digest))
+            .map(|(_, digest)| gateway.plugins.module(digest))
             .collect();
         let text = |digest: &Option<Digest>| digest.map(|digest| digest.to_string());
         BoundTopicPlugins {
             key_serde: text(&plugins.key_serde),
             value_serde: text(&plugins.value_serde),
             partitioner: text(&plugins.partitioner),
-            config: shown_config(&plugins.config, modules.iter().map(|module| &module.descriptor)),
+            config: shown_config(&plugins.config, modules),
         }
     }
 }
