@@ -56,7 +56,7 @@ FLOOR_PROGRAM = harness.TESTS / ".cache" / "floor"
 
 @dataclasses.dataclass(frozen=True)
 class Ready:
-    """Milliseconds from the process's beginning to the first success at a door; `http` only where there is one."""
+    """Milliseconds from the process's beginning to the first success at a listener; `http` only where there is one."""
 
     kafka_ms: float
     http_ms: float | None
@@ -94,7 +94,7 @@ class TimedKafka(harness.Kafka):
 
 
 class Floor(harness.Millstream):
-    """Has no HTTP door, no settings but its mode, and no topics to create; ends by its process id."""
+    """Has no HTTP listener, no settings but its mode, and no topics to create; ends by its process id."""
 
     name = "floor"
 
@@ -130,7 +130,7 @@ def start(side, directory, slow_sync_ms=0):
 
 
 def first_answers(server, began):
-    """Asks both doors at once, each until it answers."""
+    """Asks both listeners at once, each until it answers."""
     found = {}
 
     def ask(name, holds):
@@ -141,15 +141,15 @@ def first_answers(server, began):
             time.sleep(ASK_AGAIN_SECONDS)
         found[name] = (measure.now() - began) * 1000
 
-    doors = {"kafka_ms": lambda: harness.answers("127.0.0.1", server.port)}
+    listeners = {"kafka_ms": lambda: harness.answers("127.0.0.1", server.port)}
     if server.http is not None:
-        doors["http_ms"] = lambda: healthy(server.http_port)
-    askers = [threading.Thread(target=ask, args=door) for door in doors.items()]
+        listeners["http_ms"] = lambda: healthy(server.http_port)
+    askers = [threading.Thread(target=ask, args=listener) for listener in listeners.items()]
     for asker in askers:
         asker.start()
     for asker in askers:
         asker.join()
-    if len(found) < len(doors):
+    if len(found) < len(listeners):
         raise harness.ServerError(f"{server.name} did not become ready:\n{server.log_tail()}")
     return Ready(found["kafka_ms"], found.get("http_ms"))
 

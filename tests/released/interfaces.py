@@ -112,7 +112,8 @@ def literals(checkout):
 
 
 def documented_problem_codes(checkout):
-    """The OpenAPI document does not list the codes. docs/http.md does, as runs of names."""
-    runs = re.findall(r"(?:`[a-z_]+`,?\s+){8,}", (checkout / "docs" / "http.md").read_text())
-    assert runs, "docs/http.md has no list of problem codes"
+    """The OpenAPI document does not list the codes. docs/http.md does, in a table."""
+    table = (checkout / "docs" / "http.md").read_text().partition("| Area | Codes |")[2].partition("\n\n")[0]
+    runs = re.findall(r"`[a-z_]+`", table)
+    assert runs, "docs/http.md has no table of problem codes"
     return sorted(set(re.findall(r"[a-z_]+", " ".join(runs))))

@@ -45,6 +45,20 @@ const STAGES: &[Stage] = &[
         command: &["web-ui/build/run", "--check"],
         environment: &[],
     },
+    // About 3 s.
+    Stage {
+        name: "script-lints",
+        limit_seconds: 300,
+        command: &["tests/lint"],
+        environment: &[],
+    },
+    // About 3 s.
+    Stage {
+        name: "dependencies",
+        limit_seconds: 300,
+        command: &["packaging/check_dependencies.py"],
+        environment: &[],
+    },
     Stage {
         name: "lints",
         limit_seconds: 1200,
@@ -57,6 +71,13 @@ const STAGES: &[Stage] = &[
         command: &["cargo", "xtask", "plugins"],
         environment: &[],
     },
+    // Under 1 s.
+    Stage {
+        name: "demo-module",
+        limit_seconds: 120,
+        command: &["plugins/demo-module", "--check"],
+        environment: &[],
+    },
     Stage {
         name: "tests",
         limit_seconds: 1200,
@@ -67,6 +88,34 @@ const STAGES: &[Stage] = &[
         name: "build",
         limit_seconds: 1200,
         command: &["cargo", "build", "--release", "--package", "millstream"],
+        environment: &[],
+    },
+    // About 20 s.
+    Stage {
+        name: "released",
+        limit_seconds: 300,
+        command: &["tests/released/run"],
+        environment: &[],
+    },
+    // About 10 s.
+    Stage {
+        name: "configuration",
+        limit_seconds: 300,
+        command: &["tests/acceptance/configuration.py"],
+        environment: &[],
+    },
+    // About 20 s.
+    Stage {
+        name: "proxies",
+        limit_seconds: 300,
+        command: &["tests/acceptance/proxies.py"],
+        environment: &[],
+    },
+    // About 60 s, half of it for debootstrap.
+    Stage {
+        name: "install",
+        limit_seconds: 900,
+        command: &["tests/install/run"],
         environment: &[],
     },
     Stage {
@@ -91,7 +140,7 @@ const STAGES: &[Stage] = &[
         name: "demo",
         limit_seconds: 900,
         // The other variants take minutes more; `cargo xtask accept demo` runs them all.
-        command: &["tests/acceptance/demo.py", "--only", "model,plain,changelog"],
+        command: &["tests/acceptance/demo.py", "--only", "model,command,plain,changelog"],
         environment: &[],
     },
     Stage {

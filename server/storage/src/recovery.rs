@@ -502,7 +502,7 @@ impl<D: Disk> Opening<'_, D> {
             limit: next_base,
             recorded: self.start.recovery_point,
             gaps: if options.compact {
-                Gaps::AfterOtherGaps
+                Gaps::AfterOthers
             } else {
                 Gaps::Nowhere
             },

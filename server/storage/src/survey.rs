@@ -56,7 +56,7 @@ pub(crate) struct Hole {
 pub(crate) enum Gaps {
     Nowhere,
     /// Only after other gaps. A leader writes none, but a follower of a compacted log receives many.
-    AfterOtherGaps,
+    AfterOthers,
     Anywhere,
 }
 
@@ -320,7 +320,7 @@ impl<F: File> Walk<'_, F> {
             let crosses = expected < self.rules.recorded && self.rules.recorded < header.next_offset();
             let may_be = match self.rules.gaps {
                 Gaps::Nowhere => false,
-                Gaps::AfterOtherGaps => self.has_gap,
+                Gaps::AfterOthers => self.has_gap,
                 Gaps::Anywhere => true,
             };
             return Ok(self.rules.limit.is_some() || may_be && !crosses);
