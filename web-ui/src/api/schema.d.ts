@@ -11,7 +11,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** To the UI */
+        /** Redirect to the web UI */
         get: operations["root"];
         put?: never;
         post?: never;
@@ -28,7 +28,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The cluster and its brokers */
+        /** Describe the cluster */
         get: operations["describe_cluster"];
         put?: never;
         post?: never;
@@ -62,11 +62,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A group's members, offsets and lag */
+        /** Describe a group's members, offsets and lag */
         get: operations["describe_group"];
         put?: never;
         post?: never;
-        /** Delete a group that has no members, with its offsets */
+        /** Delete an empty group and its offsets */
         delete: operations["delete_group"];
         options?: never;
         head?: never;
@@ -85,8 +85,8 @@ export interface paths {
         put?: never;
         /**
          * Upload a module
-         * @description The body is a WebAssembly component. It is looked at, compiled and asked to describe itself before it is taken; what
-         *     is wrong with it is told by `code`. A module that is there already is not written again.
+         * @description The body is a WebAssembly component. The node validates it, compiles it and reads its descriptor before storing it.
+         *     If it is rejected, `code` gives the reason. Uploading an existing module changes nothing.
          */
         post: operations["upload_module"];
         delete?: never;
@@ -102,13 +102,13 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A module */
+        /** Describe a module */
         get: operations["describe_module"];
         put?: never;
         post?: never;
         /**
          * Delete a module
-         * @description Not while a processor or a topic uses it.
+         * @description Fails if a processor or topic uses the module.
          */
         delete: operations["delete_module"];
         options?: never;
@@ -140,19 +140,18 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A processor */
+        /** Describe a processor */
         get: operations["describe_processor"];
         /**
          * Deploy a processor
-         * @description Its topics are created where they are lacking: the output and the dead letters with as many partitions as the input,
-         *     and the changelog. What is deployed already as it is asked for stays as it is, with its version; a change has the next
-         *     version, and a processor that is paused stays so.
+         * @description Missing output, dead-letter and changelog topics are created with as many partitions as the input topic. An
+         *     unchanged specification keeps its version. A changed one gets the next version. A paused processor stays paused.
          */
         put: operations["deploy_processor"];
         post?: never;
         /**
          * Delete a processor
-         * @description The topic of its state goes with it; its results and dead letters stay.
+         * @description Also deletes its changelog topic unless `keep_state` is set. The output and dead-letter topics are kept.
          */
         delete: operations["delete_processor"];
         options?: never;
@@ -168,10 +167,9 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * What a processor's module has logged
-         * @description On the node that is asked, which keeps the newest entries in memory. With `accept: text/event-stream`, entries come as
-         *     events named `log` for as long as the reader stays, each with an id that a reader who comes again sends as
-         *     `Last-Event-ID`.
+         * Get a processor's logs
+         * @description Returns entries from this node, which keeps the newest ones in memory. With `accept: text/event-stream`, entries are
+         *     streamed as `log` events until the client disconnects. To resume, send the last event id as `Last-Event-ID`.
          */
         get: operations["processor_logs"];
         put?: never;
@@ -193,7 +191,7 @@ export interface paths {
         put?: never;
         /**
          * Pause a processor
-         * @description It keeps its state and its place in the input.
+         * @description State and position are kept.
          */
         post: operations["pause_processor"];
         delete?: never;
@@ -213,7 +211,7 @@ export interface paths {
         put?: never;
         /**
          * Resume a processor
-         * @description Also one whose tasks have stopped: they begin again.
+         * @description Also restarts tasks that have stopped.
          */
         post: operations["resume_processor"];
         delete?: never;
@@ -230,8 +228,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * What the tasks of a processor are doing
-         * @description Those of the node that is asked.
+         * Get a processor's status
+         * @description Lists only the tasks that run on this node.
          */
         get: operations["processor_status"];
         put?: never;
@@ -254,7 +252,7 @@ export interface paths {
         put?: never;
         /**
          * Create a topic
-         * @description It can be used as soon as the answer is there.
+         * @description The topic is ready to use when the response arrives.
          */
         post: operations["create_topic"];
         delete?: never;
@@ -270,7 +268,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A topic's partitions and configuration */
+        /** Describe a topic's partitions and configuration */
         get: operations["describe_topic"];
         put?: never;
         post?: never;
@@ -288,7 +286,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A topic's configuration */
+        /** Get a topic's configuration */
         get: operations["describe_topic_configs"];
         put?: never;
         post?: never;
@@ -309,8 +307,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Give a topic more partitions
-         * @description Keys then go to other partitions than before.
+         * Add partitions to a topic
+         * @description This changes the mapping of keys to partitions.
          */
         post: operations["add_partitions"];
         delete?: never;
@@ -326,16 +324,16 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The plugins of a topic */
+        /** Get a topic's plugins */
         get: operations["describe_topic_plugins"];
         /**
          * Bind plugins to a topic
-         * @description They stand in the way of records that are written and read by HTTP, in place of those that were bound before. Records
-         *     that are there already are read by them, too.
+         * @description Replaces any previous binding. The plugins apply to records written and read over HTTP, including reads of existing
+         *     records.
          */
         put: operations["bind_topic_plugins"];
         post?: never;
-        /** Take the plugins of a topic away */
+        /** Unbind a topic's plugins */
         delete: operations["unbind_topic_plugins"];
         options?: never;
         head?: never;
@@ -351,18 +349,18 @@ export interface paths {
         };
         /**
          * Read records
-         * @description With `accept: text/event-stream`, records come as events named `record` for as long as the reader stays, each with an
-         *     id that a reader who comes again sends as `Last-Event-ID`. Events named `ping` say that there is nothing new, and an
-         *     event named `error`, whose data is a problem, is the last.
+         * @description With `accept: text/event-stream`, records are streamed as `record` events until the client disconnects. To resume,
+         *     send the last event id as `Last-Event-ID`. A `ping` event means there are no new records. An `error` event contains
+         *     a problem document and ends the stream.
          */
         get: operations["consume"];
         put?: never;
         /**
          * Write records
-         * @description The answer comes when every in-sync replica has them.
+         * @description Responds once all in-sync replicas have the records.
          */
         post: operations["produce"];
-        /** Delete the first records of partitions */
+        /** Delete records from the start of partitions */
         delete: operations["delete_records"];
         options?: never;
         head?: never;
@@ -376,7 +374,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A page that shows this document */
+        /** Get the API reference page */
         get: operations["docs"];
         put?: never;
         post?: never;
@@ -393,7 +391,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What the page is made of */
+        /** Get an asset of the API reference page */
         get: operations["docs_file"];
         put?: never;
         post?: never;
@@ -410,7 +408,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Whether the process runs */
+        /** Check liveness */
         get: operations["health_live"];
         put?: never;
         post?: never;
@@ -431,7 +429,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Whether the node serves */
+        /** Check readiness */
         get: operations["health_ready"];
         put?: never;
         post?: never;
@@ -452,7 +450,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Metrics in Prometheus' text form */
+        /** Get metrics in the Prometheus text format */
         get: operations["metrics"];
         put?: never;
         post?: never;
@@ -469,7 +467,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** This document */
+        /** Get the OpenAPI document */
         get: operations["openapi"];
         put?: never;
         post?: never;
@@ -503,7 +501,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The browser's UI */
+        /** Get the web UI */
         get: operations["ui"];
         put?: never;
         post?: never;
@@ -520,7 +518,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A file of the UI, or the page for an address that it knows */
+        /** Get a file or page of the web UI */
         get: operations["ui_path"];
         put?: never;
         post?: never;
@@ -534,40 +532,40 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        /** @description How many partitions a topic is to have. */
+        /** @description A request to increase a topic's partition count. */
         AddPartitions: {
             /**
              * Format: int32
-             * @description In all, with those that there are.
+             * @description The new total, including existing partitions.
              */
             count: number;
         };
-        /** @description Changes to a topic's configuration, all made or none. */
+        /** @description Changes to a topic's configuration, applied atomically. */
         AlterConfigs: {
-            /** @description New values by key; null takes the topic's own value away. Other keys stay as they are. */
+            /** @description New values by key. Null removes the topic's override. Other keys are unchanged. */
             configs: {
                 [key: string]: unknown;
             };
         };
-        /** @description The partitions of one topic that a member reads. */
+        /** @description The partitions of one topic that are assigned to a member. */
         Assignment: {
             partitions: number[];
             topic: string;
         };
-        /** @description Plugins to be bound to a topic, by the SHA-256 of their modules: one of them at least. */
+        /** @description The plugins to bind to a topic, each identified by its module's SHA-256. At least one is required. */
         BindTopicPlugins: {
-            /** @description What all of them are set to. */
+            /** @description Configuration shared by all of the topic's plugins. */
             config?: {
                 [key: string]: string;
             } | null;
-            /** @description Encodes keys that are written as JSON, and shows keys that are read as JSON. */
+            /** @description The serde for keys that are written or read as JSON. */
             key_serde?: string | null;
-            /** @description Chooses the partition of records that name none. */
+            /** @description The partitioner for records without an explicit partition. */
             partitioner?: string | null;
-            /** @description The same for values. */
+            /** @description The serde for values that are written or read as JSON. */
             value_serde?: string | null;
         };
-        /** @description A broker, and where it listens. */
+        /** @description A broker and its address. */
         Broker: {
             host: string;
             /** Format: int32 */
@@ -581,83 +579,84 @@ export interface components {
             brokers: components["schemas"]["Broker"][];
             /**
              * Format: int32
-             * @description The broker that takes requests to the controller.
+             * @description The id of the broker that accepts requests for the controller.
              */
             controller: number | null;
             id: string;
-            /** @description The release of the node that answers. */
+            /** @description The Millstream version of this node. */
             version: string;
         };
-        /** @description How much of a partition is dirty. */
+        /** @description The data in a partition that is not yet compacted. */
         CompactionBacklog: {
             /** Format: int64 */
             clean_bytes: number;
             /**
              * Format: int64
-             * @description Below this offset it can be cleaned now.
+             * @description The log can currently be compacted below this offset.
              */
             cleanable_end: number;
             /**
              * Format: int64
-             * @description The bytes of the dirty part that can be cleaned now.
+             * @description Dirty bytes that can be compacted now.
              */
             dirty_bytes: number;
             /**
              * Format: double
-             * @description The dirty share of these two, from 0 to 1; above `min.cleanable.dirty.ratio` it is due.
+             * @description `dirty_bytes / (clean_bytes + dirty_bytes)`, from 0 to 1. Compaction is due above `min.cleanable.dirty.ratio`.
              */
             dirty_ratio: number;
             /**
              * Format: int64
-             * @description Below this offset it is clean.
+             * @description The log is compacted below this offset.
              */
             first_dirty: number;
             /**
              * Format: int64
-             * @description The bytes that cannot be cleaned yet: the active segment, what is younger than `min.compaction.lag.ms`, not
-             *     committed, or of an open transaction.
+             * @description Bytes that cannot be compacted yet: the active segment, records newer than `min.compaction.lag.ms`, uncommitted
+             *     records and open transactions.
              */
             held_back_bytes: number;
         };
-        /** @description A round over a partition that came to its end. */
+        /** @description A completed compaction round. */
         CompactionRound: {
             /**
              * Format: int64
-             * @description What is left of them.
+             * @description Size of the processed segments after the round.
              */
             bytes_after: number;
             /**
              * Format: int64
-             * @description The bytes of the segments that it looked at.
+             * @description Size of the processed segments before the round.
              */
             bytes_before: number;
             /** Format: int64 */
             duration_ms: number;
             /**
              * Format: int64
-             * @description When it ended, in milliseconds since 1970.
+             * @description End time in milliseconds since the Unix epoch.
              */
             ended: number;
             /** Format: int64 */
             records_removed: number;
         };
         /**
-         * @description `idle`: too little is dirty; `due`: it waits for its turn; `failed`: a round has failed and will be tried again;
-         *     `uncleanable`: it is left alone until the node starts anew; `disabled`: the node does not compact at all.
+         * @description Compaction state. `idle`: too little data is dirty. `due`: waiting for the cleaner. `cleaning`: a round is running.
+         *     `failed`: a round failed and will be retried. `uncleanable`: skipped until the node restarts. `disabled`: compaction
+         *     is turned off on this node.
          * @enum {string}
          */
         CompactionState: "idle" | "due" | "cleaning" | "failed" | "uncleanable" | "disabled";
-        /** @description A key of the configuration and the value in force. */
+        /** @description A configuration key and its effective value. */
         Config: {
             documentation?: string | null;
             name: string;
             read_only: boolean;
             sensitive: boolean;
-            /** @description Where the value comes from, as in `DYNAMIC_TOPIC_CONFIG` or `DEFAULT_CONFIG`. */
+            /** @description The source of the value, such as `DYNAMIC_TOPIC_CONFIG` or `DEFAULT_CONFIG`. */
             source: string;
-            /** @description As in `LONG`. */
+            /** @description The value type, such as `LONG`. */
             type: string;
-            /** @description Null if there is none, or it is secret. */
+            /** @description Null if the value is unset or sensitive. */
             value: string | null;
         };
         /** @description A topic's configuration. */
@@ -666,51 +665,51 @@ export interface components {
         };
         /** @description A topic to be created. */
         CreateTopic: {
-            /** @description Kafka's configuration of topics, as in `{"retention.ms": 3600000}`. */
+            /** @description Kafka topic configuration, such as `{"retention.ms": 3600000}`. */
             configs?: {
                 [key: string]: unknown;
             };
             name: string;
             /**
              * Format: int32
-             * @description Without it, as many as the cluster's default says.
+             * @description The partition count. Defaults to the cluster's setting.
              */
             partitions?: number | null;
             /**
              * Format: int32
-             * @description Without it, the cluster's default.
+             * @description The replication factor. Defaults to the cluster's setting.
              */
             replication_factor?: number | null;
         };
         /**
-         * @description When windows give results.
+         * @description Controls when windows emit results.
          * @enum {string}
          */
         Emit: "update" | "final";
         /**
-         * @description How a key or a value is written in JSON.
+         * @description The representation of a key or value in JSON.
          * @enum {string}
          */
         Format: "text" | "json" | "base64";
-        /** @description A group, its members, and how far it has come. */
+        /** @description A group with its members, offsets and lag. */
         Group: {
-            /** @description As in `range`. */
+            /** @description The partition assignor, such as `range`. */
             assignor: string;
             /** Format: int32 */
             coordinator: number | null;
             group: string;
             /**
              * Format: int64
-             * @description The sum over all partitions whose lag is known.
+             * @description Total lag of all partitions whose lag is known.
              */
             lag: number;
             members: components["schemas"]["Member"][];
-            /** @description The partitions that the group has offsets for, or is reading. */
+            /** @description The partitions that have committed offsets or are assigned to a member. */
             offsets: components["schemas"]["GroupOffset"][];
             protocol_type: string;
             state: string;
         };
-        /** @description How far a group has come in a partition. */
+        /** @description A group's progress in one partition. */
         GroupOffset: {
             /**
              * Format: int64
@@ -719,72 +718,72 @@ export interface components {
             committed: number | null;
             /**
              * Format: int64
-             * @description The end of the partition; null if it cannot be found out.
+             * @description The partition's end offset, or null if unavailable.
              */
             end: number | null;
             /**
              * Format: int64
-             * @description How many offsets lie between the two.
+             * @description The end offset minus the committed offset.
              */
             lag: number | null;
-            /** @description The member that reads it. */
+            /** @description The id of the member that the partition is assigned to. */
             member: string | null;
             metadata: string;
             /** Format: int32 */
             partition: number;
             topic: string;
         };
-        /** @description A group in a list. */
+        /** @description Summary of a group. */
         GroupSummary: {
             /** Format: int32 */
             coordinator: number;
             group: string;
-            /** @description As in `classic`, `consumer`; empty where the broker does not say. */
+            /** @description The group type, such as `classic` or `consumer`. Empty if the broker does not report it. */
             kind: string;
             /** @description `consumer` for consumers; empty if the group only has offsets. */
             protocol_type: string;
-            /** @description As in `Stable`, `Empty`. */
+            /** @description The group state, such as `Stable` or `Empty`. */
             state: string;
         };
-        /** @description All groups, by name. */
+        /** @description All groups, sorted by name. */
         Groups: {
             groups: components["schemas"]["GroupSummary"][];
         };
         /** @description A header of a record. */
         Header: {
             name: string;
-            /** @description As text; null if it has no value, or `value_base64` is there in its place. */
+            /** @description The value as text. Null if the header has no value or uses `value_base64`. */
             value?: string | null;
-            /** @description The value's bytes, where they are not UTF-8. */
+            /** @description The value in base64, for bytes that are not UTF-8. */
             value_base64?: string | null;
         };
-        /** @description How the node is. */
+        /** @description The health of the node. */
         Health: {
             /** @description `live` or `ready`. */
             status: string;
         };
-        /** @description Entries, the oldest first. */
+        /** @description Log entries, oldest first. */
         LogEntries: {
             entries: components["schemas"]["ProcessorLogEntry"][];
             /**
              * Format: int64
-             * @description How many entries were never kept because too much was logged at once.
+             * @description The number of entries dropped by the rate limit.
              */
             left_out: number;
             /**
              * Format: int64
-             * @description `from` of the entries that follow.
+             * @description The `from` value for the next request.
              */
             next: number;
         };
-        /** @description What is said beside the message. */
+        /** @description A structured field of a log entry. */
         LogField: {
             name: string;
             value: string;
         };
         /** @enum {string} */
         LogLevel: "trace" | "debug" | "info" | "warn" | "error";
-        /** @description A member and what it reads. */
+        /** @description A group member and its assignment. */
         Member: {
             assignments: components["schemas"]["Assignment"][];
             client_host: string;
@@ -793,50 +792,50 @@ export interface components {
             /** @description `group.instance.id` of a static member. */
             instance_id: string | null;
         };
-        /** @description What is known of a module. */
+        /** @description An uploaded WebAssembly module. */
         Module: {
             doc: string;
-            /** @description The module's own words. */
+            /** @description The name that the module declares. */
             name: string;
-            /** @description What can be set in `config`. */
+            /** @description The parameters that can be set in `config`. */
             parameters: components["schemas"]["ModuleParameter"][];
-            /** @description By this it is named: the SHA-256 of its bytes in lower-case hex. */
+            /** @description The module's identifier: the SHA-256 of its bytes in lowercase hex. */
             sha256: string;
             /**
              * Format: int64
-             * @description In bytes.
+             * @description Size in bytes.
              */
             size: number;
             version: string;
             /**
-             * @description The kind of plugin it is: `partitioner`, `serde`, `validator`, `window-aggregator`, `keyed-aggregator` or
+             * @description The plugin kind: `partitioner`, `serde`, `validator`, `window-aggregator`, `keyed-aggregator` or
              *     `migrating-aggregator`.
              */
             world: string;
         };
-        /** @description A setting that a module understands. */
+        /** @description A configuration parameter of a module. */
         ModuleParameter: {
-            /** @description What holds if nothing is set. */
+            /** @description The value used if the parameter is not set. */
             default?: string | null;
             doc: string;
             name: string;
             required: boolean;
-            /** @description Whether answers leave its value out. */
+            /** @description Whether the value is omitted from responses. */
             secret: boolean;
         };
-        /** @description All modules, by digest. */
+        /** @description All modules, sorted by digest. */
         Modules: {
             modules: components["schemas"]["Module"][];
         };
         /** @description A record to be written. */
         NewRecord: {
             headers?: components["schemas"]["Header"][];
-            /** @description In the key format. Records with the same key go to the same partition. */
+            /** @description The key in `key_format`. Records with the same key go to the same partition. */
             key?: unknown;
             /**
              * Format: int32
-             * @description Without it, chosen by the topic's partitioner, else by the key as Kafka's Java client does, or spread where there is
-             *     no key.
+             * @description The target partition. If omitted, the topic's partitioner plugin chooses. Without one, keys are hashed as in
+             *     Kafka's Java client, and records without a key are spread across partitions.
              */
             partition?: number | null;
             /**
@@ -844,18 +843,18 @@ export interface components {
              * @description Milliseconds since 1970, or an RFC 3339 time. Defaults to the current time.
              */
             timestamp?: number | string | null;
-            /** @description In the value format. A JSON value is stored as its text exactly as it was sent; null is a tombstone. */
+            /** @description The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone. */
             value: unknown;
         };
-        /** @description How far a partition is compacted; only there if its topic is compacted and the node that is asked leads it. */
+        /** @description Compaction status of a partition. Present only if the topic is compacted and this node leads the partition. */
         PartitionCompaction: {
             backlog: components["schemas"]["CompactionBacklog"] | null;
             last_round: components["schemas"]["CompactionRound"] | null;
-            /** @description Why a round failed, or why it cannot be compacted. */
+            /** @description The reason a compaction round failed or the partition is uncleanable. */
             reason?: string | null;
             state: components["schemas"]["CompactionState"];
         };
-        /** @description A partition and where its log begins and ends. */
+        /** @description A partition with its replicas and offsets. */
         PartitionDetail: {
             compaction?: components["schemas"]["PartitionCompaction"] | null;
             /**
@@ -867,7 +866,7 @@ export interface components {
             isr: number[];
             /**
              * Format: int32
-             * @description Null while there is none.
+             * @description The leader's broker id, or null if there is no leader.
              */
             leader: number | null;
             /** Format: int32 */
@@ -877,57 +876,57 @@ export interface components {
             replicas: number[];
             /**
              * Format: int64
-             * @description The offset of the first record that is still there; null if no leader says.
+             * @description The log start offset, or null if the leader is unavailable.
              */
             start: number | null;
         };
-        /** @description What went wrong with one record of a request. */
+        /** @description The error of one record in a request. */
         PlacedError: components["schemas"]["RecordProblem"] & {
-            /** @description The record's place in the request, from 0. */
+            /** @description The zero-based index of the record in the request. */
             index: number;
         };
-        /** @description What went wrong with a request (RFC 9457). */
+        /** @description An error response (RFC 9457). */
         Problem: {
-            /** @description A name that programs can rely on, as in `unknown_topic_or_partition`. */
+            /** @description A stable error code for programs, such as `unknown_topic_or_partition`. */
             code: string;
-            /** @description What happened to this request. */
+            /** @description A human-readable description of the error. */
             detail: string;
-            /** @description What went wrong with each record, by its place in the request. */
+            /** @description Errors of individual records. */
             errors?: components["schemas"]["PlacedError"][];
-            /** @description The field of the request that is meant, as in `window.size_ms`. */
+            /** @description The request field that caused the error, such as `window.size_ms`. */
             field?: string | null;
-            /** @description The error of the Kafka protocol behind it, as in `UNKNOWN_TOPIC_OR_PARTITION`. */
+            /** @description The underlying Kafka error, such as `UNKNOWN_TOPIC_OR_PARTITION`. */
             kafka_error?: string | null;
             /**
              * Format: int64
-             * @description Where it ends: the offset of the next record.
+             * @description The offset of the partition's next record. Present if the requested offset is out of range.
              */
             log_end?: number | null;
             /**
              * Format: int64
-             * @description Where a partition's log begins, if the request asked for what lies outside it.
+             * @description The partition's log start offset. Present if the requested offset is out of range.
              */
             log_start?: number | null;
-            /** @description The request, as the node's log and the header `x-request-id` name it. */
+            /** @description The request id. It also appears in the node's log and the `x-request-id` header. */
             request_id: string;
-            /** @description Whether the same request may do better in a moment. */
+            /** @description Whether retrying the same request may succeed. */
             retryable?: boolean | null;
             /** Format: int32 */
             status: number;
-            /** @description The status in words. */
+            /** @description The reason phrase of the HTTP status. */
             title: string;
-            /** @description `about:blank`: the kind of problem is told by `code`. */
+            /** @description Always `about:blank`. Use `code` to identify the error. */
             type: string;
         };
         /** @description A deployed processor. */
         Processor: {
-            /** @description Where its state is kept. */
+            /** @description The topic that stores the processor's state. */
             changelog_topic: string;
-            /** @description Without what the module calls secret. */
+            /** @description The configuration, without secret parameters. */
             config: {
                 [key: string]: string;
             };
-            /** @description Where rows go that the processor refuses or breaks at. */
+            /** @description The topic for rows that the processor rejects or traps on. */
             dead_letter_topic: string;
             emit: components["schemas"]["Emit"];
             from: string;
@@ -951,7 +950,7 @@ export interface components {
             state: components["schemas"]["ProcessorState"];
             /**
              * Format: int64
-             * @description Counts what was deployed under the name, from 1.
+             * @description The deployment version. It starts at 1 and increases with each changed deployment.
              */
             version: number;
             window: components["schemas"]["ProcessorWindow"];
@@ -963,34 +962,34 @@ export interface components {
             message: string;
             /**
              * Format: int32
-             * @description Of the task that logged it.
+             * @description The partition of the task that logged the entry.
              */
             partition: number;
             /**
              * Format: int64
-             * @description Counts the processor's entries on this node, those that were left out too.
+             * @description The entry's sequence number for this processor on this node. Dropped entries leave gaps.
              */
             sequence: number;
             /**
              * Format: int64
-             * @description Milliseconds since 1970.
+             * @description Milliseconds since the Unix epoch.
              */
             time: number;
         };
-        /** @description A processor to be deployed. */
+        /** @description The specification of a processor. */
         ProcessorSpec: {
-            /** @description What the module is set to, by the names of its parameters. */
+            /** @description Values for the module's parameters, by name. */
             config?: {
                 [key: string]: string;
             } | null;
-            /** @description `update`: a result after each row; `final`: one when the window has closed. */
+            /** @description `update` emits a result after each row. `final` emits one result when the window closes. */
             emit: components["schemas"]["Emit"];
             /**
-             * @description Where a new processor begins to read: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+             * @description Start position of a new processor: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
              *     or an RFC 3339 time.
              */
             from: string;
-            /** @description The topic that is read. */
+            /** @description The input topic. */
             input: string;
             /**
              * Format: int64
@@ -999,9 +998,9 @@ export interface components {
              *     existing one keeps its value.
              */
             max_future_ms?: number | null;
-            /** @description The SHA-256 of a module that aggregates windows. */
+            /** @description The SHA-256 of a window aggregator module. */
             module: string;
-            /** @description The topic of the results; created with as many partitions as the input, unless it is there. */
+            /** @description The output topic. If missing, it is created with as many partitions as the input topic. */
             output: string;
             window: components["schemas"]["ProcessorWindow"];
         };
@@ -1010,7 +1009,7 @@ export interface components {
          * @enum {string}
          */
         ProcessorState: "running" | "paused" | "failed" | "rejecting";
-        /** @description How a processor is doing on this node. */
+        /** @description The status of a processor on this node. */
         ProcessorStatus: {
             /**
              * Format: int64
@@ -1020,21 +1019,21 @@ export interface components {
             /** @description The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none. */
             last_rejection: string | null;
             state: components["schemas"]["ProcessorState"];
-            /** @description By partition of the input. */
+            /** @description The tasks, sorted by input partition. */
             tasks: components["schemas"]["ProcessorTask"][];
             /** Format: int64 */
             version: number;
         };
-        /** @description A partition of a processor. */
+        /** @description A task, which processes one input partition. */
         ProcessorTask: {
             /**
              * Format: int32
-             * @description Where it runs.
+             * @description The id of the broker that runs the task.
              */
             broker: number;
             /**
              * Format: int64
-             * @description The end of the input as the task last saw it.
+             * @description The last known end offset of the input partition.
              */
             end_offset: number | null;
             /**
@@ -1049,14 +1048,14 @@ export interface components {
             guest_calls: number;
             /**
              * Format: int64
-             * @description How far the position is behind the end.
+             * @description The end offset minus the position.
              */
             lag: number | null;
             /** @description The reason for the most recent rejection; null if there was none. */
             last_rejection: string | null;
             /**
              * Format: int64
-             * @description How often a window refused a row because it had closed.
+             * @description Late rows, counted once for each closed window that a row missed.
              */
             late: number;
             /**
@@ -1068,50 +1067,50 @@ export interface components {
             partition: number;
             /**
              * Format: int64
-             * @description The next offset of the input to read; null before the state is restored.
+             * @description The next input offset to read. Null until the state is restored.
              */
             position: number | null;
             /**
              * Format: int64
-             * @description Rows behind the position.
+             * @description Input rows processed.
              */
             processed: number;
-            /** @description Why it backs off, or has stopped. */
+            /** @description The reason the task is backing off or has stopped. */
             reason?: string | null;
             /**
              * Format: int64
-             * @description Rows and results that went to the dead letters.
+             * @description Rows and results sent to the dead-letter topic.
              */
             rejected: number;
             state: components["schemas"]["TaskState"];
             /**
              * Format: int64
-             * @description The greatest event time seen, in milliseconds since 1970; null before the first row.
+             * @description The highest event time seen, in milliseconds since the Unix epoch. Null before the first row.
              */
             stream_time: number | null;
             /**
              * Format: int64
-             * @description Calls that broke off since the task started.
+             * @description Module calls that trapped since the task started.
              */
             traps: number;
         };
-        /** @description How event time is cut into windows. */
+        /** @description The definition of event-time windows. */
         ProcessorWindow: {
             /**
              * Format: int64
-             * @description How far apart the starts of windows are; for hopping windows.
+             * @description The interval between window starts. Required for hopping windows.
              */
             advance_ms?: number | null;
             /**
              * Format: int64
-             * @description How long after its end a window still takes rows.
+             * @description The grace period: how long a window accepts rows after its end.
              */
             grace_ms: number;
             /** Format: int64 */
             size_ms: number;
             type: components["schemas"]["WindowType"];
         };
-        /** @description All processors, by name. */
+        /** @description All processors, sorted by name. */
         Processors: {
             processors: components["schemas"]["Processor"][];
         };
@@ -1119,11 +1118,11 @@ export interface components {
         Produce: {
             records: components["schemas"]["NewRecord"][];
         };
-        /** @description What became of each record, in their order. */
+        /** @description The result for each record, in request order. */
         Produced: {
             offsets: components["schemas"]["ProducedRecord"][];
         };
-        /** @description Where a record is, or why it is not. */
+        /** @description The partition and offset of a written record, or its error. */
         ProducedRecord: {
             error?: components["schemas"]["RecordProblem"] | null;
             /** Format: int64 */
@@ -1133,14 +1132,14 @@ export interface components {
             /** Format: int64 */
             timestamp?: number | null;
         };
-        /** @description A record as it is stored. */
+        /** @description A stored record. */
         ReadRecord: {
             headers: components["schemas"]["Header"][];
-            /** @description In the key format. */
+            /** @description The key in `key_format`. */
             key: unknown;
-            /** @description The key's bytes, if it cannot be shown in its format: as they are stored, or as a serde gives them. */
+            /** @description The key in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned. */
             key_base64?: string | null;
-            /** @description Why the key cannot be shown in its format; `key` is then null. */
+            /** @description The reason the key could not be decoded. If present, `key` is null. */
             key_error?: string | null;
             /** Format: int64 */
             offset: number;
@@ -1148,31 +1147,31 @@ export interface components {
             partition: number;
             /**
              * Format: int64
-             * @description Milliseconds since 1970.
+             * @description Milliseconds since the Unix epoch.
              */
             timestamp: number;
             /**
-             * @description In the value format. JSON is the text as it is stored, every digit of it. Null is a tombstone, unless
-             *     `value_error` is there.
+             * @description The value in `value_format`. JSON is returned exactly as stored. Null is a tombstone unless `value_error` is
+             *     present.
              */
             value: unknown;
-            /** @description The value's bytes, if it cannot be shown in its format: as they are stored, or as a serde gives them. */
+            /** @description The value in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned. */
             value_base64?: string | null;
-            /** @description Why the value cannot be shown in its format; `value` is then null. */
+            /** @description The reason the value could not be decoded. If present, `value` is null. */
             value_error?: string | null;
         };
-        /** @description Why a record is not written, or not known to be. */
+        /** @description The reason a record was not acknowledged. */
         RecordProblem: {
             code: string;
             detail: string;
             kafka_error?: string | null;
-            /** @description Whether the record may be in the log all the same. */
+            /** @description True if the record may have been written despite the error. */
             outcome_open: boolean;
             retryable: boolean;
         };
-        /** @description Some records, and where to read on. */
+        /** @description A page of records. */
         Records: {
-            /** @description The cursor to read on with, also if there were no records. */
+            /** @description The cursor for the next request. Present even if the page is empty. */
             next: string;
             records: components["schemas"]["ReadRecord"][];
         };
@@ -1199,9 +1198,9 @@ export interface components {
             name: string;
             partitions: components["schemas"]["PartitionDetail"][];
         };
-        /** @description The plugins of a topic; none of them where nothing is bound. */
+        /** @description The plugins bound to a topic. Roles without a plugin are omitted. */
         TopicPlugins: {
-            /** @description Without what the modules call secret. */
+            /** @description The configuration, without secret parameters. */
             config: {
                 [key: string]: string;
             };
@@ -1209,23 +1208,23 @@ export interface components {
             partitioner?: string | null;
             value_serde?: string | null;
         };
-        /** @description A topic in a list. */
+        /** @description Summary of a topic. */
         TopicSummary: {
-            /** @description 22 characters of URL-safe base64, as Kafka writes them. */
+            /** @description The topic id in Kafka's format: 22 characters of URL-safe base64. */
             id: string;
-            /** @description Whether the cluster keeps its own records there. */
+            /** @description Whether this is an internal topic. */
             internal: boolean;
             name: string;
             partitions: number;
             replication_factor: number;
         };
-        /** @description Some topics, by name. */
+        /** @description A page of topics, sorted by name. */
         Topics: {
-            /** @description The cursor of the topics that follow; null if there are none. */
+            /** @description The cursor for the next page. Null on the last page. */
             next: string | null;
             topics: components["schemas"]["TopicSummary"][];
         };
-        /** @description Which records to delete. */
+        /** @description The records to delete. */
         Truncate: {
             partitions: components["schemas"]["TruncatePartition"][];
         };
@@ -1233,17 +1232,17 @@ export interface components {
         TruncatePartition: {
             /**
              * Format: int64
-             * @description The first offset that stays; without it, all records there are go.
+             * @description Delete records before this offset. If omitted, all records are deleted.
              */
             before?: number | null;
             /** Format: int32 */
             partition: number;
         };
-        /** @description Where the partitions begin now. */
+        /** @description The new log start offsets. */
         Truncated: {
             partitions: components["schemas"]["TruncatedPartition"][];
         };
-        /** @description Where a partition begins now. */
+        /** @description The new log start offset of a partition. */
         TruncatedPartition: {
             /** Format: int32 */
             partition: number;
@@ -1251,7 +1250,7 @@ export interface components {
             start: number;
         };
         /**
-         * @description `tumbling`: end to end; `hopping`: overlapping.
+         * @description `tumbling` windows are adjacent. `hopping` windows can overlap.
          * @enum {string}
          */
         WindowType: "tumbling" | "hopping";
@@ -1300,7 +1299,7 @@ export interface operations {
                     "application/json": components["schemas"]["Cluster"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1320,7 +1319,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Groups by name */
+            /** @description The groups, sorted by name */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1329,7 +1328,7 @@ export interface operations {
                     "application/json": components["schemas"]["Groups"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1361,7 +1360,7 @@ export interface operations {
                     "application/json": components["schemas"]["Group"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1384,14 +1383,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description The group is deleted */
+            /** @description The group was deleted */
             204: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1411,7 +1410,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Every module */
+            /** @description All modules */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1420,7 +1419,7 @@ export interface operations {
                     "application/json": components["schemas"]["Modules"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1438,14 +1437,14 @@ export interface operations {
             path?: never;
             cookie?: never;
         };
-        /** @description The component, of 64 MiB at most */
+        /** @description The component, at most 64 MiB */
         requestBody: {
             content: {
                 "application/wasm": number[];
             };
         };
         responses: {
-            /** @description It was there */
+            /** @description The module already exists */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1454,7 +1453,7 @@ export interface operations {
                     "application/json": components["schemas"]["Module"];
                 };
             };
-            /** @description It can be used */
+            /** @description The module was stored and is ready to use */
             201: {
                 headers: {
                     [name: string]: unknown;
@@ -1463,7 +1462,7 @@ export interface operations {
                     "application/json": components["schemas"]["Module"];
                 };
             };
-            /** @description It cannot be run */
+            /** @description The module is invalid */
             422: {
                 headers: {
                     [name: string]: unknown;
@@ -1472,7 +1471,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1504,7 +1503,7 @@ export interface operations {
                     "application/json": components["schemas"]["Module"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1527,14 +1526,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description It is deleted */
+            /** @description The module was deleted */
             204: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description It is used, by what `detail` says */
+            /** @description The module is in use; `detail` lists the processors and topics */
             409: {
                 headers: {
                     [name: string]: unknown;
@@ -1543,7 +1542,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1563,7 +1562,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Every processor */
+            /** @description All processors */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1572,7 +1571,7 @@ export interface operations {
                     "application/json": components["schemas"]["Processors"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1604,7 +1603,7 @@ export interface operations {
                     "application/json": components["schemas"]["Processor"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1631,7 +1630,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is changed, or is as it was asked for */
+            /** @description The processor was updated or is unchanged */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1640,7 +1639,7 @@ export interface operations {
                     "application/json": components["schemas"]["Processor"];
                 };
             };
-            /** @description It is deployed */
+            /** @description The processor was created */
             201: {
                 headers: {
                     [name: string]: unknown;
@@ -1649,7 +1648,7 @@ export interface operations {
                     "application/json": components["schemas"]["Processor"];
                 };
             };
-            /** @description Its state does not fit */
+            /** @description The deployment conflicts with existing state */
             409: {
                 headers: {
                     [name: string]: unknown;
@@ -1658,7 +1657,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description It cannot be; `field` says where */
+            /** @description The specification is invalid; see `field` */
             422: {
                 headers: {
                     [name: string]: unknown;
@@ -1667,7 +1666,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1681,7 +1680,7 @@ export interface operations {
     delete_processor: {
         parameters: {
             query?: {
-                /** @description Leave the topic of its state as it is. */
+                /** @description Keep the changelog topic. */
                 keep_state?: boolean;
             };
             header?: never;
@@ -1693,14 +1692,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description It is deleted */
+            /** @description The processor was deleted */
             204: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1714,13 +1713,16 @@ export interface operations {
     processor_logs: {
         parameters: {
             query?: {
-                /** @description The sequence to begin with, as `next` of an answer; without it, one answer has the newest entries and a stream all. */
+                /**
+                 * @description The first sequence number to return, usually `next` from a previous response. By default, a JSON response
+                 *     returns the newest entries and an event stream returns all entries.
+                 */
                 from?: number;
-                /** @description How many entries to bring at most. Not for streams. */
+                /** @description Maximum number of entries to return. Not allowed for event streams. */
                 limit?: number;
             };
             header?: {
-                /** @description The id of the last event that was seen; for streams */
+                /** @description The id of the last event received, to resume an event stream */
                 "last-event-id"?: string | null;
             };
             path: {
@@ -1741,7 +1743,7 @@ export interface operations {
                     "text/event-stream": string;
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1762,14 +1764,14 @@ export interface operations {
             };
             cookie?: never;
         };
-        /** @description Nothing, or `{}` */
+        /** @description An empty body or `{}` */
         requestBody?: {
             content: {
                 "application/json": unknown;
             };
         };
         responses: {
-            /** @description It is paused */
+            /** @description The processor is paused */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1778,7 +1780,7 @@ export interface operations {
                     "application/json": components["schemas"]["Processor"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1799,14 +1801,14 @@ export interface operations {
             };
             cookie?: never;
         };
-        /** @description Nothing, or `{}` */
+        /** @description An empty body or `{}` */
         requestBody?: {
             content: {
                 "application/json": unknown;
             };
         };
         responses: {
-            /** @description It is meant to run */
+            /** @description The processor was resumed */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1815,7 +1817,7 @@ export interface operations {
                     "application/json": components["schemas"]["Processor"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1838,7 +1840,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description What they are doing now */
+            /** @description The current status */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1847,7 +1849,7 @@ export interface operations {
                     "application/json": components["schemas"]["ProcessorStatus"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1861,11 +1863,11 @@ export interface operations {
     list_topics: {
         parameters: {
             query?: {
-                /** @description Only topics whose names begin with this. */
+                /** @description List only topics whose names start with this prefix. */
                 prefix?: string;
-                /** @description `next` of the answer before: goes on after it. */
+                /** @description Continue from the `next` value of a previous response. */
                 cursor?: string;
-                /** @description How many topics to list at most. */
+                /** @description Maximum number of topics to return. */
                 limit?: number;
             };
             header?: never;
@@ -1874,7 +1876,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Topics by name */
+            /** @description The topics, sorted by name */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -1883,7 +1885,7 @@ export interface operations {
                     "application/json": components["schemas"]["Topics"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1897,7 +1899,7 @@ export interface operations {
     create_topic: {
         parameters: {
             query?: {
-                /** @description Only say whether it could be done. */
+                /** @description Validate the request without applying it. */
                 validate_only?: boolean;
             };
             header?: never;
@@ -1910,7 +1912,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The topic is there, or with `validate_only` could be */
+            /** @description The topic was created or, with `validate_only`, the request is valid */
             201: {
                 headers: {
                     [name: string]: unknown;
@@ -1919,7 +1921,7 @@ export interface operations {
                     "application/json": components["schemas"]["TopicCreated"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1951,7 +1953,7 @@ export interface operations {
                     "application/json": components["schemas"]["TopicDetail"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -1974,14 +1976,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description The topic is deleted */
+            /** @description The topic was deleted */
             204: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2004,7 +2006,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Every key with the value in force */
+            /** @description All keys with their effective values */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -2013,7 +2015,7 @@ export interface operations {
                     "application/json": components["schemas"]["Configs"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2040,14 +2042,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The changes are made */
+            /** @description The changes were applied */
             204: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2061,7 +2063,7 @@ export interface operations {
     add_partitions: {
         parameters: {
             query?: {
-                /** @description Only say whether it could be done. */
+                /** @description Validate the request without applying it. */
                 validate_only?: boolean;
             };
             header?: never;
@@ -2077,14 +2079,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The topic has as many partitions, or with `validate_only` could have */
+            /** @description The partitions were added or, with `validate_only`, the request is valid */
             204: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2116,7 +2118,7 @@ export interface operations {
                     "application/json": components["schemas"]["TopicPlugins"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2143,7 +2145,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description They are bound in place of others, or were bound */
+            /** @description The binding was replaced or is unchanged */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -2152,7 +2154,7 @@ export interface operations {
                     "application/json": components["schemas"]["TopicPlugins"];
                 };
             };
-            /** @description They are bound */
+            /** @description The plugins were bound */
             201: {
                 headers: {
                     [name: string]: unknown;
@@ -2161,7 +2163,7 @@ export interface operations {
                     "application/json": components["schemas"]["TopicPlugins"];
                 };
             };
-            /** @description They cannot be; `field` says which */
+            /** @description The binding is invalid; see `field` */
             422: {
                 headers: {
                     [name: string]: unknown;
@@ -2170,7 +2172,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2193,14 +2195,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description None is bound */
+            /** @description The plugins were unbound */
             204: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description None was bound */
+            /** @description The topic has no plugins */
             404: {
                 headers: {
                     [name: string]: unknown;
@@ -2209,7 +2211,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2223,29 +2225,32 @@ export interface operations {
     consume: {
         parameters: {
             query?: {
-                /** @description The partition to read; without it, all, merged by time. */
+                /** @description The partition to read. By default, all partitions are read and merged by timestamp. */
                 partition?: number;
                 /**
-                 * @description Where to begin: `earliest` (if nothing is said), `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
+                 * @description The start position: `earliest` (default), `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
                  *     or an RFC 3339 time.
                  */
                 from?: string;
-                /** @description How many records to bring at most. Not for streams. */
+                /** @description Maximum number of records to return. Not allowed for event streams. */
                 limit?: number;
-                /** @description How many milliseconds to wait for a first record if there is none. Not for streams. */
+                /** @description Milliseconds to wait if no record is available. Not allowed for event streams. */
                 wait?: number;
-                /** @description `next` of an answer, or the id of an event: reads on from there, in place of `from`. */
+                /** @description Continue from the `next` value of a response or from an event id. Cannot be combined with `from`. */
                 cursor?: string;
                 /**
-                 * @description How to write keys; `text` if nothing is said. A key serde of the topic decodes what is read as `json` or with
-                 *     nothing said.
+                 * @description The format of returned keys (default `text`). If the topic has a key serde, it decodes keys when this is `json`
+                 *     or omitted.
                  */
                 key_format?: components["schemas"]["Format"];
-                /** @description How to write values; `json` if nothing is said. A value serde of the topic decodes what is read so. */
+                /**
+                 * @description The format of returned values (default `json`). If the topic has a value serde, it decodes values when the
+                 *     format is `json`.
+                 */
                 value_format?: components["schemas"]["Format"];
             };
             header?: {
-                /** @description The id of the last event that was seen; for streams */
+                /** @description The id of the last event received, to resume an event stream */
                 "last-event-id"?: string | null;
             };
             path: {
@@ -2266,7 +2271,7 @@ export interface operations {
                     "text/event-stream": string;
                 };
             };
-            /** @description The offset lies below the log, which begins at `log_start` */
+            /** @description The offset is before the start of the log; see `log_start` */
             410: {
                 headers: {
                     [name: string]: unknown;
@@ -2275,7 +2280,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description The offset lies past the log, which ends at `log_end` */
+            /** @description The offset is past the end of the log; see `log_end` */
             416: {
                 headers: {
                     [name: string]: unknown;
@@ -2284,7 +2289,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description What went wrong */
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2299,11 +2304,11 @@ export interface operations {
         parameters: {
             query?: {
                 /**
-                 * @description How keys are written; `text` if nothing is said. A key serde of the topic encodes what is `json`, and what has no
-                 *     format, which then is JSON, too.
+                 * @description The format of keys in the request. The default is `text`, or `json` if the topic has a key serde. The serde
+                 *     encodes only `json` keys.
                  */
                 key_format?: components["schemas"]["Format"];
-                /** @description How values are written; `json` if nothing is said, which a value serde of the topic encodes. */
+                /** @description The format of values in the request (default `json`). If the topic has a value serde, it encodes `json` values. */
                 value_format?: components["schemas"]["Format"];
             };
             header?: never;
@@ -2319,7 +2324,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description All records are written */
+            /** @description All records were written */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -2328,7 +2333,7 @@ export interface operations {
                     "application/json": components["schemas"]["Produced"];
                 };
             };
-            /** @description Some records are written, the others have an `error` */
+            /** @description Some records were written; the others have an `error` */
             207: {
                 headers: {
                     [name: string]: unknown;
@@ -2337,7 +2342,7 @@ export interface operations {
                     "application/json": components["schemas"]["Produced"];
                 };
             };
-            /** @description No record is written, or not known to be */
+            /** @description No record was acknowledged */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2364,7 +2369,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The records are deleted */
+            /** @description The records were deleted */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -2373,7 +2378,7 @@ export interface operations {
                     "application/json": components["schemas"]["Truncated"];
                 };
             };
-            /** @description What went wrong; partitions that come earlier in the request may be done */
+            /** @description The request failed; records may already be deleted from earlier partitions in the request */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2426,7 +2431,7 @@ export interface operations {
                     "text/css": string;
                 };
             };
-            /** @description There is no such file */
+            /** @description The file does not exist */
             404: {
                 headers: {
                     [name: string]: unknown;
@@ -2446,7 +2451,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description It runs */
+            /** @description The process is running */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -2486,7 +2491,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description It serves */
+            /** @description The node is ready for requests */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -2495,7 +2500,7 @@ export interface operations {
                     "application/json": components["schemas"]["Health"];
                 };
             };
-            /** @description It does not serve yet, or no longer */
+            /** @description The node is starting or stopping */
             503: {
                 headers: {
                     [name: string]: unknown;
@@ -2627,7 +2632,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description A file's path, or a page's */
+                /** @description The path of a file or page */
                 path: string;
             };
             cookie?: never;
@@ -2643,7 +2648,7 @@ export interface operations {
                     "text/html": string;
                 };
             };
-            /** @description There is no such file, or the program was built without the UI */
+            /** @description The file does not exist, or the program was built without the UI */
             404: {
                 headers: {
                     [name: string]: unknown;
