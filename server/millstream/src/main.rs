@@ -23,6 +23,10 @@ use clap::Parser;
 
 use cli::{Cli, ClusterArgs, Verb};
 
+/// Chosen by measurement: see "Allocator" in `docs/performance.md`.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// The command failed.
 const EXIT_FAILED: u8 = 1;
 /// The cluster could not be reached, or did not answer in time.
