@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
-"""Millstream beside Apache Kafka 4.4.0 on this machine, in one run: `cargo xtask bench`.
+"""Benchmarks Millstream and Apache Kafka 4.4.0 on this machine, in one run: `cargo xtask bench`.
 
     bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,validation,log] [--slow-sync MS] [--quick]
              [--json FILE] [--check]
 
-In each round the sides run one after the other, never at once, in an order that changes from round to round, each in a
-fresh directory, warmed up, with the same clients and the same data. A figure is the median of the rounds. The exit code
-is 0 whatever the figures are, unless something failed to run; with --check a bound that is not met fails too.
-docs/benchmarks.md says what the figures mean. Measured is $MILLSTREAM, or the release build of this checkout.
+The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
+clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
+with --check, a target is missed. The binary is $MILLSTREAM, or this checkout's release build.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""The rows of the tables: what is measured, with which client, on how much data, and what one measurement yields."""
+"""Defines the benchmark cases (cells): the measurement, client, data size and result of each."""
 
 import dataclasses
 import time

@@ -1,4 +1,4 @@
-"""Holds the arithmetic of the benchmark's report and the readers of its clients' output: `python3 checks.py`.
+"""Tests the report's calculations and the parsers of client output: `python3 checks.py`.
 
 Standard library only: no broker, no client.
 """

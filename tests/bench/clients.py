@@ -1,6 +1,6 @@
-"""The clients that load a broker: which command each cell runs, and what its output says.
+"""Builds the client command for each benchmark case and parses its output.
 
-Every parser fails on output that does not account for each record, so that a cell cannot show half of its work.
+A parser fails unless the output accounts for every record, so an incomplete run has no result.
 """
 
 import dataclasses

@@ -1,4 +1,4 @@
-"""What a process and the machine have used, looked at from outside. Standard library only."""
+"""Measures the resource use of another process and of the machine. Standard library only."""
 
 import os
 import statistics

@@ -1,4 +1,4 @@
-"""The tables and the verdicts: medians of the rounds, and how ours stand to Kafka's. Nothing here measures."""
+"""Formats the results: medians over the rounds, ratios to Kafka and whether targets are met."""
 
 import dataclasses
 import statistics

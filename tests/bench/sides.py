@@ -1,7 +1,7 @@
-"""The brokers that are compared, each in a fresh directory, and how long one takes from its start to its first answer.
+"""Starts each compared broker (side) in a fresh directory and measures the time to its first response.
 
-All run with their defaults, but for what a side's name says and the wait before a group's first assignment, which would
-only lengthen the run.
+Brokers use default settings, except for the mode in the side's name and the initial rebalance delay, which would only
+lengthen the run.
 """
 
 import dataclasses

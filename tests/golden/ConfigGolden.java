@@ -1,13 +1,13 @@
-// Asks a running Apache Kafka node what it answers to DescribeConfigs and IncrementalAlterConfigs, and prints the
-// answers as the lines of the golden files in server/metadata/golden:
+// Prints a running Apache Kafka node's responses to DescribeConfigs and IncrementalAlterConfigs, in the format of the
+// golden files in server/metadata/golden:
 //
 //     java -cp 'LIB/*' ConfigGolden.java describe 127.0.0.1:PORT DIR
 //     java -cp 'LIB/*' ConfigGolden.java alter 127.0.0.1:PORT DIR
 //
-// DIR is the node's directory, made by tests/peers/kafka/broker; for `describe` with the `static` lines of the golden
-// file as its properties. For `alter` its file `cases` has the changes to try, one a line: type, name, values set
-// before, operations; `cut -f2-5` of the golden file gives them. The directory and the ports are written as `/kafka`,
-// 9092 and 9093, whatever they are.
+// DIR is the node's directory, created by tests/peers/kafka/broker. For `describe`, configure the node with the golden
+// file's `static` lines. For `alter`, DIR/cases lists one change per line: type, name, initial values, operations.
+// Create it with `cut -f2-5` from the golden file. The output normalizes the directory and ports to `/kafka`, 9092 and
+// 9093.
 
 import java.nio.file.Files;
 import java.nio.file.Path;

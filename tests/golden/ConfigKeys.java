@@ -1,5 +1,5 @@
-// Prints the facts of every configuration key of Apache Kafka as tab-separated lines, from the classes on the class
-// path:
+// Prints the definition of every configuration key of Apache Kafka as tab-separated lines, from the classes on the
+// class path:
 //
 //     scope  name  type  default  validator  importance  update mode  internal  synonyms
 //

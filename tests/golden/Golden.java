@@ -3,9 +3,9 @@
 // Run by hand when the schemas change, with the jars that tests/peers/kafka/fetch brings:
 //   java -cp "$(tests/peers/kafka/fetch)/*" tests/golden/Golden.java server/protocol/golden
 //
-// Each message is filled by reflection with values that depend on nothing but their order: which fields a version has,
-// and which may be null, is asked of the class's own SCHEMAS, not of our notation. Files written, one line an item,
-// fields separated by one space:
+// Messages are filled by reflection with deterministic values. Each class's SCHEMAS defines the fields of a version and
+// their nullability, independently of Millstream's schemas. The files have one item per line, with fields separated by
+// one space:
 //   messages.txt   FOLDER NAME VERSION VARIANT HEX   (variants: default, full, null)
 //   downgrades.txt FOLDER NAME VERSION FIELD HEX TARGET OUTCOME
 //                  the message with nothing but FIELD set, and what writing it in a version without FIELD gives:

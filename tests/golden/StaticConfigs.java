@@ -1,6 +1,5 @@
-// Says of each line of the standard input whether Apache Kafka would start with it: `key=value|key=value…` on top of a
-// combined node's properties, a key without `=` taken away. Prints the line, a tab, and `ok` or the first words of the
-// error:
+// Checks whether Apache Kafka would start with each line of standard input. A line, `key=value|key=value…`, overrides a
+// combined node's properties. A key without `=` is removed. Prints the line, a tab, and `ok` or the start of the error:
 //
 //     java -cp 'LIB/*' StaticConfigs.java < CASES
 //

@@ -1,8 +1,8 @@
-/* Makes each fdatasync and fsync of a process take longer, and changes nothing else: LD_PRELOAD.
+/* An LD_PRELOAD library that delays each fdatasync and fsync of a process.
  *
- * SLOW_SYNC_MICROSECONDS says by how much. The thread sleeps before the real call, as it would for a slower disk; unlike
- * under strace, all other calls cost what they always do. Works for whatever syncs through the C library: Rust's
- * File::sync_data and sync_all do, and so does the JVM's FileChannel.force.
+ * SLOW_SYNC_MICROSECONDS sets the delay. The thread sleeps before the real call. Unlike strace, this does not slow
+ * other calls. It affects all syncs through the C library, including Rust's File::sync_data and sync_all and the JVM's
+ * FileChannel.force.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -1,7 +1,6 @@
-"""A client of a few lines, for tests that must know its connection and the bytes of its batches.
+"""A minimal Kafka client for tests that control the connection and the bytes of each batch.
 
-Batches are written and read by hand as KIP-98 lays them out, uncompressed; requests are in the oldest versions that
-Apache Kafka 4 takes.
+Batches are uncompressed and follow KIP-98. Requests use the oldest versions that Apache Kafka 4 supports.
 """
 
 import dataclasses

@@ -1,4 +1,4 @@
-"""One function for each way to install. Each gets the directory with what was built and runs in its own namespaces."""
+"""One test per installation method. Each receives the build directory and runs in its own namespaces."""
 
 import gzip
 import pathlib

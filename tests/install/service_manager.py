@@ -1,4 +1,4 @@
-"""Two ways to run the installed unit: with the test in the role of systemd, or by booting the root."""
+"""Runs the installed unit, either by emulating systemd or by booting the root file system."""
 
 import configparser
 import contextlib

@@ -1,6 +1,6 @@
 //! `tidy`: checks the repository rules. It also runs as a test.
 //!
-//! - `layers`: which crate may use which, and what keeps the deterministic ones deterministic.
+//! - `layers`: dependencies between crates, and the restrictions on deterministic crates.
 //! - `files`: module comments, file names, file sizes and forbidden words.
 //! - `evidence`: the tests named in `docs/compatibility.md` exist.
 //! - `config_keys`: code reads every key that is listed as in effect.

@@ -1,4 +1,4 @@
-//! `cargo xtask window-cases DIR --plugin native|wasm`: the recorded window cases, each row by row and all at once.
+//! `cargo xtask window-cases DIR --plugin native|wasm`: runs each recorded case row by row and as one batch.
 
 use std::path::Path;
 use std::process::Command;

@@ -21,7 +21,7 @@ use tracing::{info, warn};
 
 /// The maximum drift of the wall clock between two readings. A larger difference counts as a jump.
 const DIFFERENCE_MAX: Duration = Duration::from_mins(1);
-/// The time after a jump until the wall clock is trusted again.
+/// The time after a jump until retention follows the wall clock again.
 const DISTRUST_PERIOD: Duration = Duration::from_hours(24);
 /// The maximum downtime after which the wall clock is trusted immediately at startup.
 const DOWNTIME_MAX: Duration = Duration::from_hours(24);
@@ -143,7 +143,7 @@ impl TrustedTime {
             monotonic
         });
         if self.doubted_before.saturating_add(monotonic.since(since)) >= DISTRUST_PERIOD {
-            info!(difference_ms, "the wall clock is trusted again");
+            info!(difference_ms, "retention follows the wall clock again");
             *self = TrustedTime::new(wall, monotonic);
             return wall;
         }

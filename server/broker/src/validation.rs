@@ -1,6 +1,6 @@
 //! Decides where a produced batch is validated, so that decompression does not stall other connections.
 //!
-//! - A batch that needs no codec is left to the log, which checks it right before writing it.
+//! - A batch that needs no compression or decompression is validated by the log just before the write.
 //! - A compressed batch is validated on the connection's task, without the partition's lock.
 //! - If it turns out to be large, or must be recompressed, it moves to the blocking pool. Only its own connection waits.
 

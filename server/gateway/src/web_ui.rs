@@ -39,7 +39,7 @@ pub(crate) const FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/web_ui_fil
 pub(crate) fn answer(files: &[File], path: &str, headers: &HeaderMap) -> Result<Response, Problem> {
     let find = |name: &str| files.iter().find(|file| file.name == name);
     let Some(page) = find(PAGE) else {
-        let detail = "this program was built without the UI; `make release` builds both";
+        let detail = "this program was built without the UI; run `make web-ui` and rebuild it";
         return Err(Problem::new(StatusCode::NOT_FOUND, "ui_not_built", detail));
     };
     let file = match find(path) {

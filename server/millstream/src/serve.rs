@@ -254,7 +254,7 @@ fn greeting(bootstrap: &str, http_url: Option<&str>) -> String {
         let topics = format!("{url}/api/v1/topics");
         let json = "-H 'content-type: application/json'";
         text.push_str(&format!(
-            "\nHTTP: {url}, described at {url}/docs\nPage: {url}/ui/\n\n  \
+            "\nHTTP: {url}, API reference at {url}/docs\nWeb UI: {url}/ui/\n\n  \
              curl {json} -d '{{\"name\":\"hello\",\"partitions\":3}}' {topics}\n  \
              curl {json} -d '{{\"records\":[{{\"key\":\"a\",\"value\":{{\"n\":1}}}}]}}' {topics}/hello/records\n  \
              curl '{topics}/hello/records?from=earliest&limit=10'\n"

@@ -68,7 +68,7 @@ impl ProcessorName {
         &self.0
     }
 
-    /// The topic for rows that the processor rejects or traps on.
+    /// The topic for records that are rejected or that crash the plugin.
     #[must_use]
     pub fn dead_letter_topic(&self) -> TopicName {
         self.topic(DEAD_LETTER_SUFFIX)

@@ -66,7 +66,7 @@ pub struct TaskStatus {
     pub last_rejection: Option<String>,
     /// Module calls since the task started.
     pub guest_calls: u64,
-    /// Module calls that trapped since the task started.
+    /// Module calls that trapped (crashed or exceeded a limit) since the task started.
     pub traps: u64,
     pub phase: TaskPhase,
 }

@@ -1,4 +1,4 @@
-//! Generates the messages' Rust from the notation files; run by `build.rs`, without dependencies.
+//! Generates Rust code from the schema files. `build.rs` runs it, and it has no dependencies.
 //!
 //! `notation` reads a file into a `schema`; `structs` lists the structs that a message needs; `emit_*` write the Rust.
 

@@ -69,7 +69,7 @@ fn field(line: &str) -> Field {
     let never_flexible = match attribute("flexible") {
         None => false,
         Some("none") => true,
-        Some(other) => panic!("a field's own flexible versions can only be none: {other}"),
+        Some(other) => panic!("field-level flexible versions must be none: {other}"),
     };
     Field {
         name: words[0].to_owned(),

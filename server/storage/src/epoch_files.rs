@@ -9,8 +9,8 @@
 //! ```
 //! - The copy is written first and is durable before a record of a new epoch is acknowledged. If the files agree, they
 //!   are trusted.
-//! - They differ if one is corrupt or stale, or if Kafka has since written to the log. The batches then decide, as they
-//!   do if the copy is torn or corrupt.
+//! - They differ if one is corrupt or stale, or if Kafka has since written to the log. In that case, or if the copy is
+//!   incomplete or corrupt, the epochs are checked against the batches.
 //! - Writes are not lost within one boot, so a batch is corrupt if its epoch is missing from a copy written in this
 //!   boot. A copy from an earlier boot may be older than the end of the log.
 

@@ -11,7 +11,8 @@
 //! ```
 //! - Each step is durable before the next. Steps 1 to 5 hold the log's lock, so nothing is acknowledged meanwhile.
 //! - The copy is byte-identical. It includes segments, indexes, `.bases` files, producer snapshots, leader epochs, and
-//!   the quarantined and missing ranges. Retention and compaction continue, and the copy follows their changes.
+//!   the quarantined and missing ranges. The copy follows changes made by retention and compaction, although the broker
+//!   pauses compaction during a move.
 //! - After a crash, [`judge`] picks the current log from the `move` marker files and never guesses. If it needs a
 //!   directory that is unavailable, the partition waits for that directory.
 //! - A move starts only after the controller knows that the log is in A, because the controller's assignment decides if

@@ -1,15 +1,15 @@
-//! Which segments are too old, too many, or below the log's start, and their removal.
+//! Deletes segments that exceed the retention time or size, or are below the log start offset.
 //!
-//! Only whole segments go, from the front, and only if all their records lie below the high watermark. They are renamed
-//! (`.deleted`) at once and unlinked later by the shell, so that readers have time to finish.
+//! Only whole segments below the high watermark are deleted, oldest first. They are renamed to `.deleted` immediately.
+//! The caller unlinks them later, so that readers can finish.
 //!
 //! The age of a segment is that of its newest record. If no record has a timestamp, the file's modification time counts.
 //!
-//! A time further in the future than the topic takes from producers is not believed: it may have been written under another
-//! setting, or by another program. Such a segment goes with the one behind it, whose time tells that it is old as well.
+//! A timestamp beyond the topic's limit for future timestamps is ignored, because it may come from another setting or
+//! program. Such a segment is deleted when the next segment expires.
 //!
-//! Damage does not keep a segment: it goes when its sound records are old enough or it is too much, and if none of its
-//! records is sound, together with the segment behind it.
+//! A corrupt segment is deleted by size or by the age of its valid records. If it has no valid records, it is deleted
+//! with the next segment.
 
 use std::io;
 use std::path::{Path, PathBuf};

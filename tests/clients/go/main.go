@@ -1,4 +1,4 @@
-// franz-go against a bootstrap server.
+// Tests franz-go against a bootstrap server.
 
 package main
 

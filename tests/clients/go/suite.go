@@ -1,4 +1,4 @@
-// Runs cases one after the other, says how each went, and counts: the Go twin of the other suites' runners.
+// Runs the Go test cases in order and reports results in the same format as the other suites.
 
 package main
 

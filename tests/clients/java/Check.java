@@ -2,7 +2,7 @@ import java.util.Objects;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 
-/** Expectations. */
+/** Assertions for the test cases. */
 final class Check {
     private static final int EVENTUALLY_SECONDS_MAX = 60;
     private static final int ASK_AGAIN_MILLIS = 50;

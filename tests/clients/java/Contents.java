@@ -17,8 +17,8 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.header.Header;
 
 /**
- * Prints what a cluster serves, one fact a line, so that two clusters can be compared: ids and configurations of topics,
- * where partitions begin and end, every record with all that a consumer sees of it, what groups have committed.
+ * Prints a cluster's contents for comparison, one item per line: topic ids and configurations, start and end offsets,
+ * all fields of every record, and committed offsets.
  *
  * <p>Arguments: bootstrap server, groups and topics, the last two separated by commas.
  */

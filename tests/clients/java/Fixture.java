@@ -21,7 +21,7 @@ import org.apache.kafka.common.errors.RetriableException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Topics with names of their own and clients that keep Kafka's defaults unless a case says otherwise. */
+/** Creates uniquely named topics, and clients with Kafka's defaults unless a case overrides them. */
 final class Fixture {
     private static final int READ_SECONDS_MAX = 60;
     private static final AtomicInteger COUNTER = new AtomicInteger();

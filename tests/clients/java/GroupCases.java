@@ -26,7 +26,7 @@ import org.apache.kafka.common.errors.GroupNotEmptyException;
 import org.apache.kafka.common.errors.InvalidSessionTimeoutException;
 import org.apache.kafka.common.errors.OffsetMetadataTooLarge;
 
-/** Classic groups: who owns what, and where they go on. */
+/** Tests partition assignment and resuming from committed offsets in classic groups. */
 final class GroupCases {
     private final Fixture fixture;
 

@@ -1,4 +1,4 @@
-/** Kafka's own Java clients against a bootstrap server. */
+/** Tests Kafka's Java clients against a bootstrap server. */
 final class JavaSuite {
     private JavaSuite() {}
 

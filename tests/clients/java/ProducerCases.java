@@ -18,7 +18,7 @@ import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.record.TimestampType;
 import org.apache.kafka.common.utils.Utils;
 
-/** What a producer sends arrives as it was sent, or fails with the right error. */
+/** Tests that produced records arrive unchanged or fail with the correct error. */
 final class ProducerCases {
     private final Fixture fixture;
 

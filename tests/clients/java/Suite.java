@@ -11,10 +11,10 @@ import java.util.TreeSet;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * Runs cases one after the other, says how each went, and counts.
+ * Runs the test cases in order and reports their results and totals.
  *
- * <p>Every case belongs to a part (core, groups, configs), so that a server that has only the first of them can be looked
- * at. With an allow-list only the cases that it names run; the others are printed as gaps.
+ * <p>Every case belongs to a part (core, groups, configs), so the parts can be tested separately. With an allow-list,
+ * only the listed cases run. The others are reported as gaps.
  */
 final class Suite {
     interface Body {

@@ -1,4 +1,4 @@
-// The hash by which Kafka's clients choose a partition for a key: murmur2, 32 bits, with Kafka's seed.
+// The hash that Kafka clients use to partition keys: 32-bit murmur2 with Kafka's seed.
 
 const SEED = 0x9747b28c;
 const M = 0x5bd1e995;

@@ -1,4 +1,4 @@
-// kafkajs against a bootstrap server.
+// Tests kafkajs against a bootstrap server.
 
 import assert from "node:assert/strict";
 import kafkajs from "kafkajs";

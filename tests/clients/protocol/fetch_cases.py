@@ -1,4 +1,4 @@
-"""When a Fetch waits. Its maximum wait is far above the socket's timeout, so a wrong wait fails the case."""
+"""Tests when Fetch waits. The maximum wait exceeds the socket timeout, so an unexpected wait fails the case."""
 
 from batches import batch, now
 from broker import LATEST, TIMEOUT_MS, Broker, Error, error_codes

@@ -1,4 +1,4 @@
-"""The hash by which Kafka's clients choose a partition for a key: murmur2, 32 bits, with Kafka's seed."""
+"""The hash that Kafka clients use to partition keys: 32-bit murmur2 with Kafka's seed."""
 
 SEED = 0x9747B28C
 M = 0x5BD1E995

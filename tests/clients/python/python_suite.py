@@ -1,4 +1,4 @@
-"""The Python clients against a bootstrap server."""
+"""Tests the Python clients against a bootstrap server."""
 
 import kafka_python_cases
 import librdkafka_cases

@@ -13,7 +13,7 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 
-/** What lies on disk, as Kafka's dump-log reads it. */
+/** Tests the log files with kafka-dump-log. */
 final class LogToolCases {
     private static final String FIRST = "00000000000000000000";
 

@@ -11,9 +11,9 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.apache.kafka.common.utils.internals.Exit;
 
 /**
- * Runs Kafka's own command line tools and keeps what they print.
+ * Runs Kafka's own command line tools and captures their output.
  *
- * <p>In this process, because each JVM costs a second or two of CPU; a few cases use the scripts to show that these work.
+ * <p>Tools run in this process, because starting a JVM costs 1 to 2 CPU seconds. A few cases also test the scripts.
  */
 final class Tool {
     private static final int SCRIPT_SECONDS_MAX = 120;

@@ -1,4 +1,4 @@
-/** Kafka's own command line tools against a bootstrap server. */
+/** Tests Kafka's command line tools against a bootstrap server. */
 final class ToolSuite {
     private ToolSuite() {}
 

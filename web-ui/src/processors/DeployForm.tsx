@@ -140,7 +140,7 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
         {!draft.allowsAnyFuture &&
           text("maxFutureMs", "Future limit (ms)", "max_future_ms", {
             inputMode: "numeric",
-            hint: draft.maxFutureMs === "" ? "Leave empty for the grace plus 1 min" : durationHint(draft.maxFutureMs),
+            hint: draft.maxFutureMs === "" ? "Leave empty for the grace period plus 1 minute" : durationHint(draft.maxFutureMs),
           })}
         {module.parameters.length > 0 && <h3>Parameters of {module.name}</h3>}
         {module.parameters.map((parameter) => (

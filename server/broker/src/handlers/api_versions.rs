@@ -1,8 +1,8 @@
-//! ApiVersions, versions 0–5: what this listener serves, and the features of the cluster (KIP-35, KIP-584).
+//! ApiVersions, versions 0–5: returns this listener's APIs and the cluster's features (KIP-35, KIP-584).
 //!
-//! The response header stays at version 0, so that a client that does not know the broker yet can read it; a version
-//! that is too new is answered by the connection, before a handler is asked. From version 5 on a request names the
-//! cluster and node it expects; if either differs, the answer is REBOOTSTRAP_REQUIRED (KIP-1242).
+//! The response header is always version 0, so any client can read it. The connection layer responds to versions that
+//! are too new. From version 5, a request names the expected cluster and node. A mismatch returns REBOOTSTRAP_REQUIRED
+//! (KIP-1242).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

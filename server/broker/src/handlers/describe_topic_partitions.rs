@@ -1,5 +1,5 @@
-//! DescribeTopicPartitions, version 0: topics in pages of a bounded number of partitions, by name, with the eligible
-//! leader replicas of KIP-966.
+//! DescribeTopicPartitions, version 0: returns topics sorted by name, with their eligible leader replicas (KIP-966).
+//! Each page has a limited number of partitions.
 //!
 //! The cursor names the first partition of the next page. Topics that sort before it are left out. Unlike in Metadata,
 //! a partition without a leader has no error code.

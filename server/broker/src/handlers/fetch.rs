@@ -1,12 +1,11 @@
-//! Fetch, versions 4–18: committed records from the offsets named, whole batches, waiting for more where there is too
-//! little.
+//! Fetch, versions 4–18: returns whole committed batches from the requested offsets. Waits if there is too little data.
 //!
-//! - Topics go by name up to version 12, by id from 13 on (KIP-516).
-//! - Sessions are not kept: every answer bears session id 0, which tells the client to ask in full (KIP-227).
+//! - Topics are identified by name up to version 12, and by id from version 13 (KIP-516).
+//! - Fetch sessions are not supported. Responses have session id 0, so clients send full requests (KIP-227).
 //! - The wait ends at `min_bytes` (at most `max_bytes`), at `max_wait_ms`, when a partition has more committed records
 //!   than the response can take, or when a known partition fails. Unknown partitions end it only if there are no others.
 //! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
-//! - There are no followers yet: a request that bears a replica id is told that it is not an assigned replica.
+//! - Followers are not supported. A request with a replica id is rejected, because that replica is not assigned.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-// Shows /openapi.json: every operation with its parameters, bodies and a line of curl.
+// Renders /openapi.json: each operation with its parameters, bodies and a curl example.
 'use strict';
 
 const METHODS = ['get', 'post', 'put', 'patch', 'delete'];
@@ -131,5 +131,5 @@ fetch('openapi.json')
   .then((answer) => answer.json())
   .then((document) => { description = document; show(); })
   .catch((error) => {
-    document.getElementById('operations').replaceChildren(element('p', `The description cannot be shown: ${error}`));
+    document.getElementById('operations').replaceChildren(element('p', `Could not load the API reference: ${error}`));
   });

@@ -20,7 +20,7 @@ pub(crate) struct ProcessorStatus {
     version: u64,
     /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
     future_rows: u64,
-    /// The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none.
+    /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
     last_rejection: Option<String>,
     /// The tasks, sorted by input partition.
@@ -67,7 +67,7 @@ pub(crate) struct ProcessorTask {
     /// The end offset minus the position.
     #[schema(required)]
     lag: Option<i64>,
-    /// The highest event time seen, in milliseconds since the Unix epoch. Null before the first row.
+    /// The highest accepted event time, in milliseconds since the Unix epoch. Null before the first row.
     #[schema(required)]
     stream_time: Option<i64>,
     /// Late rows, counted once for each closed window that a row missed.
@@ -89,7 +89,7 @@ pub(crate) struct ProcessorTask {
     null_keys: u64,
     /// Calls into the module since the task started.
     guest_calls: u64,
-    /// Module calls that trapped since the task started.
+    /// Module calls that trapped (crashed or exceeded a limit) since the task started.
     traps: u64,
 }
 

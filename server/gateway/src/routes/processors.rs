@@ -35,7 +35,7 @@ pub(crate) struct Processor {
     state: ProcessorState,
     /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
     future_rows: u64,
-    /// The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none.
+    /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
     last_rejection: Option<String>,
     /// The SHA-256 of its module.
@@ -50,7 +50,7 @@ pub(crate) struct Processor {
     max_future_ms: Option<i64>,
     /// The configuration, without secret parameters.
     config: BTreeMap<String, String>,
-    /// The topic for rows that the processor rejects or traps on.
+    /// The topic for records that are rejected or that crash the plugin.
     dead_letter_topic: String,
     /// The topic that stores the processor's state.
     changelog_topic: String,

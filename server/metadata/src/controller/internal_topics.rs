@@ -1,6 +1,6 @@
 //! The settings of the topics in which the cluster keeps its own state.
 //!
-//! Every way to create a topic ends at the controller, so the settings are applied here. The `cleanup.policy` of these
+//! All topic creation goes through the controller, so the settings are applied here. The `cleanup.policy` of these
 //! topics is fixed: with another one, retention would delete committed offsets, modules and deployments.
 
 use model::ErrorCode;

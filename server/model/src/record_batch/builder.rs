@@ -102,7 +102,7 @@ impl BatchBuilder {
         headers: impl ExactSizeIterator<Item = (&'h [u8], Option<&'h [u8]>)> + Clone,
     ) -> Result<(), BatchError> {
         if offset_delta < 0 || self.last_offset_delta.is_some_and(|last| offset_delta <= last) {
-            return Err(BatchError::Unbuildable("offset delta is not above the last"));
+            return Err(BatchError::Unbuildable("offset deltas must increase"));
         }
         let timestamp = timestamp.millis();
         let base = *self.base_timestamp.get_or_insert(timestamp);

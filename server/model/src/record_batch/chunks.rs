@@ -1,4 +1,4 @@
-//! A compressed payload as a sequence of decompressed chunks, for validation.
+//! Decompresses a payload in chunks for validation.
 //!
 //! Only one chunk is in memory at a time. Each thread reuses its chunk buffer and its zstd context, because setting them
 //! up can cost more than decompressing a small batch. No result depends on what an earlier batch left in them.

@@ -60,7 +60,7 @@ pub fn walk(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchE
         if record.offset_delta != index {
             return Err(BatchError::Record {
                 index,
-                what: "offset delta is not its index",
+                what: "offset delta does not match the record's index",
             });
         }
         walk.note(index, timestamp(header, record.timestamp_delta), record.is_keyless);

@@ -334,8 +334,7 @@ impl Fault {
                 "Stop the node and remove leader-epoch-checkpoint. It is rebuilt from the log"
             }
             Fault::CheckpointMalformed(_) => {
-                "Stop the node and remove the file. The next start then reads the logs in full. Log start offsets \
-                 have no other copy, so repeat any earlier trims"
+                "Stop the node and remove the file. The next start then reads the logs in full. Check the log start offsets afterwards, and repeat any trims that were lost"
             }
             Fault::LogStartAboveEnd { .. } | Fault::HighWatermarkAboveEnd { .. } | Fault::CleanedAboveEnd { .. } => {
                 "If the partition's files were replaced on purpose, no action is needed. Otherwise restore them"

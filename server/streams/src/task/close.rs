@@ -186,7 +186,7 @@ impl Task {
                 Some(origin) => origin as usize,
                 None if one_each => index,
                 None => {
-                    let reason = "a result has no origin that identifies its firing";
+                    let reason = "a result has no origin that identifies its window";
                     return Err(Trap::new(TrapKind::BadReply, reason).into());
                 }
             };

@@ -278,7 +278,7 @@ impl Task {
         let result = unit.results.iter().map(result_size_bytes).max().unwrap_or(0);
         let reason = if state > limits.commit_bytes {
             format!(
-                "the windows of the row take {state} bytes, the limit is {}",
+                "the row's window state needs {state} bytes, the limit is {}",
                 limits.commit_bytes
             )
         } else if result > limits.result_bytes {

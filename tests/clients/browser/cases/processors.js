@@ -1,4 +1,4 @@
-// Rejected rows and rows from the future.
+// Tests the display of rejected rows and future event times.
 import assert from "node:assert/strict";
 import { accessibilityViolations } from "../browser.js";
 import { api, flight, test } from "../fixtures.js";

@@ -1,4 +1,4 @@
-//! Completes a partial configuration to that of one node with both roles. Values that the user gave are kept.
+//! Adds defaults for a combined broker and controller to a partial configuration. Explicit values are kept.
 
 use super::super::layers::Configs;
 

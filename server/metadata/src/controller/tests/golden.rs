@@ -1,4 +1,4 @@
-//! A log and a snapshot that Apache Kafka 4.4.0 wrote: read, replayed, and written again.
+//! Reads, replays and rewrites a log and a snapshot from Apache Kafka 4.4.0.
 
 use bytes::Bytes;
 use model::record_batch::{Batches, DecompressionLimit, records};

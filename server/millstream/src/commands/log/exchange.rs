@@ -24,7 +24,7 @@ pub(super) struct ExchangeArgs {
     /// Directory of the metadata log, if it is separate (metadata.log.dir).
     #[arg(long, value_name = "DIRECTORY")]
     metadata_dir: Option<PathBuf>,
-    /// Hard-link complete segments instead of copying them. Source and target must be on the same file system.
+    /// Hard-link closed segments instead of copying them. Source and target must be on the same file system.
     #[arg(long)]
     link: bool,
     /// Show the plan without writing anything.

@@ -64,7 +64,7 @@ pub(crate) struct ConsumeArgs {
     /// Join this consumer group and commit the offsets of printed records.
     #[arg(short, long, value_name = "ID", value_parser = group_id, conflicts_with = "partitions")]
     group: Option<GroupId>,
-    /// Skip records of open or aborted transactions.
+    /// Skip records of open or aborted transactions. Has no effect on a Millstream node.
     #[arg(long)]
     read_committed: bool,
 }

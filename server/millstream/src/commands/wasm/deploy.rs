@@ -65,7 +65,7 @@ pub(crate) struct DeployArgs {
     grace: i64,
     /// How far a row's event time may be ahead of the node's clock, or `none` for no limit.
     ///
-    /// Rows beyond the limit enter no window and do not advance stream time. The default for a new processor is the grace
+    /// Rows beyond the limit are rejected and do not advance stream time. The default for a new processor is the grace
     /// period plus one minute.
     #[arg(long, value_name = "DURATION|none", value_parser = max_future)]
     max_future: Option<MaxFuture>,

@@ -1,4 +1,4 @@
-//! A walk gives the same result however the records are compressed and split into chunks.
+//! Tests that validation does not depend on how the records are compressed and split into chunks.
 
 use std::io::Write;
 
