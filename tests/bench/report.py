@@ -129,8 +129,8 @@ def table(label_count, groups, rows):
 def throughput_table(results, rows):
     metrics = ("mib_per_second", "cpu_seconds_per_gib", "cpu_seconds_per_million")
     groups = [
-        *side_groups(["MiB/s", "s/GiB", "s/M"]), ratio_group("CPU to Kafka's"), Group("to page cache", ["fsync"]),
-        Group("floor, s/GiB", [side.key for side in OURS]), ratio_group("CPU to the floor's"), ratio_group("met by"),
+        *side_groups(["MiB/s", "s/GiB", "s/M"]), ratio_group("CPU vs Kafka's"), Group("to page cache", ["fsync"]),
+        Group("floor, s/GiB", [side.key for side in OURS]), ratio_group("CPU vs the floor's"), ratio_group("met by"),
     ]  # fmt: skip
     lines = []
     for row in rows:
@@ -150,7 +150,7 @@ def validation_table(results):
     metrics = ("cpu_seconds_per_gib", "cpu_seconds_per_million")
     compared = cells.Validation.measured_on
     groups = [Group("compression", ["ratio"]), *(Group(side.title, ["s/GiB", "s/M"]) for side in compared)]
-    groups.append(Group("CPU to Kafka's", [side.key for side in sides.VALIDATING]))
+    groups.append(Group("CPU vs Kafka's", [side.key for side in sides.VALIDATING]))
     lines = []
     for row in cells.VALIDATION:
         figures = [results.text(row, side, metric) for side in compared for metric in metrics]
@@ -232,7 +232,7 @@ def tables(results, sections):
         lines += ["", "Consume, from the page cache; batches of up to 1 MB"]
         lines += throughput_table(results, cells.CONSUME)
     if "latency" in sections:
-        lines += ["", "End to end, ms: librdkafka, 100 B, acks=all, open loop, from the time at which a record was due"]
+        lines += ["", "End to end, ms: librdkafka, 100 B, acks=all, open loop, from each record's scheduled send time"]
         lines += latency_table(results)
         for cell, side in results.senders_behind():
             lines.append(f"  the sender did not keep {cell.rate}/s: {', '.join(cell.labels())}, {side}")
@@ -241,13 +241,13 @@ def tables(results, sections):
         lines += start_table(results)
     if "slow-sync" in sections:
         more = f"where each sync takes {cells.SLOW_SYNC_MS} ms more"
-        lines += ["", f"acks=all, ms, {more}; a record under way for each partition"]
+        lines += ["", f"acks=all, ms, {more}; one record in flight per partition"]
         lines += slow_sync_table(results)
     if "validation" in sections:
         lines += ["", "Validation: broker CPU per GiB of uncompressed JSON values and per million records; acks=1"]
         lines += validation_table(results)
     if "log" in sections:
-        lines += ["", "The log alone: no broker, one thread; a call is a batch, a fetch, a look-up, a record, an open"]
+        lines += ["", "The log alone: no broker, one thread; one call handles one batch, fetch, lookup, record or log open"]
         lines += log_table(results)
     return lines
 
