@@ -152,6 +152,14 @@ def case_socket_options_and_connection_limits_take_effect():
         assert listening.split()[2] == "77" and "tb60000" in listening and "rb80000" in listening, listening
         cli("config", "set", "--broker", "1", "max.connections.per.ip.overrides=127.0.0.1:0")
         harness.wait_for(lambda: not harness.answers("127.0.0.1", 9092), "the dynamic limit")
+    with node(["--set", "max.connections.per.ip.overrides="]):
+        cli("config", "unset", "--broker", "1", "max.connections.per.ip.overrides")
+
+
+def case_a_misspelt_log_level_hides_no_warning():
+    _, file = config("zookeeper.connect=localhost:2181\n")
+    with node([file], {"MILLSTREAM_LOG": "warning"}) as log:
+        assert "zookeeper.connect" in log and "INFO" not in log, log
 
 
 def main():

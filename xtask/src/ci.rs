@@ -86,7 +86,7 @@ const STAGES: &[Stage] = &[
     },
     Stage {
         name: "build",
-        limit_seconds: 1200,
+        limit_seconds: 1800,
         command: &["cargo", "build", "--release", "--package", "millstream"],
         environment: &[],
     },

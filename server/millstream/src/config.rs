@@ -27,6 +27,9 @@ pub(crate) struct ServeArgs {
     /// controller.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Same as --config.
+    #[arg(value_name = "FILE", conflicts_with = "config")]
+    config_file: Option<PathBuf>,
     /// Data directory of the node. Its `log` subdirectory is used as log.dirs.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -43,10 +46,13 @@ pub(crate) struct NodeConfig {
     pub(crate) data_directory: PathBuf,
     /// The controller port, if the node chose it.
     pub(crate) chosen_controller_port: Option<u16>,
+    /// The keys given with `--set`.
+    pub(crate) command_line_keys: Vec<String>,
 }
 
 impl NodeConfig {
-    pub(crate) fn load(args: ServeArgs) -> anyhow::Result<Self> {
+    pub(crate) fn load(mut args: ServeArgs) -> anyhow::Result<Self> {
+        args.config = args.config.or(args.config_file.take());
         let properties = merge_sources(&args)?;
         let mut loaded = properties.clone().load()?;
         for notice in &loaded.notices {
@@ -84,6 +90,7 @@ impl NodeConfig {
             settings,
             data_directory,
             chosen_controller_port,
+            command_line_keys: args.settings.into_iter().map(|setting| setting.name).collect(),
         })
     }
 }

@@ -29,10 +29,13 @@ pub(crate) async fn resolve(settings: &ConnectionSettings) -> ConnectionQuotas {
 }
 
 /// Updates `listeners` whenever this broker's dynamic configuration changes. Returns when the controller stops.
+///
+/// A key in `command_line_keys` keeps its static value. That is the way back in after a dynamic limit has locked everyone out.
 pub(crate) async fn follow(
     mut images: ImageStream,
     node_id: BrokerId,
     static_values: Configs,
+    command_line_keys: Vec<String>,
     listeners: Vec<Admission>,
 ) {
     let own = ConfigResource {
@@ -51,6 +54,7 @@ pub(crate) async fn follow(
             let values = published.image.configs.of(resource).iter();
             values
                 .map(|(name, value)| (name.to_string(), value.to_string()))
+                .filter(|(name, _)| !command_line_keys.contains(name))
                 .collect()
         });
         let configs = BrokerConfigs {

@@ -110,6 +110,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         settings,
         data_directory,
         chosen_controller_port,
+        command_line_keys,
     } = config;
     let clock = Clock::start();
     let listeners = Listeners::bind(&settings).await?;
@@ -139,6 +140,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
         quorum.handle().subscribe(),
         settings.node_id,
         static_configs.clone(),
+        command_line_keys,
         listeners.broker.iter().map(Listener::admission).collect(),
     ));
     let controller = Arc::new(ControllerDispatch::new(quorum.handle()));

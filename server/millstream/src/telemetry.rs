@@ -3,14 +3,15 @@
 use std::io::IsTerminal;
 
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
 
 const VARIABLE: &str = "MILLSTREAM_LOG";
 const DEFAULT_FILTER: &str = "info";
 
 /// Installs the process-wide logger. An invalid filter is reported and replaced by the default.
 pub(crate) fn install() {
-    let wanted = std::env::var(VARIABLE).ok();
-    let parsed = wanted.as_deref().map(EnvFilter::try_new);
+    let wanted = std::env::var(VARIABLE).ok().filter(|filter| !filter.trim().is_empty());
+    let parsed = wanted.as_deref().map(with_default_level).map(EnvFilter::try_new);
     let (filter, wrong) = match parsed {
         Some(Ok(filter)) => (filter, None),
         Some(Err(error)) => (EnvFilter::new(DEFAULT_FILTER), Some(error)),
@@ -24,4 +25,16 @@ pub(crate) fn install() {
     if let Some(error) = wrong {
         tracing::warn!(variable = VARIABLE, %error, "invalid log filter; using the default");
     }
+}
+
+/// A word that is not a level selects a module. Without a default level, a misspelt level would hide all warnings.
+fn with_default_level(filter: &str) -> String {
+    let filter = filter.trim();
+    if filter
+        .split(',')
+        .any(|word| !word.is_empty() && word.parse::<LevelFilter>().is_ok())
+    {
+        return filter.to_owned();
+    }
+    format!("warn,{filter}")
 }

@@ -18,6 +18,8 @@ pub enum Notice {
     NotYet(String),
     /// A key in the file that resembles no known key.
     Unknown(String),
+    /// A replication factor that was lowered to 1.
+    OneReplica(&'static str),
     /// Environment variables that look like configuration but set no key.
     IgnoredVariables(Vec<String>),
 }
@@ -30,6 +32,10 @@ impl std::fmt::Display for Notice {
             }
             Notice::Removed(name, since) => write!(f, "{name} is ignored: {since}"),
             Notice::NotYet(name) => write!(f, "{name} is accepted but not yet in effect"),
+            Notice::OneReplica(name) => write!(
+                f,
+                "{name} is lowered to 1: this is a single node, so data is NOT replicated"
+            ),
             Notice::Unknown(name) => write!(f, "{name} is ignored: it is not a known configuration key"),
             Notice::IgnoredVariables(names) => write!(
                 f,
@@ -44,7 +50,7 @@ impl std::fmt::Display for Notice {
 const KNOWN_WRONG: &[(&str, &str)] = &[
     ("auto.commit.offset", "enable.auto.commit (a consumer setting)"),
     ("broker.http.listeners", "millstream.http.listeners"),
-    ("data.dir", "log.dirs"),
+    ("data.dir", "log.dirs or the flag --data-dir"),
     ("default.partitions", "num.partitions"),
     ("http.listeners", "millstream.http.listeners"),
     ("log.directory", "log.dirs"),

@@ -5,6 +5,7 @@
 mod environment;
 mod file;
 mod single_node;
+mod zookeeper_mode;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -52,7 +53,6 @@ impl std::str::FromStr for Setting {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Loaded {
     pub configs: BrokerConfigs,
-    /// By ascending name.
     pub notices: Vec<Notice>,
     /// `listeners` had no controller listener, so one was added. See [`ServerProperties::with_controller_port`].
     pub has_added_controller: bool,
@@ -152,6 +152,9 @@ impl ServerProperties {
     /// If a key is misspelt, or asks for protection that the node cannot enforce.
     pub fn load(mut self) -> Result<Loaded, ConfigError> {
         protection::check(&self.values)?;
+        let has_file = self.file_keys.is_some();
+        let is_zookeeper_mode = has_file && !self.values.contains_key("process.roles");
+        let adapted = is_zookeeper_mode.then(|| zookeeper_mode::adapt(&mut self.values));
         let mut notices = Vec::new();
         for (name, value) in &self.values {
             match names::notice(name) {
@@ -167,7 +170,7 @@ impl ServerProperties {
         if !self.ignored_variables.is_empty() {
             notices.push(Notice::IgnoredVariables(self.ignored_variables));
         }
-        let has_file = self.file_keys.is_some();
+        notices.extend(adapted.into_iter().flatten());
         let mut has_added_controller = false;
         if !has_file || single_node::is_partial(&self.values) {
             has_added_controller = single_node::complete(&mut self.values, has_file, self.controller_port);

@@ -26,6 +26,9 @@ const PROVIDER_PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 pub(super) fn resolve(values: &Configs) -> anyhow::Result<Vec<Setting>> {
     let mut resolved = Vec::new();
     for (name, value) in values {
+        if name == "log.dir" && values.contains_key("log.dirs") {
+            continue;
+        }
         let is_directory = DIRECTORY_KEYS.contains(&name.as_str());
         let literal = |path: &&str| (path.contains("${") || has_shell_syntax(path)) && holds_data(Path::new(path));
         if is_directory && let Some(path) = value.split(',').map(str::trim).find(literal) {
@@ -72,9 +75,9 @@ fn is_existing_node(values: &Configs) -> bool {
         .any(|path| holds_data(Path::new(path.trim())))
 }
 
-/// Taken literally, such a path would put the data below the working directory.
+/// Taken literally, such a path would put the data where nobody expects it.
 fn has_shell_syntax(path: &str) -> bool {
-    path.starts_with(['~', '$', '"', '\''])
+    path.starts_with(['~', '$', '"', '\'']) || path.contains("/$")
 }
 
 fn expand(value: &str, values: &Configs) -> anyhow::Result<String> {
@@ -207,12 +210,14 @@ mod tests {
                 "allowlist.pattern",
             ),
             ("/a, ~/log", "not expanded by a shell"),
+            ("/a/$DATA/log", "not expanded by a shell"),
             ("$DATA/log", "not expanded by a shell"),
             ("\"/var/log\"", "without quotes"),
         ] {
             let error = resolved(&format!("config.providers=env,file,vault\nlog.dirs={value}")).unwrap_err();
             assert!(error.contains("log.dirs") && error.contains(cause), "{error}");
         }
+        assert_eq!(resolved("log.dirs=/a\nlog.dir=$UNUSED"), Ok(Vec::new()));
         assert_eq!(resolved("ssl.key.password=${vault:x}"), Ok(Vec::new()));
     }
 

@@ -54,12 +54,7 @@ fn complete_listeners(values: &mut Configs, has_file: bool, controller_port: u16
         .next()
         .unwrap_or_default()
         .to_owned();
-    // A file that advertises an address relies on Kafka's default listener, which binds all interfaces.
-    let host = if has_file && values.contains_key("advertised.listeners") {
-        ""
-    } else {
-        "127.0.0.1"
-    };
+    let host = if has_file { default_host(values) } else { "127.0.0.1" };
     let listeners = format!("PLAINTEXT://{host}:9092,{controller}://127.0.0.1:9093");
     values.entry("listeners".to_owned()).or_insert(listeners);
     let is_missing = controller_address(values).is_none();
@@ -84,6 +79,17 @@ fn complete_listeners(values: &mut Configs, has_file: bool, controller_port: u16
         fill(values, "inter.broker.listener.name", &first);
     }
     is_missing
+}
+
+/// The host to bind for a file that names none. A file that advertises an external address relies on Kafka's default, which
+/// is all interfaces.
+pub(super) fn default_host(values: &Configs) -> &'static str {
+    let is_local = |entry: &str| entry.contains("://localhost:") || entry.contains("://127.0.0.1:");
+    if entries(values, "advertised.listeners").all(is_local) {
+        "127.0.0.1"
+    } else {
+        ""
+    }
 }
 
 /// The `host:port` of the first controller listener.

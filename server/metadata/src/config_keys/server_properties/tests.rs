@@ -289,6 +289,43 @@ fn a_partial_file_is_completed_to_a_single_node() {
 }
 
 #[test]
+fn old_address_keys_bind_no_more_than_the_file_asks_for() {
+    for (text, bound, advertised) in [
+        ("port=1", (Some("127.0.0.1"), 1), "127.0.0.1:1"),
+        ("host.name=::1", (Some("::1"), 9092), "[::1]:9092"),
+        (
+            "host.name=127.0.0.1\nport=1\nadvertised.listeners=PLAINTEXT://h:1",
+            (Some("127.0.0.1"), 1),
+            "h:1",
+        ),
+        (
+            "advertised.listeners=PLAINTEXT://localhost:9092",
+            (Some("127.0.0.1"), 9092),
+            "localhost:9092",
+        ),
+        ("advertised.host.name=h\nport=1", (None, 1), "h:1"),
+    ] {
+        let listeners = BrokerSettings::resolve(&load(text).unwrap().configs).unwrap().listeners;
+        assert_eq!(
+            (listeners.broker[0].host.as_deref(), listeners.broker[0].port),
+            bound,
+            "{text}"
+        );
+        assert_eq!(listeners.advertised[0].address.to_string(), advertised, "{text}");
+    }
+}
+
+#[test]
+fn replication_factors_of_a_zookeeper_mode_file_are_lowered_with_a_notice() {
+    let key = "offsets.topic.replication.factor";
+    let loaded = load(&format!("{key}=3")).unwrap();
+    assert_eq!(loaded.configs.static_values[key], "1");
+    assert_eq!(loaded.notices, [Notice::OneReplica(key)]);
+    let kraft = load(&format!("process.roles=broker,controller\n{key}=3")).unwrap();
+    assert_eq!(kraft.configs.static_values[key], "3");
+}
+
+#[test]
 fn a_complete_file_is_left_as_it_is() {
     let text = include_str!("kafka-server.properties");
     assert_eq!(
