@@ -6,7 +6,7 @@ import { useColorScheme } from "../parts/settings";
 import { formatQuantity, type Zone } from "../time";
 import styles from "./Chart.module.css";
 import { byWindow, type WindowResult } from "./results";
-import { seriesOf } from "./series";
+import { axisRange, seriesOf } from "./series";
 
 const HEIGHT = 240;
 /** Pixel sizes that fit the value axis to its longest label. */
@@ -64,7 +64,7 @@ export function Chart({ resultKey, results, field, zone, onField, onClose }: Cha
         height: HEIGHT,
         tzDate: (seconds) => (zone === "utc" ? Plot.tzDate(new Date(seconds * 1000), "Etc/UTC") : new Date(seconds * 1000)),
         fmtDate: (template) => Plot.fmtDate(isoTemplate(template)),
-        scales: { x: { time: hasDates } },
+        scales: { x: { time: hasDates, range: ({ data }, min, max) => axisRange(data[0], min, max) } },
         axes: [{ ...axis, space: 80 }, { ...axis, size: (_, labels) => axisWidth(labels) }],
         series: [{ label: "Window start" }, { label: shown, stroke: accent, width: 2, points: { show: true } }],
       },

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seriesOf } from "./series";
+import { axisRange, seriesOf } from "./series";
 
 const NANOS = 1_700_000_000_123_456_789n;
 const windowAt = (start: number | bigint, n: string) => ({ start, value: `{"n":${n}}` });
@@ -12,4 +12,9 @@ it("a date axis omits windows that are not dates, and values that are not finite
 it("without any date, the axis counts from the first window", () => {
   const series = seriesOf([windowAt(NANOS, "1"), windowAt(NANOS + 10n, "2")], "n");
   expect(series).toEqual({ points: [[0, 10], [1, 2]], origin: NANOS, omitted: 0 });
+});
+
+it("a single window is centered on a short axis", () => {
+  expect(axisRange([1000], 1000, 86_401_000)).toEqual([700, 1300]);
+  expect(axisRange([1000, 9000], 2000, 3000)).toEqual([2000, 3000]);
 });

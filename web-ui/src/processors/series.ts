@@ -3,6 +3,9 @@ import { numbersOf } from "../json/text";
 import { isDate, type Millis } from "../time";
 import type { WindowResult } from "./results";
 
+/** The space on each side of a single point: five minutes on a date axis. */
+const SINGLE_POINT_MARGIN = 300;
+
 export interface Series {
   points: [x: number[], y: (number | null)[]];
   /** Null if x is seconds since 1970. If no window start is a date, x is milliseconds after this timestamp. */
@@ -22,4 +25,11 @@ export function seriesOf(windows: Pick<WindowResult, "start" | "value">[], field
     return number !== undefined && Number.isFinite(number) ? number : null;
   });
   return { points: [x, y], origin, omitted: windows.length - plotted.length };
+}
+
+/** The range of the x axis, given the one that uPlot proposes. For a single point, that proposal spans years. */
+export function axisRange(x: ArrayLike<number>, min: number, max: number): [min: number, max: number] {
+  const first = x[0];
+  if (first === undefined || first !== x[x.length - 1]) return [min, max];
+  return [first - SINGLE_POINT_MARGIN, first + SINGLE_POINT_MARGIN];
 }
