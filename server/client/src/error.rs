@@ -7,6 +7,9 @@ use model::{BrokerId, ErrorCode, Offset, TopicPartition};
 use network::CallError;
 use protocol::ApiKey;
 
+const NO_COORDINATOR_HINT: &str =
+    "if this persists, check that offsets.topic.replication.factor does not exceed the number of brokers";
+
 /// An error from a client operation.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -94,7 +97,10 @@ impl Error {
     pub(crate) fn refused(code: i16, message: Option<&str>, what: impl Into<String>) -> Error {
         let known = ErrorCode::from_code(code);
         let message = match (message, known) {
-            (Some(message), _) if !message.is_empty() => Some(message.to_owned()),
+            (Some(message), _) if !message.is_empty() && known.is_none_or(|code| code.name() != message) => {
+                Some(message.to_owned())
+            }
+            (_, Some(ErrorCode::CoordinatorNotAvailable)) => Some(NO_COORDINATOR_HINT.to_owned()),
             (_, None) => Some(format!("error code {code}")),
             _ => None,
         };
@@ -208,6 +214,13 @@ impl Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_message_that_repeats_the_code_is_replaced() {
+        let shown = |code: ErrorCode| Error::refused(code.code(), Some(code.name()), "a").to_string();
+        assert_eq!(shown(ErrorCode::InvalidRequest), "a: INVALID_REQUEST");
+        assert!(shown(ErrorCode::CoordinatorNotAvailable).contains("offsets.topic.replication.factor"));
+    }
 
     #[test]
     fn an_unknown_code_keeps_its_number() {

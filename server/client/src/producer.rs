@@ -57,6 +57,9 @@ pub struct ProducerOptions {
     pub buffer_bytes_max: usize,
     /// Whether to create unknown topics, if the cluster allows it.
     pub auto_create_topics: bool,
+    /// The first partition for records without a key, modulo the partition count. A short-lived producer should pass a
+    /// random number, because it may never switch partitions.
+    pub sticky_start: usize,
 }
 
 impl Default for ProducerOptions {
@@ -67,6 +70,7 @@ impl Default for ProducerOptions {
             delivery_wait_max: Duration::from_secs(30),
             buffer_bytes_max: 32 * 1024 * 1024,
             auto_create_topics: false,
+            sticky_start: 0,
         }
     }
 }
@@ -163,6 +167,14 @@ impl Producer {
         Producer { inner: Arc::new(inner) }
     }
 
+    /// The number of partitions that [`Producer::send`] can write to. Creates the topic if `send` would.
+    ///
+    /// # Errors
+    /// If the topic is unknown or access is denied.
+    pub async fn partition_count(&self, topic: &TopicName) -> Result<usize, Error> {
+        Ok(self.inner.topic(topic).await?.partitions.len())
+    }
+
     /// Writes records to a topic and returns their results in the same order. Records for one partition keep their
     /// order, including across successive calls. Cancelling the call does not withdraw queued records.
     ///
@@ -211,9 +223,10 @@ impl Inner {
 
     fn choose(&self, topic: &Topic, record: &ProduceRecord) -> Result<PartitionIndex, RecordError> {
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+        let noun = if count == 1 { "partition" } else { "partitions" };
         let unknown = |partition| RecordError {
             code: ErrorCode::UnknownTopicOrPartition,
-            message: Some(format!("topic {} has {count} partitions", topic.name).into()),
+            message: Some(format!("topic {} has {count} {noun}", topic.name).into()),
             partition,
             outcome_open: false,
         };
@@ -226,7 +239,9 @@ impl Inner {
                 if sticky.len() >= LANES_IDLE_MAX {
                     sticky.clear();
                 }
-                let sticky = sticky.entry(topic.name.clone()).or_default();
+                let sticky = sticky
+                    .entry(topic.name.clone())
+                    .or_insert_with(|| Sticky::starting_at(self.options.sticky_start));
                 sticky.next(topic, record.size_bytes()).ok_or_else(|| unknown(None))
             }
         }

@@ -84,6 +84,7 @@ pub(crate) struct ClusterArgs {
     #[arg(
         short,
         long,
+        visible_alias = "bootstrap-server",
         global = true,
         value_name = "HOST:PORT",
         value_delimiter = ',',

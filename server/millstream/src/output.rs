@@ -74,6 +74,17 @@ pub(crate) fn tell(message: &str) {
     let _ = writeln!(io::stderr().lock(), "{message}");
 }
 
+/// A number with its noun: `1 record`, `2 records`, `2 batches`.
+pub(crate) fn counted(count: impl std::fmt::Display, noun: &str) -> String {
+    let count = count.to_string();
+    let ending = match count.as_str() {
+        "1" => "",
+        _ if noun.ends_with("ch") => "es",
+        _ => "s",
+    };
+    format!("{count} {noun}{ending}")
+}
+
 /// Prints an error and its causes.
 pub(crate) fn tell_error(error: &anyhow::Error) {
     let colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
-use client::Isolation;
 use client::admin::{CommittedOffset, GroupDescription, OffsetSpec};
+use client::{Isolation, Start};
 use model::{GroupId, Offset, TopicName, TopicPartition};
 use serde_json::{Value, json};
 
 use super::config::{group_id, topic_name};
 use super::offset_argument::OffsetArgument;
 use crate::cli::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, tell};
 
 const SEEK_EXAMPLES: &str = "\
 Examples:
@@ -54,7 +54,8 @@ pub(crate) struct SeekArgs {
     group: GroupId,
     /// New position: earliest, latest, an offset, -N (N records before the end), or a time.
     ///
-    /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
+    /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS. An offset outside
+    /// a partition is replaced by the start or end of that partition, with a warning.
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: OffsetArgument,
     /// Topic to reset, even if the group has not read it yet (repeatable). Default: all topics with committed offsets.
@@ -146,10 +147,10 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
     }
     let coordinator = group.coordinator.map_or_else(|| "-".to_owned(), |id| id.to_string());
     print_line(&format!(
-        "group {id}, state {}, assignor {}, coordinator {coordinator}, {} members\n",
+        "group {id}, state {}, assignor {}, coordinator {coordinator}, {}\n",
         group.state,
         dash(&group.assignor),
-        group.members.len()
+        counted(group.members.len(), "member")
     ))?;
     let mut table = Table::new(&["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"]);
     let number = |value: Option<i64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
@@ -257,6 +258,12 @@ async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
             .await?;
         targets.insert(partition, offset);
     }
+    if matches!(args.to, OffsetArgument::At(_))
+        && clamp(session, &mut targets).await?
+        && let Some(hint) = args.to.time_hint()
+    {
+        tell(&hint);
+    }
     ignore_closed_pipe(show_move(&before, &targets, args.output))?;
     if args.dry_run {
         tell("nothing was changed (dry run)");
@@ -274,8 +281,30 @@ async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
     for (_, outcome) in client.alter_group_offsets(context, &args.group, &targets).await? {
         outcome?;
     }
-    tell(&format!("offsets reset for {} partitions", targets.len()));
+    tell(&format!("offsets reset for {}", counted(targets.len(), "partition")));
     Ok(())
+}
+
+/// Moves each target into its log and returns whether any was outside. A consumer that finds its committed offset out
+/// of range falls back to `auto.offset.reset`, and so rereads or skips the whole partition.
+async fn clamp(session: &Session, targets: &mut BTreeMap<TopicPartition, Offset>) -> anyhow::Result<bool> {
+    let Session { client, context } = session;
+    let mut clamped = false;
+    for (partition, target) in targets {
+        let position = |start: Start| client.position(context, partition, start, Isolation::ReadUncommitted);
+        let (start, end) = (position(Start::Earliest).await?, position(Start::Latest).await?);
+        let (place, limit) = match *target {
+            offset if offset < start => ("before the start", start),
+            offset if offset > end => ("beyond the end", end),
+            _ => continue,
+        };
+        tell(&format!(
+            "warning: offset {target} is {place} of {partition}; using {limit}"
+        ));
+        *target = limit;
+        clamped = true;
+    }
+    Ok(clamped)
 }
 
 async fn partitions_to_move(

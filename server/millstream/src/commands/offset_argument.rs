@@ -3,9 +3,13 @@
 use std::str::FromStr;
 
 use client::Start;
-use model::{Offset, Timestamp};
+use model::{ErrorCode, Offset, Timestamp};
 
-use super::time::{TIME_FORMS, now_ms, time_ms};
+use super::time::{TIME_FORMS, now_ms, time_ms, utc};
+use crate::output::tell;
+
+/// Unix times from 2001 to 2286.
+const PLAUSIBLE_SECONDS: std::ops::Range<i64> = 1_000_000_000..10_000_000_000;
 
 /// A position to read from, seek to or trim to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,6 +42,29 @@ impl OffsetArgument {
             (_, Some(count)) if is_number(count) => count.parse::<u64>().ok().map(OffsetArgument::BeforeEnd),
             _ if is_number(text) => Offset::from_wire(text.parse::<i64>().ok()?).map(OffsetArgument::At),
             _ => time_ms(text, now).map(Timestamp::from_millis).map(OffsetArgument::Time),
+        }
+    }
+
+    /// A hint for an out-of-range offset that looks like a Unix time in seconds or milliseconds.
+    pub(crate) fn time_hint(self) -> Option<String> {
+        let OffsetArgument::At(offset) = self else {
+            return None;
+        };
+        let millis = [offset.get(), offset.get().saturating_mul(1_000)]
+            .into_iter()
+            .find(|millis| PLAUSIBLE_SECONDS.contains(&(millis / 1_000)))?;
+        Some(format!(
+            "hint: a plain number is an offset; for the time {}, use @{millis}",
+            utc(millis)
+        ))
+    }
+
+    /// Prints the time hint if `error` says that this position is outside the log.
+    pub(crate) fn explain(self, error: &client::Error) {
+        if error.code() == ErrorCode::OffsetOutOfRange
+            && let Some(hint) = self.time_hint()
+        {
+            tell(&hint);
         }
     }
 

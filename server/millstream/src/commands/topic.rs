@@ -22,7 +22,7 @@ use super::config::{alter, entry_json, entry_table, is_set, key_value, topic_nam
 use super::offset_argument::OffsetArgument;
 use crate::cli::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
 use crate::commands::http::HttpArgs;
-use crate::output::{Table, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, tell};
 
 const TRIM_EXAMPLES: &str = "\
 Examples:
@@ -178,8 +178,9 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
             let Session { client, context } = cluster.connect().await?;
             client.create_partitions(&context, &topic, total, dry_run).await?;
             tell(&format!(
-                "{topic} {} {total} partitions",
-                if dry_run { "would have" } else { "has" }
+                "{topic} {} {}",
+                if dry_run { "would have" } else { "has" },
+                counted(total, "partition")
             ));
             Ok(())
         }
@@ -264,7 +265,7 @@ async fn create(session: &Session, args: CreateArgs) -> anyhow::Result<()> {
         } else {
             let count = created
                 .partitions
-                .map_or_else(String::new, |count| format!(" with {count} partitions"));
+                .map_or_else(String::new, |count| format!(" with {}", counted(count, "partition")));
             let done = if args.dry_run { "would be created" } else { "created" };
             tell(&format!("{name} {done}{count}"));
         }
@@ -345,6 +346,7 @@ async fn warn_of_leaderless(session: &Session, topic: &Topic) {
     if let Err(error) = session.client.leader(&session.context, &partition).await {
         let more = match leaderless.count() {
             0 => String::new(),
+            1 => "; 1 more partition has no leader".to_owned(),
             more => format!("; {more} more partitions have no leader"),
         };
         tell(&format!("warning: {error}{more}"));

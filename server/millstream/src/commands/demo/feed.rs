@@ -11,6 +11,7 @@ use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::MissedTickBehavior;
 
+use super::PARTITIONS;
 use super::data::DataSet;
 use crate::commands::http::{HttpClient, Payload};
 use crate::output::tell;
@@ -77,7 +78,8 @@ fn end_offsets(topic: &Value) -> Option<Vec<usize>> {
 
 /// The number and partition of the first `count` rows that the topic does not have yet.
 fn next_rows(data: &DataSet, ends: &[usize], count: usize) -> Vec<(usize, i32)> {
-    let partitions = i32::try_from(ends.len()).unwrap_or(i32::MAX);
+    // Added partitions stay unused. Moving keys to them would change which rows the end offsets stand for.
+    let partitions = i32::try_from(ends.len().min(PARTITIONS as usize)).unwrap_or(i32::MAX);
     let mut rows: Vec<(usize, i32)> = Vec::new();
     for (partition, &end) in (0..partitions).zip(ends) {
         let slots: Vec<usize> = (0..data.keys.len())
@@ -105,6 +107,16 @@ fn next_rows(data: &DataSet, ends: &[usize], count: usize) -> Vec<(usize, i32)> 
 mod tests {
     use super::*;
     use crate::commands::demo::data::DATA_SETS;
+
+    #[test]
+    fn added_partitions_do_not_change_the_next_rows() {
+        for data in &DATA_SETS {
+            assert_eq!(
+                next_rows(data, &[40, 50, 60, 0, 0], 8),
+                next_rows(data, &[40, 50, 60], 8)
+            );
+        }
+    }
 
     #[test]
     fn each_row_is_written_once_although_requests_fail_in_part() {

@@ -13,7 +13,7 @@ use storage::inspect::Target;
 use storage::transfer::{CopyOptions, Tally};
 
 use crate::cli::OutputArgs;
-use crate::output::{print_json, print_line, tell};
+use crate::output::{counted, print_json, print_line, tell};
 
 /// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 1 << 30;
@@ -107,7 +107,9 @@ impl ExchangeArgs {
             }))?;
         } else {
             tell(&format!(
-                "cluster {cluster_id}, node {node_id}: {topics} topics, {partitions} partitions, {bytes} bytes would be copied"
+                "cluster {cluster_id}, node {node_id}: {}, {}, {bytes} bytes would be copied",
+                counted(topics, "topic"),
+                counted(partitions, "partition")
             ));
         }
         Ok(())
@@ -123,11 +125,12 @@ impl ExchangeArgs {
             }))?;
         } else {
             tell(&format!(
-                "cluster {}, node {}: {topics} topics, {} partitions, {} files, {} bytes copied, {} linked",
+                "cluster {}, node {}: {}, {}, {}, {} bytes copied, {} linked",
                 plan.cluster_id,
                 plan.node_id,
-                plan.partition_count(),
-                tally.files,
+                counted(topics, "topic"),
+                counted(plan.partition_count(), "partition"),
+                counted(tally.files, "file"),
                 tally.copied_bytes,
                 tally.linked_bytes
             ));

@@ -9,7 +9,7 @@ use storage::inspect::rebuild::{RebuildObserver, RebuildOptions, Rebuilt, Tally,
 use storage::inspect::{Finding, Watcher};
 
 use crate::cli::OutputArgs;
-use crate::output::{print_json, print_line, tell};
+use crate::output::{counted, print_json, print_line, tell};
 
 /// Rebuild indexes and missing producer snapshots from the logs. The node must be stopped.
 #[derive(Args, Debug)]
@@ -50,8 +50,10 @@ pub(super) fn run(args: &RebuildIndexArgs) -> anyhow::Result<()> {
         }))?;
     } else {
         tell(&format!(
-            "{} partitions, {} segments: {} files rebuilt",
-            tally.partitions, tally.segments, tally.files_changed
+            "{}, {}: {} rebuilt",
+            counted(tally.partitions, "partition"),
+            counted(tally.segments, "segment"),
+            counted(tally.files_changed, "file")
         ));
         if tally.bytes_unreadable > 0 {
             tell(&format!(

@@ -9,7 +9,7 @@ use storage::inspect::verify::{VerifyOptions, VerifyTotals, size_bytes, verify};
 use storage::inspect::{Finding, Severity, Watcher};
 
 use crate::cli::OutputArgs;
-use crate::output::{ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{counted, ignore_closed_pipe, print_json, print_line, tell};
 
 /// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 512 << 20;
@@ -82,8 +82,11 @@ pub(super) fn run(args: &VerifyArgs) -> anyhow::Result<bool> {
         })))?;
     } else {
         tell(&format!(
-            "{} partitions, {} segments, {} batches, {} bytes: {damage} damaged, {repairable} repairable, {leftovers} left over",
-            looked.partitions, looked.segments, looked.batches, looked.bytes
+            "{}, {}, {}, {} bytes: {damage} damaged, {repairable} repairable, {leftovers} left over",
+            counted(looked.partitions, "partition"),
+            counted(looked.segments, "segment"),
+            counted(looked.batches, "batch"),
+            looked.bytes
         ));
     }
     Ok(repairable + damage == 0)

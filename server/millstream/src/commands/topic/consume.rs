@@ -39,6 +39,9 @@ pub(crate) struct ConsumeArgs {
     /// start and end are allowed, and they apply to partitions without a committed offset.
     #[arg(long, visible_alias = "from", value_name = "POSITION", allow_hyphen_values = true)]
     offset: Option<OffsetArgument>,
+    /// Same as --offset start.
+    #[arg(long, conflicts_with = "offset")]
+    from_beginning: bool,
     /// Output format: text (the default), or json for one object per line with all fields of the record.
     #[arg(short, long, value_name = "FORMAT", allow_hyphen_values = true, value_parser = output_argument)]
     output: Vec<OutputArgument>,
@@ -97,6 +100,9 @@ pub(crate) async fn run(session: &Session, mut args: ConsumeArgs) -> anyhow::Res
 impl ConsumeArgs {
     /// Moves the values of `-o` to the fields that they set.
     fn apply_output(&mut self) -> anyhow::Result<()> {
+        if self.from_beginning {
+            self.offset = Some(OffsetArgument::Start);
+        }
         for argument in std::mem::take(&mut self.output) {
             match argument {
                 OutputArgument::Format(format) => self.json |= format == OutputFormat::Json,
@@ -146,8 +152,9 @@ async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Print
         let chunk = tokio::select! {
             biased;
             () = printer.stop.requested() => return Ok(()),
-            chunk = tail.next() => chunk.context("the reader has stopped")??,
+            chunk = tail.next() => chunk.context("the reader has stopped")?,
         };
+        let chunk = chunk.inspect_err(|error| args.position().explain(error))?;
         printer.print(&chunk.partition, &chunk.records).await?;
         if chunk.next >= chunk.end {
             unfinished.remove(&chunk.partition);
@@ -169,6 +176,10 @@ async fn consume_in_group(
         OffsetArgument::End => Reset::Latest,
         _ => anyhow::bail!("with --group, --offset must be start or end; use `group seek` for other positions"),
     };
+    // A group accepts a subscription to a missing topic and assigns nothing for it.
+    for name in &args.topics {
+        session.client.describe_topic(&session.context, name).await?;
+    }
     let mut options = GroupMemberOptions::new(group, args.topics.iter().cloned().collect());
     options.reset = reset;
     options.tail = TailOptions {

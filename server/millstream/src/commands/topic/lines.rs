@@ -13,12 +13,18 @@ const LINE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 #[derive(Args, Debug, Clone, Copy, Default)]
 pub(super) struct LineArgs {
-    /// Keep the carriage return of a line that ends with CR LF.
+    /// Keep the carriage return at the end of a line.
     #[arg(long)]
     keep_cr: bool,
     /// Split at LF and change nothing else: keep carriage returns and byte order marks, and do not convert UTF-16.
     #[arg(long)]
     raw: bool,
+}
+
+impl LineArgs {
+    pub(super) fn keeps_cr(self) -> bool {
+        self.keep_cr || self.raw
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -54,7 +60,7 @@ impl<R: BufRead> Lines<R> {
         Ok(Lines {
             input: Cursor::new(head.split_off(mark_bytes)).chain(input),
             encoding,
-            keep_cr: args.keep_cr || args.raw,
+            keep_cr: args.keeps_cr(),
             ended,
         })
     }
@@ -69,11 +75,10 @@ impl<R: BufRead> Lines<R> {
             Encoding::Utf16Little => utf16_line(&mut self.input, u16::from_le_bytes)?,
             Encoding::Utf16Big => utf16_line(&mut self.input, u16::from_be_bytes)?,
         };
-        if !line.ends_with(b"\n") {
-            self.ended = true;
-            return Ok((!line.is_empty()).then_some(line));
+        self.ended = line.pop_if(|byte| *byte == b'\n').is_none();
+        if self.ended && line.is_empty() {
+            return Ok(None);
         }
-        line.pop();
         if !self.keep_cr && line.ends_with(b"\r") {
             line.pop();
         }

@@ -1,12 +1,13 @@
 //! `topic produce`: writes each line of standard input as a record.
 
+use std::hash::{BuildHasher, RandomState};
 use std::io::{BufReader, Write};
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use client::{Outcome, ProduceRecord, Producer, ProducerOptions};
 use model::record_batch::{Compression, RecordHeader};
-use model::{PartitionIndex, Timestamp, TopicName};
+use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -17,7 +18,7 @@ use crate::cli::{OutputArgs, Session};
 use crate::commands::config::{key_value, topic_name};
 use crate::commands::stop::Stop;
 use crate::commands::time::time_argument;
-use crate::output::{ignore_closed_pipe, tell};
+use crate::output::{counted, ignore_closed_pipe, tell};
 
 const PRODUCE_EXAMPLES: &str = "\
 Examples:
@@ -121,22 +122,48 @@ pub(crate) async fn run(session: &Session, args: ProduceArgs) -> anyhow::Result<
         compression: args.compression.into(),
         delivery_wait_max: session.client.options().call_wait_max,
         auto_create_topics: args.create,
+        sticky_start: usize::try_from(RandomState::new().hash_one(0_u8) >> 32).unwrap_or(0),
         ..ProducerOptions::default()
     };
     let producer = Producer::new(session.client.clone(), session.context.clone(), options);
     let mut counts = Counts::default();
     let result = write_input(&producer, &args, &mut counts).await;
     if result.is_ok() || counts.written > 0 {
-        tell(&format!("{} records written to {}", counts.written, args.topic));
+        tell(&format!(
+            "{} written to {}",
+            counted(counts.written, "record"),
+            args.topic
+        ));
     }
     if args.key_separator.is_some() && counts.without_key > 0 {
         tell(&format!(
-            "warning: {} of {} lines have no key separator, so their records have no key",
-            counts.without_key, counts.lines
+            "warning: no key separator in {} of {}; such records have no key",
+            counts.without_key,
+            counted(counts.lines, "line")
         ));
     }
+    if counts.with_cr > 0 && !args.lines.keeps_cr() {
+        tell(&format!(
+            "warning: found a carriage return inside {}; CR alone does not end a line \
+             (convert the input with tr '\\r' '\\n', or pass --keep-cr if this is intended)",
+            counted(counts.with_cr, "line")
+        ));
+    }
+    if let Err(error) = &result
+        && !args.create
+        && error.downcast_ref().map(client::Error::code) == Some(ErrorCode::UnknownTopicOrPartition)
+    {
+        anyhow::bail!(
+            "{error:#}; pass --create, or run `millstream topic create {}`",
+            args.topic
+        );
+    }
     result?;
-    anyhow::ensure!(counts.failed == 0, "{} records could not be written", counts.failed);
+    anyhow::ensure!(
+        counts.failed == 0,
+        "{} could not be written",
+        counted(counts.failed, "record")
+    );
     Ok(())
 }
 
@@ -144,6 +171,7 @@ pub(crate) async fn run(session: &Session, args: ProduceArgs) -> anyhow::Result<
 struct Counts {
     lines: u64,
     without_key: u64,
+    with_cr: u64,
     written: u64,
     failed: u64,
 }
@@ -168,7 +196,15 @@ async fn write_input(producer: &Producer, args: &ProduceArgs, counts: &mut Count
         let mut parsed: anyhow::Result<()> = Ok(());
         for line in ready {
             counts.lines += 1;
-            match line.and_then(|line| args.record(&line)) {
+            counts.with_cr += u64::from(line.as_ref().is_ok_and(|line| line.contains(&b'\r')));
+            let mut record = line.and_then(|line| args.record(&line));
+            if let Ok(Some(found)) = &record
+                && let Some(partition) = found.partition
+            {
+                let count = producer.partition_count(&args.topic).await?;
+                record = args.check_partition(partition, count).and(record);
+            }
+            match record {
                 Ok(Some(record)) => {
                     counts.without_key += u64::from(record.key.is_none());
                     records.push(record);
@@ -245,6 +281,25 @@ impl ProduceArgs {
                 value: Some(Bytes::copy_from_slice(value.as_bytes())),
             }));
         Ok(Some(record))
+    }
+
+    fn check_partition(&self, partition: PartitionIndex, count: usize) -> anyhow::Result<()> {
+        // Scripts that pass --partition with JSON output expect an error object for each line.
+        let is_reported_per_line = self.partition.is_some() && self.output.is_json();
+        if is_reported_per_line || usize::try_from(partition.get()).is_ok_and(|index| index < count) {
+            return Ok(());
+        }
+        let hint = if self.partition.is_none() {
+            "; pass --repartition to partition by key"
+        } else {
+            ""
+        };
+        anyhow::bail!(
+            "cannot write to partition {partition}: {} (topic {} has {}){hint}",
+            ErrorCode::UnknownTopicOrPartition,
+            self.topic,
+            counted(count, "partition")
+        )
     }
 
     fn text_record(&self, line: &[u8]) -> ProduceRecord {

@@ -171,6 +171,13 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
         "changed"
     };
     tell(&format!("{} {done}", args.name.0));
+    if status != StatusCode::CREATED {
+        tell(&format!(
+            "note: an existing processor continues from its current position. To reprocess the input, run \
+             `millstream wasm delete {}` and deploy it again. Earlier results stay in the output topic.",
+            args.name.0
+        ));
+    }
     if is_json {
         print_json(&processor)?;
     } else {
