@@ -57,6 +57,20 @@ def a_payload_that_cannot_be_decompressed_is_refused(broker):
 
 
 @CASES.case("core")
+def payloads_that_librdkafka_misreads_are_refused_by_millstream(broker):
+    topic, first, second = broker.new_topic(), record(), record(index=1)
+    frame = compress("lz4", first + second)
+    expected = [Error.INVALID_RECORD] + ([] if broker.is_millstream else [Error.NONE])
+    for codec, payload in (
+        ("gzip", compress("gzip", first) + compress("gzip", second)),
+        ("lz4", frame + bytes(4)),
+        ("lz4", frame + frame),
+    ):
+        code = broker.produce(topic, batch_around(payload, codec, count=2))["ErrorCode"]
+        assert code in expected, f"{codec} {payload}: {code}"
+
+
+@CASES.case("core")
 def compressed_records_must_match_their_batch_header(broker):
     topic = broker.new_topic()
     for codec in CODECS[1:]:

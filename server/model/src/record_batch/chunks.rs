@@ -1,4 +1,5 @@
-//! Decompresses a payload in chunks for validation.
+//! Decompresses a payload in chunks to validate a produced batch. Stored batches are read by the more lenient
+//! decompressor in `compression`.
 //!
 //! Only one chunk is in memory at a time. Each thread reuses its chunk buffer and its zstd context, because setting them
 //! up can cost more than decompressing a small batch. No result depends on what an earlier batch left in them.
@@ -6,7 +7,7 @@
 use std::cell::Cell;
 use std::io::Read;
 
-use flate2::bufread::MultiGzDecoder;
+use flate2::bufread::GzDecoder;
 use zstd::zstd_safe::{DCtx, InBuffer, OutBuffer, ResetDirective, get_error_name};
 
 use super::compression::{SnappyReader, room, unreadable};
@@ -34,7 +35,7 @@ pub(super) struct Chunks<'a> {
 }
 
 enum Decoder<'a> {
-    Gzip(Box<MultiGzDecoder<&'a [u8]>>),
+    Gzip(Box<GzDecoder<&'a [u8]>>),
     Snappy(SnappyReader<'a>),
     Lz4(Lz4Frame<'a>),
     Zstd(ZstdFrames<'a>),
@@ -49,7 +50,7 @@ impl<'a> Chunks<'a> {
     ) -> Result<Option<Self>, BatchError> {
         let decoder = match compression {
             Compression::None => return Ok(None),
-            Compression::Gzip => Decoder::Gzip(Box::new(MultiGzDecoder::new(payload))),
+            Compression::Gzip => Decoder::Gzip(Box::new(GzDecoder::new(payload))),
             Compression::Snappy => Decoder::Snappy(SnappyReader::new(payload, limit.get())),
             Compression::Lz4 => Decoder::Lz4(Lz4Frame::open(payload)?),
             Compression::Zstd => Decoder::Zstd(ZstdFrames::open(payload)?),
@@ -127,6 +128,12 @@ impl Decoder<'_> {
                 let size = decoder
                     .read(room(buffer, CHUNK_BYTES))
                     .map_err(|error| unreadable(&error))?;
+                // librdkafka reads only the first member and silently drops the records of the others.
+                if size == 0 && !decoder.get_ref().is_empty() {
+                    return Err(BatchError::Compressed(
+                        "gzip data must be one member with no bytes after it".to_owned(),
+                    ));
+                }
                 Ok((size > 0).then_some(size))
             }
             Decoder::Snappy(reader) => reader.decompress_block(buffer),

@@ -71,7 +71,12 @@ impl<'a> Lz4Frame<'a> {
         let word = u32::from_le_bytes(take(&mut self.rest)?);
         let length = (word & !STORED) as usize;
         if length == 0 {
-            return self.check_content().map(|()| None);
+            // Java takes an empty stored block for the end mark, but librdkafka does not.
+            require(word == 0, "has an empty block")?;
+            self.check_content()?;
+            // librdkafka fails on such a batch and never gets past it.
+            require(self.rest.is_empty(), "is followed by more bytes")?;
+            return Ok(None);
         }
         require(length <= self.block_bytes_max, "has a block above its block size")?;
         let block = self.rest.split_off(..length).ok_or_else(|| invalid("is truncated"))?;

@@ -6,7 +6,7 @@ use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
 use super::*;
 use crate::Timestamp;
-use crate::record_batch::{BatchBuilder, BatchOptions, Compression, HEADER_BYTES, compress};
+use crate::record_batch::{BatchBuilder, BatchOptions, Compression, HEADER_BYTES, compress, decompress};
 
 const CODECS: [Compression; 4] = [
     Compression::Gzip,
@@ -94,11 +94,36 @@ fn a_truncated_payload_is_refused_and_does_not_affect_the_next_batch() {
 }
 
 #[test]
-fn gzip_members_and_zstd_frames_may_be_concatenated() {
+fn only_zstd_streams_may_be_concatenated() {
     let records = plain_records(50);
-    for codec in [Compression::Gzip, Compression::Zstd] {
-        let parts = [&records[..20], &[], &records[20..]].map(|part| compress(codec, None, part).unwrap());
-        walk_payload(codec, &parts.concat()).unwrap();
+    for codec in CODECS {
+        for split in [0, 20, records.len()] {
+            let parts = [&records[..split], &records[split..]].map(|part| compress(codec, None, part).unwrap());
+            assert_eq!(
+                walk_payload(codec, &parts.concat()).is_ok(),
+                codec == Compression::Zstd,
+                "{codec:?} {split}"
+            );
+        }
+    }
+}
+
+#[test]
+fn payloads_that_librdkafka_misreads_are_refused_but_stay_readable() {
+    let records = plain_records(50);
+    let members = [&records[..20], &records[20..]].map(|part| compress(Compression::Gzip, None, part).unwrap());
+    let frame = compress(Compression::Lz4, None, &records).unwrap();
+    for (codec, payload) in [
+        (Compression::Gzip, members.concat()),
+        (Compression::Lz4, [&frame[..], &[0; 4]].concat()),
+        (Compression::Lz4, [&frame[..frame.len() - 1], &[0x80]].concat()),
+        (Compression::Lz4, frame.repeat(2)),
+    ] {
+        assert!(matches!(walk_payload(codec, &payload), Err(BatchError::Compressed(_))));
+        assert_eq!(
+            decompress(codec, &payload, DecompressionLimit::DEFAULT).unwrap(),
+            records
+        );
     }
 }
 
