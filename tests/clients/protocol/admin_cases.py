@@ -43,6 +43,14 @@ def delete_records_is_refused_only_for_compact_without_delete(broker):
 
 
 @CASES.case("groups")
+def millstream_adds_no_partitions_to_the_offsets_topic(broker):
+    broker.new_group(broker.new_topic())
+    topics = [{"Name": "__consumer_offsets", "Count": 61, "Assignments": None}]
+    response = broker.call("create_partitions", 3, Topics=topics, TimeoutMs=TIMEOUT_MS, ValidateOnly=True)
+    equal([Error.INVALID_PARTITIONS if broker.is_millstream else Error.NONE], error_codes(response["Results"]), "error")
+
+
+@CASES.case("groups")
 def describe_groups_reports_authorized_operations_on_request(broker):
     group = broker.new_group(broker.new_topic())
 

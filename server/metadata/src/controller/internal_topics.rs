@@ -144,6 +144,16 @@ pub(super) fn check_cleanup_policy(resource: &ConfigResource, key: &str, value: 
     }
 }
 
+/// Refuses new partitions for an internal topic. The partition count decides where a key's state is looked up.
+pub(super) fn check_new_partitions(topic: &str) -> Result<(), Refusal> {
+    if InternalTopic::named(topic).is_none() {
+        return Ok(());
+    }
+    let message =
+        format!("Cannot add partitions to internal topic {topic}: its stored state depends on the partition count.");
+    Err(Refusal::new(ErrorCode::InvalidPartitions, message))
+}
+
 impl InternalTopic {
     const fn of_plugins(name: &'static str) -> Self {
         InternalTopic {

@@ -7,6 +7,7 @@ use protocol::internal_records::metadata::{MetadataRecord, PartitionRecord};
 use protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
 use protocol::messages::create_partitions_response::{CreatePartitionsResponse, CreatePartitionsTopicResult};
 
+use super::internal_topics::check_new_partitions;
 use super::{Controller, Entropy, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
 use crate::image::{PartitionImage, TopicImage, wire_ids};
 use crate::placement::{UsableBroker, place};
@@ -87,6 +88,7 @@ impl Controller {
             );
             return Err(Refusal::new(ErrorCode::InvalidPartitions, message));
         }
+        check_new_partitions(&topic.name)?;
         let additional = wanted - current;
         let replication_factor = replication_factor(known);
         let assignments = match &topic.assignments {
