@@ -4,6 +4,8 @@ use model::record_batch::BatchError;
 use model::{ErrorCode, Offset};
 use storage::{AppendError, ReadError};
 
+const TIMESTAMP_KEYS: &str = "message.timestamp.before.max.ms, message.timestamp.after.max.ms";
+
 /// The error for a request, or for one partition of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
@@ -52,6 +54,7 @@ impl From<AppendError> for Refusal {
             (AppendError::Corrupt(BatchError::DecompressedTooLarge { limit }), _) => Some(format!(
                 "decompressed records exceed the limit of {limit} bytes (max.decompressed.message.bytes)"
             )),
+            (AppendError::InvalidTimestamp { .. }, _) => Some(format!("{error} ({TIMESTAMP_KEYS})")),
             (_, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp) => Some(describe(&error)),
             // For the other codes, clients have their own message, which says what to do.
             _ => None,
@@ -61,8 +64,8 @@ impl From<AppendError> for Refusal {
                 records.iter().map(|record| (*record, (*what).to_owned())).collect()
             }
             AppendError::InvalidTimestamp { records } => {
-                let what = "the timestamp is outside of the allowed range";
-                records.iter().map(|record| (*record, what.to_owned())).collect()
+                let what = format!("the timestamp is outside of the allowed range ({TIMESTAMP_KEYS})");
+                records.iter().map(|record| (*record, what.clone())).collect()
             }
             AppendError::InvalidTimestampType { records } => {
                 records.iter().map(|record| (*record, error.to_string())).collect()

@@ -355,11 +355,16 @@ impl Broker {
         match self.controller.call(Request::from(request)).await {
             Ok(Response::CreateTopics(response)) => {
                 for topic in &response.topics {
-                    info!(
-                        topic = &*topic.name,
-                        code = topic.error_code,
-                        "automatic topic creation requested"
-                    );
+                    match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
+                        ErrorCode::None => info!(topic = &*topic.name, "topic created automatically"),
+                        ErrorCode::TopicAlreadyExists => {}
+                        code => warn!(
+                            topic = &*topic.name,
+                            error = code.name(),
+                            reason = topic.error_message.as_deref(),
+                            "automatic topic creation failed"
+                        ),
+                    }
                 }
                 let created = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
                 response.topics.iter().all(|topic| created.contains(&topic.error_code))

@@ -4,8 +4,11 @@
 //! the page's owner controls, so IP addresses and loopback names are always accepted. The port is ignored because port
 //! mappings and tunnels change it.
 //!
-//! The `Origin` check prevents requests from other pages, including pages on another port of the same machine. The scheme
-//! is ignored because a proxy may terminate TLS.
+//! The `Origin` check prevents requests from other pages. The scheme is ignored because a proxy may terminate TLS.
+//!
+//! A page on another port of the same machine is refused if the browser sends `Sec-Fetch-Site`. Without that header, two
+//! cases look like a reverse proxy and pass with any port: the origin uses one of the node's own non-loopback names while
+//! `Host` has a different name, or both have the same name and a proxy has removed the port from `Host`.
 
 use std::net::IpAddr;
 
