@@ -10,12 +10,14 @@ modules are the examples in plugins/, built by `cargo xtask plugins`.
 import argparse
 import collections
 import hashlib
+import itertools
 import json
 import os
 import pathlib
 import shutil
 import sys
 import tempfile
+import time
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
@@ -497,6 +499,112 @@ def a_processor_whose_output_takes_no_result_is_rejecting(node):
     assert "a-out" in node.await_status("a", state="rejecting")["last_rejection"]
 
 
+def a_restore_fails_only_if_it_needs_deleted_changelog_records(node):
+    node.create("a-in", 1)
+    node.create("a-out", 1)
+    node.create("a-changelog", 1, {"cleanup.policy": "delete"})
+    module = node.upload("window-aggregates")
+    node.deploy("a", topics=False, module=module)
+    node.send("a-in", [("k", "1")])
+    node.await_count("a-changelog", 3)
+    node.trim("a-changelog", 3)
+    node.server.stop()
+    node.server.start()
+    node.send("a-in", [("m", "1")])
+    node.await_latest("a-out", {("k", START): 1, ("m", START): 1})
+    node.server.stop()
+    shutil.rmtree(node.stores)
+    node.server.start()
+    node.await_log("before offset 3 were deleted")
+    status = node.await_status("a", state="stopped")
+    assert status["state"] == "failed" and "a-changelog" in status["tasks"][0]["reason"], status
+    # The remedy that the reason names.
+    node.http("DELETE", "/api/v1/processors/a")
+    spec = {
+        "module": module, "input": "a-in", "from": "earliest", "output": "a-out", "emit": "update",
+        "config": {"aggregate": "count"}, "window": {"type": "tumbling", "size_ms": MINUTE, "grace_ms": 0},
+    }
+    node.http("PUT", "/api/v1/processors/a", json.dumps(spec).encode())
+    node.send("a-in", [("k", "1")])
+    node.await_latest("a-out", {("k", START): 2, ("m", START): 1})
+
+
+def a_compacted_changelog_restores_the_whole_state(node):
+    node.create("a-in", 1)
+    node.create("a-out", 1)
+    node.create("a-changelog", 1, {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"})
+    node.deploy("a", topics=False, module=node.upload("window-aggregates"))
+    node.server.settings["log.cleaner.backoff.ms"] = "50"
+    for count in range(1, 4):
+        node.send("a-in", [("k", "1")])
+        node.await_latest("a-out", {("k", START): count})
+        if count == 2:
+            harness.wait_for(lambda: node.read("a-changelog")[0].offset() > 0, "offset 0 is compacted", WAIT_SECONDS)
+        node.server.stop()
+        shutil.rmtree(node.stores)
+        node.server.start()
+
+
+def a_new_version_does_not_show_the_rejections_of_the_last(node):
+    node.create("a-in", 1)
+    deployment = node.deploy("a", module=node.upload("delay-statistics"), config={"value_field": "x"})
+    node.send("a-in", [("k", '{"delay": 1}')])
+    node.await_count("a-dead-letter", 1)
+    node.await_status("a", state="rejecting", last_rejection='the value has no field "x"')
+    node.redeploy("a", deployment, version=2, config={"time_field": "y"})
+    node.await_status("a", state="running", last_rejection=None, rejected=1)
+    node.server.stop()
+    node.server.start()
+    node.await_status("a", state="running", last_rejection=None, rejected=1)
+    node.send("a-in", [("k", '{"delay": 1}')])
+    node.await_status("a", state="rejecting", last_rejection='the value has no field "y"')
+
+
+def grouping_several_partitions_by_another_key_logs_one_warning(node):
+    module = node.upload("window-aggregates")
+    for name, partitions, expected in (("a", 1, [0, 0, 0]), ("b", 2, [0, 1, 1])):
+        node.create(f"{name}-in", partitions)
+        node.deploy(name, module=module, config={"aggregate": "count", "rekey_field": "city"})
+        warnings = []
+        for count, key in enumerate(("Oslo", "k", "m"), start=1):
+            node.send(f"{name}-in", [(key, '{"city": "Oslo"}')])
+            node.await_latest(f"{name}-out", {("Oslo", START): count})
+            entries = node.http("GET", f"/api/v1/processors/{name}/logs")["entries"]
+            warnings.append(sum("results may be partial" in entry["message"] for entry in entries))
+        assert warnings == expected, (name, warnings)
+
+
+def long_windows_over_live_data_deliver_their_results(node):
+    module, now = node.upload("window-aggregates"), int(time.time() * 1000)
+    for days, emit in itertools.product((1, 30), ("update", "final")):
+        name, size = f"{emit}{days}", days * 24 * 60 * MINUTE
+        node.create(f"{name}-in", 1)
+        node.deploy(name, module=module, emit=emit, window={"type": "tumbling", "size_ms": size, "grace_ms": 0})
+        times = [now - size, now]
+        node.send(f"{name}-in", [("k", "1", at) for at in times])
+        expected = times if emit == "update" else times[:1]
+        node.await_latest(f"{name}-out", {("k", at - at % size): 1 for at in expected})
+        assert [message.timestamp()[1] for message in node.read(f"{name}-out")] == expected
+
+
+def a_result_with_a_refused_timestamp_is_reported(node):
+    key = "message.timestamp.after.max.ms"
+    node.create("a-in", 1)
+    node.deploy("a", module=node.upload("delay-statistics"), config={"time_field": "at"})
+    node.send("a-in", [("k", '{"delay": 9, "at": "9999-01-01T00:00:00Z"}')])
+    node.await_count("a-dead-letter", 1)
+    assert key in dict(node.read("a-dead-letter")[0].headers())["dead-letter.reason"].decode()
+    assert key in node.await_status("a", state="rejecting", rejected=1)["last_rejection"]
+
+
+def a_failed_automatic_topic_creation_is_logged_with_its_reason(node):
+    node.create("a.b", 1)
+    node.producer.list_topics("a_b", WAIT_SECONDS)
+    node.await_log("automatic topic creation failed")
+    line = next(line for line in node.log().splitlines() if "automatic topic creation failed" in line)
+    assert all(part in line for part in ("WARN", "INVALID_TOPIC_EXCEPTION", "a.b")), line
+
+
 CASES = [
     counts_go_on_after_a_restart,
     kill_9_in_the_middle_loses_and_doubles_nothing,
@@ -515,6 +623,13 @@ CASES = [
     a_topic_that_is_made_anew_does_not_meet_old_state,
     damaged_uploads_are_refused_and_lost_modules_come_back,
     plugins_stay_with_the_topic_they_were_bound_to,
+    a_restore_fails_only_if_it_needs_deleted_changelog_records,
+    a_compacted_changelog_restores_the_whole_state,
+    a_new_version_does_not_show_the_rejections_of_the_last,
+    grouping_several_partitions_by_another_key_logs_one_warning,
+    long_windows_over_live_data_deliver_their_results,
+    a_result_with_a_refused_timestamp_is_reported,
+    a_failed_automatic_topic_creation_is_logged_with_its_reason,
 ]
 
 

@@ -9,7 +9,8 @@
 //!           value | version u8 = 1 or 2 | task epoch u32 | position i64 | stream time i64, -1 for none
 //!                 | windows u8 (1 tumbling, 2 hopping) | size i64 | advance i64 | grace i64 | emit u8 (1 update, 2 final)
 //!                 | processed u64 | late u64 | late rows u64 | null keys u64 | rejected u64 |
-//!       version 2 | future rows u64 | consecutive rejections u64 | reason length u32 | last reason, UTF-8 … |
+//!       version 2 | future rows u64 | consecutive rejections u64 | reason length u32 | last reason, UTF-8 …
+//!                 | revision u64 |
 //! pane      key   | 0x01 | window start i64 | key … |
 //!           value | version u8 = 1 | greatest event time i64 | accumulator … |
 //! ```
@@ -173,6 +174,8 @@ pub struct Progress {
     pub emit: Emit,
     pub counters: Counters,
     pub rejections: Rejections,
+    /// The writer's [`revision`](crate::TaskOptions::revision). Stored only together with rejections.
+    pub revision: u64,
 }
 
 impl Progress {
@@ -216,6 +219,7 @@ impl Progress {
             bytes.put_u64(self.rejections.consecutive);
             bytes.put_u32(u32::try_from(reason.len()).expect("reasons are truncated"));
             bytes.put_slice(reason.as_bytes());
+            bytes.put_u64(self.revision);
         }
         bytes.freeze()
     }
@@ -245,6 +249,7 @@ impl Progress {
         let reason = bytes.get(..length).ok_or(FieldError::Short)?;
         self.rejections.last_reason = (length > 0).then(|| String::from_utf8_lossy(reason).into_owned());
         bytes.advance(length);
+        self.revision = bytes.try_get_u64()?;
         Ok(())
     }
 
@@ -292,6 +297,7 @@ impl Progress {
             emit,
             counters,
             rejections: Rejections::default(),
+            revision: 0,
         })
     }
 }
@@ -369,6 +375,7 @@ mod tests {
                     rejected,
                     future_rows,
                 },
+                revision: future_rows ^ consecutive,
                 rejections: Rejections {
                     consecutive,
                     last_reason,
@@ -434,6 +441,7 @@ mod tests {
                 future_rows: 0,
             },
             rejections: Rejections::default(),
+            revision: 0,
         };
         let number = |value: i64| value.to_be_bytes().to_vec();
         let expected = [
@@ -454,8 +462,17 @@ mod tests {
         assert_eq!(progress.encode().as_ref(), expected.concat());
         let mut progress = progress;
         progress.counters.future_rows = 6;
+        progress.revision = 8;
         progress.rejections.reject("r");
-        let version_2 = [&[2], &expected.concat()[1..], &number(6), &number(1), b"\0\0\0\x01r"].concat();
+        let version_2 = [
+            &[2],
+            &expected.concat()[1..],
+            &number(6),
+            &number(1),
+            b"\0\0\0\x01r",
+            &number(8),
+        ]
+        .concat();
         assert_eq!(progress.encode(), version_2);
     }
 }

@@ -10,7 +10,7 @@ const REASON_BYTES_MAX: usize = 512;
 pub struct Rejections {
     /// Rejections since the last accepted item.
     pub consecutive: u64,
-    /// Kept when later items are accepted.
+    /// Kept when later items are accepted. `None` until the current revision of the plugin rejects an item.
     pub last_reason: Option<String>,
 }
 
@@ -32,6 +32,6 @@ impl Rejections {
     /// Whether the recent items, or all `total` items so far, were rejected.
     #[must_use]
     pub fn is_persistent(&self, total: u64) -> bool {
-        self.consecutive >= total.clamp(1, CONSECUTIVE_MIN)
+        self.last_reason.is_some() && self.consecutive >= total.clamp(1, CONSECUTIVE_MIN)
     }
 }

@@ -102,6 +102,7 @@ pub struct Task {
     position: Offset,
     counters: Counters,
     rejections: Rejections,
+    has_changed_keys: bool,
     wall_clock: Option<Timestamp>,
     calls: Calls,
     /// The number of consecutive back-offs.
@@ -191,6 +192,12 @@ impl Task {
     #[must_use]
     pub fn rejections(&self) -> &Rejections {
         &self.rejections
+    }
+
+    /// Whether a row was grouped by a key other than its record key since the task was restored.
+    #[must_use]
+    pub fn has_changed_keys(&self) -> bool {
+        self.has_changed_keys
     }
 
     #[must_use]
@@ -314,6 +321,7 @@ impl Task {
             emit: self.options.emit,
             counters: self.counters,
             rejections: self.rejections.clone(),
+            revision: self.options.revision,
         }
     }
 }

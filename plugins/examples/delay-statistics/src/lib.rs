@@ -26,7 +26,12 @@ impl Plugin for DelayStatistics {
         let doc = "Count, minimum and average of a numeric JSON field per window.";
         Descriptor::new("delay-statistics", "0.1.0", doc)
             .optional("value_field", "The numeric field to aggregate.", Some("delay"))
-            .optional("key_field", "Group by this field instead of the record key.", None)
+            .optional(
+                "key_field",
+                "Group by this field instead of the record key. Each input partition is aggregated separately, so a \
+                 group that spans partitions gets one partial result per partition.",
+                None,
+            )
             .optional(
                 "time_field",
                 "The field that holds the event time, as milliseconds since 1970 or a date and time. Defaults to the \
@@ -71,7 +76,8 @@ impl Keying for DelayStatistics {
             let time = match value.get(name) {
                 Some(Value::Number(number)) => number.as_i64(),
                 Some(Value::String(text)) => calendar::parse_millis(text),
-                _ => None,
+                Some(_) => None,
+                None => return Err(missing(name)),
             };
             time.ok_or_else(|| format!("field {name:?} is not an RFC 3339 time or milliseconds since 1970"))
         });
@@ -88,7 +94,10 @@ impl WindowAggregator for DelayStatistics {
 
     fn read(&self, row: &Row<'_>) -> Result<f64, String> {
         let value = parse(row)?;
-        let number = value.get(&self.value_field).and_then(Value::as_f64);
+        let number = value
+            .get(&self.value_field)
+            .ok_or_else(|| missing(&self.value_field))?
+            .as_f64();
         number.ok_or_else(|| format!("field {:?} is not a number", self.value_field))
     }
 
@@ -138,6 +147,10 @@ impl WindowAggregator for DelayStatistics {
         });
         output.row(Some(firing.key), Some(result.to_string().as_bytes()));
     }
+}
+
+fn missing(field: &str) -> String {
+    format!("the value has no field {field:?}")
 }
 
 fn parse(row: &Row<'_>) -> Result<Value, String> {

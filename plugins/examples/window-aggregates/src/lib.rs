@@ -33,7 +33,12 @@ impl Plugin for WindowAggregates {
         Descriptor::new("window-aggregates", "0.1.0", doc)
             .required("aggregate", "count, sum, min, max, list or stats")
             .optional("value_field", "Aggregate this field of the value.", None)
-            .optional("rekey_field", "Group by this field of the value.", None)
+            .optional(
+                "rekey_field",
+                "Group by this field instead of the record key. Each input partition is aggregated separately, so a \
+                 group that spans partitions gets one partial result per partition.",
+                None,
+            )
     }
 
     fn start() -> Result<Self, String> {

@@ -9,10 +9,11 @@ use std::time::Duration;
 use client::{Error, FetchLimits, Isolation, Start};
 use model::record_batch::Record;
 use model::{ErrorCode, Offset, TopicId, TopicPartition};
-use plugin::WindowAggregator;
-use plugin::deployment::From;
+use plugin::deployment::{From, encode_value};
 use plugin::logs::Level;
 use plugin::running::DeploymentError;
+use plugin::{Deployment, WindowAggregator};
+use sha2::{Digest as _, Sha256};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
 use streams::task::Counters;
 use streams::{ChangelogRecord, Restoration, RestoreError, Store, StoreError, Task, TaskEpoch, TaskOptions};
@@ -141,6 +142,7 @@ impl Job {
     fn options(&self) -> Result<TaskOptions, Halt> {
         let mut options = task_options(&self.deployment).map_err(|error| Halt::Stop(error.to_string()))?;
         options.epoch = TaskEpoch::new(self.leader_epoch.get().unsigned_abs());
+        options.revision = revision(&self.deployment);
         Ok(options)
     }
 
@@ -153,8 +155,8 @@ impl Job {
         let opened = self.on_pool(move || {
             match stores.open(&name, partition, ids) {
                 Ok(store) => match store.end() {
-                    // The store is ahead of the changelog, or the records that follow it were deleted.
-                    Some(at) if at > end || at < start => {
+                    // The store is ahead of the changelog.
+                    Some(at) if at > end => {
                         warn!(plugin = %name, %partition, offset = %at, log_start = %start, log_end = %end, "the local store does not match its changelog; rebuilding it");
                     }
                     _ => return Ok(store),
@@ -169,7 +171,15 @@ impl Job {
         let store = opened
             .await?
             .map_err(|error: StoreError| Halt::Again(describe(&error)))?;
-        let from = store.end().unwrap_or(start);
+        let from = store.end().unwrap_or(Offset::ZERO);
+        // Only retention and DeleteRecords move the log start offset. Compaction does not.
+        if from < start {
+            return Err(Halt::Stop(format!(
+                "cannot restore the state because the records of {} before offset {start} were deleted: delete the \
+                 processor with its state, deploy it again, and keep cleanup.policy=compact on its changelog",
+                self.changelog
+            )));
+        }
         Ok((store, from, end))
     }
 
@@ -253,6 +263,7 @@ impl Job {
             emit: options.emit,
             counters: Counters::default(),
             rejections: streams::Rejections::default(),
+            revision: options.revision,
         };
         let record = ChangelogRecord {
             key: ChangelogKey::Progress.encode(),
@@ -296,6 +307,17 @@ impl Replay {
         }
         Ok(self.restoration.committed(next)?)
     }
+}
+
+/// A checksum of the deployment. The version alone is not enough, because it returns to 1 when a processor is deleted
+/// and deployed again with its state kept.
+fn revision(deployment: &Deployment) -> u64 {
+    let unpaused = Deployment {
+        paused: false,
+        ..deployment.clone()
+    };
+    let digest = Sha256::digest(encode_value(&unpaused));
+    u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes"))
 }
 
 fn halt(error: RestoreError) -> Halt {

@@ -82,6 +82,7 @@ pub(super) struct Job {
     pub(super) measurements: Arc<Measurements>,
     pub(super) place: Arc<TaskEntry>,
     pub(super) commands: watch::Receiver<Command>,
+    pub(super) has_warned_of_partial_results: bool,
 }
 
 impl Job {
@@ -223,6 +224,7 @@ impl Job {
         let mut call = call;
         loop {
             let (called, effects) = self.call(task, call).await?;
+            self.warn_of_partial_results(&called);
             let asked = self.execute(effects, refused).await?;
             task = self.note(called, asked.end).await?;
             self.place.show(&task, *refused);
@@ -245,6 +247,28 @@ impl Job {
             self.pause_for(wait).await?;
             self.place.set_phase(TaskPhase::Running);
             call = Box::new(|task, effects| task.resume(effects));
+        }
+    }
+
+    /// Rows are not repartitioned, so a key that the module assigns can occur in several tasks. Warns once per run.
+    fn warn_of_partial_results(&mut self, task: &Task) {
+        if self.has_warned_of_partial_results || !task.has_changed_keys() {
+            return;
+        }
+        let (view, input) = (self.parts.broker.view(), &self.deployment.input);
+        let count = view
+            .image
+            .topics
+            .by_name(input.as_str())
+            .map_or(0, |topic| topic.partitions.len());
+        if count > 1 {
+            self.has_warned_of_partial_results = true;
+            let message = format!(
+                "results may be partial: the grouping key differs from the record key, and each of the {count} \
+                 partitions of {input} is aggregated separately; use the grouping key as the record key, or an input \
+                 with one partition"
+            );
+            self.log(Level::Warn, message, Vec::new());
         }
     }
 

@@ -273,6 +273,7 @@ impl Supervision {
             measurements,
             place: place.clone(),
             commands: heard,
+            has_warned_of_partial_results: false,
         };
         let task = self.tasks.spawn(job.run());
         self.keys.insert(task.id(), key.clone());

@@ -146,8 +146,10 @@ impl DelayStatistics {
         let value = row.value().ok_or("the value is null")?;
         let value: Value =
             serde_json::from_slice(value).map_err(|error| format!("the value is not valid JSON: {error}"))?;
-        let field = value.get(&self.value_field).and_then(Value::as_f64);
+        let field = value.get(&self.value_field);
         field
+            .ok_or_else(|| format!("the value has no field {:?}", self.value_field))?
+            .as_f64()
             .filter(|number| number.is_finite())
             .ok_or_else(|| format!("field {:?} is not a number", self.value_field))
     }

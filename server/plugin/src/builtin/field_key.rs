@@ -76,10 +76,14 @@ impl FieldKey {
         };
         let timestamp = match &self.time_field {
             None => own,
-            Some(name) => fields
-                .get(name)
-                .and_then(|time| time.as_i64().or_else(|| crate::calendar::parse_millis(time.as_str()?)))
-                .ok_or_else(|| format!("field {name:?} is not an RFC 3339 time or milliseconds since 1970"))?,
+            Some(name) => {
+                let time = fields
+                    .get(name)
+                    .ok_or_else(|| format!("the value has no field {name:?}"))?;
+                time.as_i64()
+                    .or_else(|| crate::calendar::parse_millis(time.as_str()?))
+                    .ok_or_else(|| format!("field {name:?} is not an RFC 3339 time or milliseconds since 1970"))?
+            }
         };
         Ok(Assigned { key, timestamp })
     }

@@ -31,6 +31,7 @@ pub(super) struct FoldOutcome {
     pub dead_letters: Vec<DeadLetter>,
     pub refusals: Vec<Refusal>,
     pub counters: Counters,
+    pub has_changed_keys: bool,
 }
 
 impl FoldOutcome {
@@ -42,6 +43,7 @@ impl FoldOutcome {
             results: Vec::new(),
             dead_letters: Vec::new(),
             refusals: Vec::new(),
+            has_changed_keys: false,
             counters: Counters {
                 processed: rows as u64,
                 ..Counters::default()
@@ -183,6 +185,7 @@ impl Task {
                 });
                 continue;
             };
+            unit.has_changed_keys |= keys.is_some() && row.key() != Some(&key[..]);
             if unit.watermark.observe(event_time) {
                 unit.advances.push(Advance {
                     offset: row.offset(),

@@ -82,6 +82,8 @@ pub struct TaskOptions {
     /// The start offset if the changelog is empty.
     pub start: Offset,
     pub epoch: TaskEpoch,
+    /// Identifies the plugin and its settings. A rejection reason from another revision is not restored.
+    pub revision: u64,
     pub limits: Limits,
 }
 
@@ -100,6 +102,7 @@ impl TaskOptions {
             max_future_ms: None,
             start: Offset::ZERO,
             epoch: TaskEpoch::default(),
+            revision: 0,
             limits: Limits::default(),
         })
     }

@@ -93,10 +93,14 @@ impl Restoration {
         let Restoration {
             options,
             store,
-            progress,
+            mut progress,
             ..
         } = self;
-        if let Some(progress) = &progress {
+        if let Some(progress) = &mut progress {
+            if progress.revision != options.revision {
+                // The count stays, so a revision that is still wrong is reported at its first rejection.
+                progress.rejections.last_reason = None;
+            }
             let theirs = (progress.windows, progress.grace_ms, progress.emit);
             if theirs != (options.windows(), options.grace_ms(), options.emit) {
                 return Err(RestoreError::OtherWindows);
@@ -116,6 +120,7 @@ impl Restoration {
                 .as_ref()
                 .map_or_else(Counters::default, |progress| progress.counters),
             rejections: progress.map(|progress| progress.rejections).unwrap_or_default(),
+            has_changed_keys: false,
             wall_clock: None,
             options,
             aggregator,

@@ -168,6 +168,7 @@ impl Task {
         self.store.apply(&unit.changes)?;
         self.watermark = unit.watermark;
         self.counters.add(&unit.counters);
+        self.has_changed_keys |= unit.has_changed_keys;
         unit.track_rejections(rows, &mut self.rejections);
         self.position = end;
         open.take_changes(unit.changes);
