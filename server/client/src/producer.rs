@@ -57,9 +57,6 @@ pub struct ProducerOptions {
     pub buffer_bytes_max: usize,
     /// Whether to create unknown topics, if the cluster allows it.
     pub auto_create_topics: bool,
-    /// The first partition for records without a key, modulo the partition count. A short-lived producer should pass a
-    /// random number, because it may never switch partitions.
-    pub sticky_start: usize,
 }
 
 impl Default for ProducerOptions {
@@ -70,7 +67,6 @@ impl Default for ProducerOptions {
             delivery_wait_max: Duration::from_secs(30),
             buffer_bytes_max: 32 * 1024 * 1024,
             auto_create_topics: false,
-            sticky_start: 0,
         }
     }
 }
@@ -239,9 +235,7 @@ impl Inner {
                 if sticky.len() >= LANES_IDLE_MAX {
                     sticky.clear();
                 }
-                let sticky = sticky
-                    .entry(topic.name.clone())
-                    .or_insert_with(|| Sticky::starting_at(self.options.sticky_start));
+                let sticky = sticky.entry(topic.name.clone()).or_default();
                 sticky.next(topic, record.size_bytes()).ok_or_else(|| unknown(None))
             }
         }

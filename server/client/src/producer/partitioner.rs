@@ -42,17 +42,13 @@ pub fn murmur2(data: &[u8]) -> u32 {
 }
 
 /// The current partition for records without a key.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Sticky {
     turn: usize,
     bytes: usize,
 }
 
 impl Sticky {
-    pub(super) fn starting_at(turn: usize) -> Self {
-        Sticky { turn, bytes: 0 }
-    }
-
     /// Selects the partition for a record of `size_bytes`, preferring partitions with a leader.
     pub(super) fn next(&mut self, topic: &Topic, size_bytes: usize) -> Option<PartitionIndex> {
         if self.bytes >= STICKY_BYTES {

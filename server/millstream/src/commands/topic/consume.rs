@@ -176,9 +176,15 @@ async fn consume_in_group(
         OffsetArgument::End => Reset::Latest,
         _ => anyhow::bail!("with --group, --offset must be start or end; use `group seek` for other positions"),
     };
-    // A group accepts a subscription to a missing topic and assigns nothing for it.
+    // A group accepts a subscription to a missing topic and assigns its partitions once it exists.
     for name in &args.topics {
-        session.client.describe_topic(&session.context, name).await?;
+        match session.client.describe_topic(&session.context, name).await {
+            Ok(_) => {}
+            Err(error) if !args.exit && error.code() == model::ErrorCode::UnknownTopicOrPartition => {
+                tell(&format!("warning: topic {name} does not exist; waiting for it"))
+            }
+            Err(error) => return Err(error.into()),
+        }
     }
     let mut options = GroupMemberOptions::new(group, args.topics.iter().cloned().collect());
     options.reset = reset;

@@ -1,6 +1,5 @@
 //! `topic produce`: writes each line of standard input as a record.
 
-use std::hash::{BuildHasher, RandomState};
 use std::io::{BufReader, Write};
 
 use bytes::Bytes;
@@ -122,7 +121,6 @@ pub(crate) async fn run(session: &Session, args: ProduceArgs) -> anyhow::Result<
         compression: args.compression.into(),
         delivery_wait_max: session.client.options().call_wait_max,
         auto_create_topics: args.create,
-        sticky_start: usize::try_from(RandomState::new().hash_one(0_u8) >> 32).unwrap_or(0),
         ..ProducerOptions::default()
     };
     let producer = Producer::new(session.client.clone(), session.context.clone(), options);
