@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Starts nodes from the configuration files and environments that operators have, and uses each node.
+"""Starts nodes with typical configuration files and environments, and checks that each node works.
 
 The files name fixed ports, so the test runs in a network namespace of its own.
 """

@@ -428,7 +428,7 @@ def damaged_uploads_are_refused_and_lost_modules_come_back(node):
     node.send(MODULES_TOPIC, [(f"{wrong}/000000", b"\0asm"), (wrong, json.dumps({"size_bytes": 4, "pieces": 1}))])
     node.send(MODULES_TOPIC, [("1" * 64, json.dumps({"size_bytes": 4, "pieces": 1}))])
     node.await_log("digest mismatch")
-    node.await_log("piece 0 is missing")
+    node.await_log("piece 0 of the module upload is missing")
     node.deploy("o", module=digest)
     node.send("o-in", [("k", "1")])
     node.await_latest("o-out", {("k", START): 1})

@@ -1,4 +1,4 @@
-//! A guest that misbehaves on request, to test the host.
+//! A plugin that misbehaves on request, to test the host.
 //!
 //! It counts the rows in a window. A row's value selects a fault for that call. The `start` setting selects a fault at
 //! startup, and `fire` selects one while emitting results.

@@ -1,4 +1,4 @@
-//! A background thread that can be woken and stopped. The scrubber and the mover each use one.
+//! A background thread that can be woken and stopped. Corruption scans and log moves each use one.
 //!
 //! The worker calls [`Background::pause`] between units of work. The node joins the thread before it closes the logs.
 

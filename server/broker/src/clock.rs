@@ -174,7 +174,7 @@ fn warn_of_jump(difference_ms: i64, ahead_max: Duration) {
     } else {
         warn!(
             difference_ms,
-            "the wall clock jumped; retention uses the earlier of the old and new clock for 24 hours"
+            "the wall clock jumped; for 24 hours, retention uses the old or the new clock, whichever is earlier"
         );
     }
 }

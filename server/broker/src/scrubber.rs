@@ -3,8 +3,8 @@
 //! - One thread reads at `millstream.log.scrub.bytes.per.second`. The storage layer quarantines the corruption it
 //!   finds.
 //! - A round covers all partitions, segment by segment, and is followed by a pause.
-//! - After a restart, scrubbing starts over once all logs that this broker leads are open. An earlier round would leave
-//!   the remaining logs unchecked for a whole pause.
+//! - After a restart, scrubbing starts over once all logs that this broker leads are open. If it started sooner, logs
+//!   opened later would not be checked until the next round.
 //! - The thread stops before the logs are closed.
 
 use std::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! Rows of one input partition, stored as columns over one arena (`types.batch` in WIT).
+//! Rows of one input partition, stored as columns in one shared buffer, the arena (`types.batch` in WIT).
 //!
 //! A [`Batch`] is always valid: it comes from [`BatchBuilder`] or from validated columns. Row access cannot fail, and
 //! the columns can be passed to a guest directly. Offsets strictly increase.

@@ -1,4 +1,4 @@
-//! Spans over an arena, and validation of untrusted spans.
+//! Byte ranges (spans) in a shared buffer (the arena), and validation of untrusted spans.
 //!
 //! A span is two `u32`s: a position in the arena and a length. The length [`NULL`] means null at any position. Headers
 //! use an index of prefix sums: row `i` has headers `index[i]..index[i + 1]`, each with a name span and a value span.

@@ -11,8 +11,8 @@
 //!   are trusted.
 //! - They differ if one is corrupt or stale, or if Kafka has since written to the log. In that case, or if the copy is
 //!   incomplete or corrupt, the epochs are checked against the batches.
-//! - Writes are not lost within one boot, so a batch is corrupt if its epoch is missing from a copy written in this
-//!   boot. A copy from an earlier boot may be older than the end of the log.
+//! - Only a reboot can lose unsynced writes. If the copy was written since the last boot, a batch whose epoch it does
+//!   not list is corrupt. A copy from an earlier boot may be older than the end of the log.
 
 use std::io::{self, IoSlice};
 use std::path::Path;

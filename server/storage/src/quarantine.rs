@@ -160,7 +160,7 @@ impl<D: Disk> Shared<D> {
         for hole in known.iter().filter(|hole| !holes.contains(hole)) {
             let directory = self.quarantine.directory.display();
             let (from, to) = (hole.from, hole.to);
-            info!(%directory, %from, %to, "a new check has superseded this quarantined range");
+            info!(%directory, %from, %to, "quarantine entry superseded after rechecking the segment");
         }
         segment.set_holes(holes);
         self.refresh_damage();
@@ -286,7 +286,7 @@ pub(crate) fn report_corruption(directory: &std::path::Path, segment: Offset, ho
 
 /// Logs a range of records that is missing entirely.
 pub(crate) fn report_lost(directory: &std::path::Path, from: Offset, to: Offset) {
-    error!(directory = %directory.display(), %from, %to, "records are missing on the disk");
+    error!(directory = %directory.display(), %from, %to, "records are missing from the log files");
 }
 
 fn to_text(lines: &[Line]) -> String {

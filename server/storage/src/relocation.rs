@@ -15,8 +15,8 @@
 //!   pauses compaction during a move.
 //! - After a crash, [`judge`] picks the current log from the `move` marker files and never guesses. If it needs a
 //!   directory that is unavailable, the partition waits for that directory.
-//! - A move starts only after the controller knows that the log is in A, because the controller's assignment decides if
-//!   A is lost.
+//! - A move starts only after the controller knows that the log is in A, because recovery relies on the controller's
+//!   assignment when A is unavailable.
 //! - If a step fails, the marker in A is removed before appends resume there. Without that marker, B holds only a copy.
 
 mod copying;

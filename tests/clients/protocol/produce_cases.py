@@ -1,4 +1,4 @@
-"""Which batches Produce accepts, and the errors for the others."""
+"""Tests which batches Produce accepts and which errors it returns."""
 
 from batches import CODECS, LOG_APPEND_TIME, LZ4_HEADER, LZ4_LINKED_HEADER, batch, batch_around, compress, now, record
 from broker import LATEST, MAX_TIMESTAMP, Error

@@ -72,7 +72,7 @@ export function MessageDetail({ topic, open, format, zone, onFormat, onClose }: 
           <dl className="facts">
             <dt>Time</dt>
             <dd className="mono">
-              {formatTime(row.timestamp, zone)} ({isDate(row.timestamp) ? `${row.timestamp} ms` : "not a plausible date"})
+              {formatTime(row.timestamp, zone)} ({isDate(row.timestamp) ? `${row.timestamp} ms` : "outside the supported date range"})
             </dd>
           </dl>
           <h3>Key</h3>

@@ -104,7 +104,7 @@ export function Chart({ resultKey, results, field, zone, onField, onClose }: Cha
         </button>
       </figcaption>
       {shown === undefined && <p className="quiet">This key's value has no top-level numeric field to plot.</p>}
-      {origin !== null && <p className="quiet">The window starts are not dates. The axis shows milliseconds after {String(origin)}.</p>}
+      {origin !== null && <p className="quiet">The window start times are outside the supported date range. The axis shows milliseconds after {String(origin)}.</p>}
       {omitted > 0 && <p className="quiet">Not plotted: {formatQuantity(omitted, "window")} whose start is not a date.</p>}
       <div ref={container} className={styles.plot} role="img" aria-label={`${shown ?? "Values"} of ${resultKey} by window`} />
     </figure>

@@ -123,7 +123,7 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
           <Field label="Emit" error={errors.get("emit")}>
             {(control) => (
               <select {...control} value={draft.emit} onChange={(event) => set({ emit: event.target.value as Draft["emit"] })}>
-                <option value="update">an update after each row</option>
+                <option value="update">an update after each record</option>
                 <option value="final">one final result</option>
               </select>
             )}
@@ -135,10 +135,10 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
             checked={!draft.allowsAnyFuture}
             onChange={(event) => set({ allowsAnyFuture: !event.target.checked })}
           />
-          Reject rows whose event time is too far ahead of the server's clock
+          Reject records whose event time is too far ahead of the server's clock
         </label>
         {!draft.allowsAnyFuture &&
-          text("maxFutureMs", "Future limit (ms)", "max_future_ms", {
+          text("maxFutureMs", "Future event time limit (ms)", "max_future_ms", {
             inputMode: "numeric",
             hint: draft.maxFutureMs === "" ? "Leave empty for the grace period plus 1 minute" : durationHint(draft.maxFutureMs),
           })}

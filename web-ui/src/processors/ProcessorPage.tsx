@@ -61,7 +61,7 @@ export function ProcessorPage() {
       </div>
       {pausing.isError && <ProblemNotice error={pausing.error} title="Could not pause or resume the processor" />}
       {state === "rejecting" && data !== undefined && (
-        <ProblemNotice error={(status.data ?? data).last_rejection ?? ""} title="A task rejected all of its recent rows">
+        <ProblemNotice error={(status.data ?? data).last_rejection ?? ""} title="A task rejected all of its recent records">
           <Link to="/topics/$topic/messages" params={{ topic: data.dead_letter_topic }}>
             View dead letters
           </Link>

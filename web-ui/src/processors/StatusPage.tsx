@@ -48,7 +48,7 @@ export function StatusPage() {
           <dd>
             {windowText(data)}, emits {data.emit === "update" ? "updates" : "final results"}
           </dd>
-          <dt>Future limit</dt>
+          <dt>Future event time limit</dt>
           <dd>{data.max_future_ms === null ? "none" : formatDuration(data.max_future_ms)}</dd>
           <dt>Module</dt>
           <dd className="mono">{data.module}</dd>

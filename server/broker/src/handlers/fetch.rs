@@ -3,7 +3,8 @@
 //! - Topics are identified by name up to version 12, and by id from version 13 (KIP-516).
 //! - Fetch sessions are not supported. Responses have session id 0, so clients send full requests (KIP-227).
 //! - The wait ends at `min_bytes` (at most `max_bytes`), at `max_wait_ms`, when a partition has more committed records
-//!   than the response can take, or when a known partition fails. Unknown partitions end it only if there are no others.
+//!   than the response can take, or when a known partition fails. Unknown partitions end the wait only if all requested
+//!   partitions are unknown.
 //! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
 //! - Followers are not supported. A request with a replica id is rejected, because that replica is not assigned.
 

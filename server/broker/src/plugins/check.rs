@@ -93,7 +93,10 @@ fn unknown(name: &str, parameters: &[Parameter]) -> String {
         None if parameters.is_empty() => format!("the module has no parameter `{name}`: it takes no configuration"),
         None => {
             let names: Vec<_> = parameters.iter().map(|parameter| parameter.name.as_str()).collect();
-            format!("the module has no parameter `{name}`; it takes {}", names.join(", "))
+            format!(
+                "the module has no parameter `{name}`; valid parameters: {}",
+                names.join(", ")
+            )
         }
     }
 }
@@ -105,7 +108,10 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
     }
     let own = [name.changelog_topic(), name.dead_letter_topic()];
     if own.contains(input) {
-        return Err(field("input", "the processor itself writes to this topic"));
+        return Err(field(
+            "input",
+            "a processor cannot read its own changelog or dead-letter topic",
+        ));
     }
     if own.contains(output) {
         return Err(field(
@@ -276,7 +282,7 @@ mod tests {
         let refused = verdict("b", set("quorum"));
         assert_eq!(
             refused,
-            "`config`: the module has no parameter `quorum`; it takes aggregate, value_field"
+            "`config`: the module has no parameter `quorum`; valid parameters: aggregate, value_field"
         );
         let much = |deployment: &mut Deployment| {
             deployment

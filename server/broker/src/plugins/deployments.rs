@@ -1,6 +1,6 @@
 //! The contents of the deployments topic: processors by name, and plugins by topic.
 //!
-//! Logs and measurements belong to the processor name. They are kept across versions and removed when the processor is
+//! Logs and metrics are stored by processor name. They are kept across versions and removed when the processor is
 //! deleted.
 
 use std::collections::BTreeMap;

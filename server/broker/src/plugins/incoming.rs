@@ -29,7 +29,7 @@ const READ_BYTES: usize = 64 << 10;
 pub(super) enum AssemblyError {
     #[error("the upload declares {pieces} pieces and {size_bytes} bytes, which exceeds the module limits")]
     Limits { pieces: u32, size_bytes: u64 },
-    #[error("piece {0} is missing")]
+    #[error("piece {0} of the module upload is missing")]
     Missing(u32),
     #[error("a piece of {0} bytes is too large or its index is out of range")]
     Piece(usize),

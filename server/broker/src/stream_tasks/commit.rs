@@ -163,7 +163,7 @@ impl Job {
         for refusal in refusals.iter().take(REFUSALS_LOGGED_MAX) {
             let message = match refusal.why {
                 Refused::NullKey => "skipped a row without a key".to_owned(),
-                Refused::Late { windows, of } => format!("a late row missed {windows} of its {of} windows"),
+                Refused::Late { windows, of } => format!("late record: {windows} of its {of} windows already closed"),
             };
             let fields = vec![("offset".to_owned(), refusal.offset.to_string())];
             self.log(Level::Warn, message, fields);

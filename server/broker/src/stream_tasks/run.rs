@@ -1,4 +1,4 @@
-//! One run of a task: restores its state, then reads, folds and commits until it is stopped or fails.
+//! One run of a task: restores its state, then reads, aggregates and commits until it is stopped or fails.
 //!
 //! ```text
 //! restoring ──► running ◄──► paused

@@ -40,13 +40,13 @@ const FAMILIES: [Family; 8] = [
     (
         "millstream_processor_late_total",
         "counter",
-        "Late rows, counted once for each closed window that a row missed.",
+        "Late records. A record counts once for each of its windows that was already closed.",
         |status| sum(status, |task| task.late),
     ),
     (
         "millstream_processor_rejected_total",
         "counter",
-        "Rows and results sent to the dead-letter topic.",
+        "Input records and results sent to the dead-letter topic.",
         |status| sum(status, |task| task.rejected),
     ),
     (
@@ -58,7 +58,7 @@ const FAMILIES: [Family; 8] = [
     (
         "millstream_processor_null_keys_total",
         "counter",
-        "Rows without a key.",
+        "Records without a key.",
         |status| sum(status, |task| task.null_keys),
     ),
     (

@@ -1,6 +1,6 @@
 //! Routes to upload, list, describe and delete modules.
 //!
-//! A module is written as chunks followed by a completion record. It exists only once that record is written. A
+//! A module is written as pieces followed by a completion record. It exists only once that record is written. A
 //! repeated upload of an incomplete module starts from the beginning.
 
 use axum::Json;

@@ -36,13 +36,13 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = ProcessorWindow, required)]
     window: Option<&'a RawValue>,
-    /// `update` emits a result after each row. `final` emits one result when the window closes.
+    /// `update` emits a result after each record. `final` emits one result when the window closes.
     #[serde(borrow, default)]
     #[schema(value_type = Emit, required)]
     emit: Option<&'a RawValue>,
-    /// How far a row's event time may be ahead of the node's clock; null for no limit. A row beyond the limit goes to the
-    /// dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` + 60000 and an
-    /// existing one keeps its value.
+    /// How far a record's event time may be ahead of the node's clock; null for no limit. A record beyond the limit
+    /// goes to the dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` +
+    /// 60000 and an existing one keeps its value.
     #[serde(borrow, default, deserialize_with = "keep_null")]
     #[schema(value_type = Option<i64>, minimum = 0)]
     max_future_ms: Option<&'a RawValue>,
@@ -76,7 +76,7 @@ pub(crate) struct ProcessorWindow {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     advance_ms: Option<i64>,
-    /// The grace period: how long a window accepts rows after its end.
+    /// The grace period: how long a window accepts records after its end.
     #[schema(minimum = 0)]
     grace_ms: i64,
 }

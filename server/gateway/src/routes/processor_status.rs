@@ -18,7 +18,7 @@ pub(crate) struct ProcessorStatus {
     state: ProcessorState,
     #[schema(minimum = 1)]
     version: u64,
-    /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    /// Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
     future_rows: u64,
     /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
@@ -27,7 +27,8 @@ pub(crate) struct ProcessorStatus {
     tasks: Vec<ProcessorTask>,
 }
 
-/// The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent rows.
+/// The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent
+/// records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ProcessorState {
@@ -67,14 +68,14 @@ pub(crate) struct ProcessorTask {
     /// The end offset minus the position.
     #[schema(required)]
     lag: Option<i64>,
-    /// The highest accepted event time, in milliseconds since the Unix epoch. Null before the first row.
+    /// The highest accepted event time, in milliseconds since the Unix epoch. Null before the first record.
     #[schema(required)]
     stream_time: Option<i64>,
-    /// Late rows, counted once for each closed window that a row missed.
+    /// Late records. A record counts once for each of its windows that was already closed.
     late: u64,
-    /// Rows and results sent to the dead-letter topic.
+    /// Input records and results sent to the dead-letter topic.
     rejected: u64,
-    /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    /// Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
     future_rows: u64,
     /// The reason for the most recent rejection; null if there was none.
     #[schema(required)]
@@ -83,9 +84,9 @@ pub(crate) struct ProcessorTask {
     /// The reason the task is backing off or has stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
-    /// Input rows processed.
+    /// Input records processed.
     processed: u64,
-    /// Rows without a key.
+    /// Records without a key.
     null_keys: u64,
     /// Calls into the module since the task started.
     guest_calls: u64,
@@ -94,7 +95,8 @@ pub(crate) struct ProcessorTask {
 }
 
 /// The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
-/// or resumed. `rejecting`: it is running, but its last 5 rows or results, or all rows so far, were rejected or had no key.
+/// or resumed. `rejecting`: it is running, but its last 5 records or results (all records, if fewer) were rejected or
+/// had no key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum TaskState {

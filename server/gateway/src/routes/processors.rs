@@ -33,7 +33,7 @@ pub(crate) struct Processor {
     #[schema(minimum = 1)]
     version: u64,
     state: ProcessorState,
-    /// Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    /// Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
     future_rows: u64,
     /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
@@ -45,7 +45,7 @@ pub(crate) struct Processor {
     output: String,
     window: ProcessorWindow,
     emit: Emit,
-    /// How far a row's event time may be ahead of the node's clock; null for no limit.
+    /// How far a record's event time may be ahead of the node's clock; null for no limit.
     #[schema(required)]
     max_future_ms: Option<i64>,
     /// The configuration, without secret parameters.

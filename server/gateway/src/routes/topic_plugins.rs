@@ -41,7 +41,7 @@ pub(crate) struct BindTopicPlugins<'a> {
     config: Option<&'a RawValue>,
 }
 
-/// The plugins bound to a topic. Roles without a plugin are omitted.
+/// The plugins bound to a topic. A serde or partitioner that is not set is omitted.
 #[derive(Serialize, ToSchema)]
 #[schema(as = TopicPlugins)]
 pub(crate) struct BoundTopicPlugins {

@@ -24,7 +24,7 @@ fn check_ids(configs: &BrokerConfigs) -> Result<(), ConfigError> {
     let id = |name: &str| configs.static_values.get(name).map(|text| text.trim());
     match (id("node.id"), id("broker.id")) {
         (Some(node), Some(broker)) if node != broker => Err(ConfigError::plain(
-            "`node.id` and `broker.id` must be set to the same value, and `node.id` alone is enough".to_owned(),
+            "`node.id` and `broker.id` must be set to the same value; `broker.id` can be omitted".to_owned(),
         )),
         _ => Ok(()),
     }

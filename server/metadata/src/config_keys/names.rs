@@ -192,7 +192,10 @@ pub(super) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
         return Ok(Some(Notice::Removed(name.to_owned(), since)));
     }
     if name.starts_with("zookeeper.") {
-        return Ok(Some(Notice::Removed(name.to_owned(), "Millstream uses no ZooKeeper")));
+        return Ok(Some(Notice::Removed(
+            name.to_owned(),
+            "Millstream does not use ZooKeeper",
+        )));
     }
     if name.starts_with("config.providers.") {
         return Ok(None);
@@ -314,7 +317,7 @@ mod tests {
                 .unwrap_or_default()
         };
         assert!(word("metric.reporters").contains("only to the JVM"));
-        assert!(word("zookeeper.connect").contains("no ZooKeeper"));
+        assert!(word("zookeeper.connect").contains("not use ZooKeeper"));
         assert!(word("rsm.config.bucket").contains("only to the JVM"));
         assert_eq!(notice("num.partitions"), Ok(None));
         assert!(notice("nun.partitions").is_err());

@@ -1,4 +1,4 @@
-//! An image as records, in the order in which Kafka 4.4.0 writes its snapshots.
+//! Converts an image to records, in the order in which Kafka 4.4.0 writes its snapshots.
 
 use protocol::internal_records::metadata::{
     ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,

@@ -1,4 +1,4 @@
-//! Even placement over many seeds.
+//! Tests that replicas are placed evenly, with many random seeds.
 
 use super::*;
 use crate::controller::tests::Seeded;

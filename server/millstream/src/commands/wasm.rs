@@ -57,9 +57,10 @@ pub(crate) enum Verb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Show the state, lag and row counts of a processor's tasks.
+    /// Show the state, lag and record counts of a processor's tasks.
     ///
-    /// The state `rejecting` means that all recent rows were rejected. FUTURE ROWS counts rows beyond --max-future.
+    /// The state `rejecting` means that all recent records were rejected. FUTURE ROWS counts records whose event time
+    /// exceeded the --max-future limit.
     Status {
         /// Processor name.
         name: Processor,

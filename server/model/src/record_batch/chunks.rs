@@ -2,7 +2,7 @@
 //! decompressor in `compression`.
 //!
 //! Only one chunk is in memory at a time. Each thread reuses its chunk buffer and its zstd context, because setting them
-//! up can cost more than decompressing a small batch. No result depends on what an earlier batch left in them.
+//! up can cost more than decompressing a small batch. Leftover data from earlier batches does not affect results.
 
 use std::cell::Cell;
 use std::io::Read;

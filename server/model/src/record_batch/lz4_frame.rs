@@ -78,7 +78,10 @@ impl<'a> Lz4Frame<'a> {
             require(self.rest.is_empty(), "is followed by more bytes")?;
             return Ok(None);
         }
-        require(length <= self.block_bytes_max, "has a block above its block size")?;
+        require(
+            length <= self.block_bytes_max,
+            "has a block that exceeds the maximum block size",
+        )?;
         let block = self.rest.split_off(..length).ok_or_else(|| invalid("is truncated"))?;
         if self.has_block_checksums {
             let stored = u32::from_le_bytes(take(&mut self.rest)?);

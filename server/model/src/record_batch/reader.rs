@@ -1,7 +1,8 @@
 //! Decodes the records of a batch: a streaming reader and an iterator of owned records.
 //!
-//! A record is `length, attributes, timestamp delta, offset delta, key, value, headers`; every number but the attributes
-//! byte is a zigzag varint, every text or blob has its length before it, -1 meaning null (not allowed for header keys).
+//! A record is `length, attributes, timestamp delta, offset delta, key, value, headers`; all numbers except the
+//! attributes byte are zigzag varints. Strings and byte arrays have a length prefix, where -1 means null (not allowed
+//! for header keys).
 
 use std::borrow::Cow;
 
@@ -121,7 +122,7 @@ impl<'a> RawRecord<'a> {
             take_header(&mut body)?;
         }
         if !body.is_empty() {
-            return Err("bytes follow its last field");
+            return Err("trailing bytes after the last field");
         }
         Ok(RawRecord {
             timestamp_delta,
@@ -193,7 +194,7 @@ pub(super) fn take_record<'a>(input: &mut &'a [u8], index: i32) -> Result<RawRec
     let length = usize::try_from(length).map_err(|_| malformed("negative length"))?;
     let (body, rest) = input
         .split_at_checked(length)
-        .ok_or(malformed("longer than its batch"))?;
+        .ok_or(malformed("length exceeds the rest of the batch"))?;
     *input = rest;
     RawRecord::parse(body).map_err(malformed)
 }
@@ -320,7 +321,7 @@ fn fill_record(
     }
     while buffer.len() - *start < length {
         if fill(decompressor, buffer, start)? == 0 {
-            return Err(malformed("longer than its batch"));
+            return Err(malformed("length exceeds the rest of the batch"));
         }
     }
     Ok(length)

@@ -182,7 +182,7 @@ impl<'c, 'a> SplitRecord<'c, 'a> {
             record.skip_nullable("bad header value")?;
         }
         if record.left_bytes > 0 {
-            return Err(record.malformed("bytes follow its last field"));
+            return Err(record.malformed("trailing bytes after the last field"));
         }
         Ok(ShortRecord {
             timestamp_delta,
@@ -222,7 +222,7 @@ impl<'c, 'a> SplitRecord<'c, 'a> {
         while bytes > 0 {
             let step = self.chunks.unread()?.len().min(bytes);
             if step == 0 {
-                return Err(self.malformed("longer than its batch"));
+                return Err(self.malformed("length exceeds the rest of the batch"));
             }
             self.chunks.consume(step);
             bytes -= step;

@@ -51,7 +51,7 @@ pub enum Fault {
     TornTail { bytes: u64 },
     #[error("the batch starts below the expected offset {expected}")]
     OffsetsGoBack { expected: Offset },
-    #[error("the batch was not written at this offset")]
+    #[error("the batch's base offset differs from the one it was written with")]
     OffsetMoved,
     #[error("{count} offsets are missing")]
     OffsetGap { count: i64 },

@@ -1,9 +1,9 @@
 //! Leader appends. Batches that arrive together are written in one call.
 //!
 //! Writing fifteen 16 KiB batches in one call costs a third as much as separate calls, because the file system
-//! allocates memory in larger pieces. Valid batches are collected until there are enough, one needs a new segment, or
-//! one cannot be checked until its producer's earlier batches are in the log. They are then written together and
-//! tracked as if appended one by one.
+//! allocates memory in larger pieces. Valid batches are collected up to a limit. Collection ends early if a batch needs
+//! a new segment, or if its validation depends on unwritten batches from the same producer. The batches are then
+//! written together and tracked as if appended one by one.
 
 use std::borrow::Cow;
 use std::io::IoSlice;

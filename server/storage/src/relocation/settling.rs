@@ -1,8 +1,8 @@
 //! Decides which of a partition's directories holds the current log after a crash during a move.
 //!
-//! Duplicates that no move explains were added by hand, for example from an old disk image. The current log cannot be
-//! identified then, and appending to the wrong one would reuse acknowledged offsets. The partition stays unavailable
-//! until an operator decides.
+//! Duplicate directories that do not come from a move were added manually, for example from an old disk image. The
+//! current log cannot be identified then, and appending to the wrong one would reuse acknowledged offsets. The
+//! partition stays unavailable until an operator decides.
 //!
 //! A directory that never held records causes no conflict. Such directories are recreated wherever the partition is
 //! assigned, even while its previous log directory is unavailable.

@@ -147,7 +147,7 @@ impl Task {
             if size <= limit {
                 taken.push(result);
             } else {
-                let reason = format!("the window's result takes {size} bytes, the limit is {limit}");
+                let reason = format!("the window's result is {size} bytes, the limit is {limit}");
                 self.counters.rejected += 1;
                 open.dead_letters.push(dead_window(&panes[pane], reason));
             }
@@ -186,7 +186,7 @@ impl Task {
                 Some(origin) => origin as usize,
                 None if one_each => index,
                 None => {
-                    let reason = "a result has no origin that identifies its window";
+                    let reason = "the plugin emitted a result without identifying its window (`origin`)";
                     return Err(Trap::new(TrapKind::BadReply, reason).into());
                 }
             };

@@ -286,7 +286,7 @@ impl Task {
             )
         } else if result > limits.result_bytes {
             format!(
-                "a result of the row takes {result} bytes, the limit is {}",
+                "a result for this record is {result} bytes, the limit is {}",
                 limits.result_bytes
             )
         } else {

@@ -1,4 +1,4 @@
-//! Rows from the future, and tasks that reject all of their input.
+//! Tests of future event times and of tasks that reject all of their input.
 
 use model::Timestamp;
 use streams::{Emit, TaskOptions, Tumbling, Windows};

@@ -54,7 +54,7 @@ fn check(descriptor: exports::lifecycle::Descriptor) -> Result<Descriptor, Strin
             doc: text("a parameter's description", parameter.doc, DOC_BYTES_MAX)?,
             fallback: parameter
                 .fallback
-                .map(|fallback| text("a parameter's fallback", fallback, DOC_BYTES_MAX))
+                .map(|fallback| text("a parameter's default value", fallback, DOC_BYTES_MAX))
                 .transpose()?,
             required: parameter.required,
             secret: parameter.secret,

@@ -61,7 +61,7 @@ fn of_exports(exports: &[&str]) -> Result<World, ModuleError> {
             return Err(ModuleError::Export((*export).to_owned()));
         }
         let names: Vec<String> = KINDS.iter().map(|(name, _)| format!("{PACKAGE}{name}@0.1.0")).collect();
-        return missing(format!("that makes it a plugin, one of {}", names.join(", ")));
+        return missing(format!("for a plugin kind; expected one of {}", names.join(", ")));
     };
     // Ignoring another version of our own interface, such as `keying`, would silently change the results.
     if let Some(export) = exports

@@ -107,7 +107,7 @@ fn exports_that_are_missing_or_have_no_place_are_named() {
         ))
     };
     let lifecycle = "millstream:plugin/lifecycle@0.1.0";
-    assert!(with(&[]).contains("lacks the export that makes it a plugin"));
+    assert!(with(&[]).contains("lacks the export for a plugin kind"));
     let text = with(&["millstream:plugin/validation@0.1.0"]);
     assert!(
         text.contains("lacks the export millstream:plugin/lifecycle@0.1.0"),

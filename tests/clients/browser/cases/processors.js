@@ -31,7 +31,7 @@ test("the_form_sets_keeps_and_removes_the_future_limit", async (browser) => {
   const { name, max_future_ms: serverDefault } = await api.deploy(await api.topic());
   const page = await browser.page(`processors/${name}`);
   const form = page.getByRole("dialog");
-  const limit = form.getByLabel("Future limit (ms)");
+  const limit = form.getByLabel("Future event time limit (ms)");
   const save = form.getByRole("button", { name: "Save changes" });
   const limitAfter = async (edit) => {
     await page.getByRole("button", { name: "Edit" }).click();

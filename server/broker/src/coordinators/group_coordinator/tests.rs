@@ -1,4 +1,4 @@
-//! Writes that span several batches and fail.
+//! Tests of failed writes that span several batches.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;

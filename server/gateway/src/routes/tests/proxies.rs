@@ -1,4 +1,4 @@
-//! Requests as load balancers, proxies and log shippers send them.
+//! Tests with typical requests from load balancers, proxies and log shippers.
 
 use std::io::Read;
 

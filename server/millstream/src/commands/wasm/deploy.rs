@@ -60,16 +60,16 @@ pub(crate) struct DeployArgs {
     /// Interval between the starts of hopping windows.
     #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, required_if_eq("window", "hopping"))]
     advance: Option<i64>,
-    /// Grace period: how long a window accepts late rows after its end.
+    /// Grace period: how long a window accepts late records after its end.
     #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, default_value = "0ms")]
     grace: i64,
-    /// How far a row's event time may be ahead of the node's clock, or `none` for no limit.
+    /// How far a record's event time may be ahead of the node's clock, or `none` for no limit.
     ///
-    /// Rows beyond the limit are rejected and do not advance stream time. The default for a new processor is the grace
-    /// period plus one minute.
+    /// Records beyond the limit are rejected and do not advance stream time. The default for a new processor is the
+    /// grace period plus one minute.
     #[arg(long, value_name = "DURATION|none", value_parser = max_future)]
     max_future: Option<MaxFuture>,
-    /// When to emit results: after every row (update), or once when the window closes (final).
+    /// When to emit results: after every record (update), or once when the window closes (final).
     #[arg(short, long, value_enum, default_value_t = Emit::Update)]
     emit: Emit,
     /// Where a new processor starts: earliest, latest, offset:N, time:MILLISECONDS, or a time.

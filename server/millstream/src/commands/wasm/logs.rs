@@ -56,7 +56,7 @@ pub(super) async fn run(api: &HttpClient, args: LogsArgs) -> anyhow::Result<()> 
     let found = api.get(&path).await?;
     if let Some(count) = found["left_out"].as_u64().filter(|count| *count > 0) {
         tell(&format!(
-            "{count} entries were dropped because the module logged too much at once"
+            "{count} entries were dropped because the module exceeded the log rate limit"
         ));
     }
     for entry in found["entries"].as_array().map_or(&[][..], Vec::as_slice) {
