@@ -926,21 +926,21 @@ export interface components {
             config: {
                 [key: string]: string;
             };
-            /** @description The topic for rows that the processor rejects or traps on. */
+            /** @description The topic for records that are rejected or that crash the plugin. */
             dead_letter_topic: string;
             emit: components["schemas"]["Emit"];
             from: string;
             /**
              * Format: int64
-             * @description Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
              */
             future_rows: number;
             input: string;
-            /** @description The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none. */
+            /** @description The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence. */
             last_rejection: string | null;
             /**
              * Format: int64
-             * @description How far a row's event time may be ahead of the node's clock; null for no limit.
+             * @description How far a record's event time may be ahead of the node's clock; null for no limit.
              */
             max_future_ms: number | null;
             /** @description The SHA-256 of its module. */
@@ -982,7 +982,7 @@ export interface components {
             config?: {
                 [key: string]: string;
             } | null;
-            /** @description `update` emits a result after each row. `final` emits one result when the window closes. */
+            /** @description `update` emits a result after each record. `final` emits one result when the window closes. */
             emit: components["schemas"]["Emit"];
             /**
              * @description Start position of a new processor: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
@@ -993,9 +993,9 @@ export interface components {
             input: string;
             /**
              * Format: int64
-             * @description How far a row's event time may be ahead of the node's clock; null for no limit. A row beyond the limit goes to the
-             *     dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` + 60000 and an
-             *     existing one keeps its value.
+             * @description How far a record's event time may be ahead of the node's clock; null for no limit. A record beyond the limit
+             *     goes to the dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` +
+             *     60000 and an existing one keeps its value.
              */
             max_future_ms?: number | null;
             /** @description The SHA-256 of a window aggregator module. */
@@ -1005,7 +1005,8 @@ export interface components {
             window: components["schemas"]["ProcessorWindow"];
         };
         /**
-         * @description The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent rows.
+         * @description The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent
+         *     records.
          * @enum {string}
          */
         ProcessorState: "running" | "paused" | "failed" | "rejecting";
@@ -1013,10 +1014,10 @@ export interface components {
         ProcessorStatus: {
             /**
              * Format: int64
-             * @description Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
              */
             future_rows: number;
-            /** @description The reason for the most recent rejection in one of the tasks, preferring a task that is `rejecting`; null if there was none. */
+            /** @description The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence. */
             last_rejection: string | null;
             state: components["schemas"]["ProcessorState"];
             /** @description The tasks, sorted by input partition. */
@@ -1038,7 +1039,7 @@ export interface components {
             end_offset: number | null;
             /**
              * Format: int64
-             * @description Rows rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
              */
             future_rows: number;
             /**
@@ -1055,12 +1056,12 @@ export interface components {
             last_rejection: string | null;
             /**
              * Format: int64
-             * @description Late rows, counted once for each closed window that a row missed.
+             * @description Late records. A record counts once for each of its windows that was already closed.
              */
             late: number;
             /**
              * Format: int64
-             * @description Rows without a key.
+             * @description Records without a key.
              */
             null_keys: number;
             /** Format: int32 */
@@ -1072,25 +1073,25 @@ export interface components {
             position: number | null;
             /**
              * Format: int64
-             * @description Input rows processed.
+             * @description Input records processed.
              */
             processed: number;
             /** @description The reason the task is backing off or has stopped. */
             reason?: string | null;
             /**
              * Format: int64
-             * @description Rows and results sent to the dead-letter topic.
+             * @description Input records and results sent to the dead-letter topic.
              */
             rejected: number;
             state: components["schemas"]["TaskState"];
             /**
              * Format: int64
-             * @description The highest event time seen, in milliseconds since the Unix epoch. Null before the first row.
+             * @description The highest accepted event time, in milliseconds since the Unix epoch. Null before the first record.
              */
             stream_time: number | null;
             /**
              * Format: int64
-             * @description Module calls that trapped since the task started.
+             * @description Module calls that trapped (crashed or exceeded a limit) since the task started.
              */
             traps: number;
         };
@@ -1103,7 +1104,7 @@ export interface components {
             advance_ms?: number | null;
             /**
              * Format: int64
-             * @description The grace period: how long a window accepts rows after its end.
+             * @description The grace period: how long a window accepts records after its end.
              */
             grace_ms: number;
             /** Format: int64 */
@@ -1177,7 +1178,8 @@ export interface components {
         };
         /**
          * @description The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
-         *     or resumed. `rejecting`: it is running, but its last 5 rows or results, or all rows so far, were rejected or had no key.
+         *     or resumed. `rejecting`: it is running, but its last 5 records or results (all records, if fewer) were rejected or
+         *     had no key.
          * @enum {string}
          */
         TaskState: "restoring" | "running" | "paused" | "backing_off" | "stopped" | "rejecting";
@@ -1198,7 +1200,7 @@ export interface components {
             name: string;
             partitions: components["schemas"]["PartitionDetail"][];
         };
-        /** @description The plugins bound to a topic. Roles without a plugin are omitted. */
+        /** @description The plugins bound to a topic. A serde or partitioner that is not set is omitted. */
         TopicPlugins: {
             /** @description The configuration, without secret parameters. */
             config: {
