@@ -69,7 +69,7 @@ def records(api, topic):
 
 def run(api, poison, offset):
     topic, name = f"poison-{poison.name}", f"eats-{poison.name}"
-    deployments.create_topic(api, topic, {}, partitions=1)
+    deployments.create_topic(api, topic, {"retention.ms": -1}, partitions=1)
     spec = {
         "module": deployments.upload(api, processing.plugin(poison.plugin)),
         "input": topic,
