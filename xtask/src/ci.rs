@@ -90,28 +90,28 @@ const STAGES: &[Stage] = &[
         command: &["cargo", "build", "--release", "--package", "millstream"],
         environment: &[],
     },
-    // About 20 s.
+    // About 10 s.
     Stage {
         name: "released",
         limit_seconds: 300,
         command: &["tests/released/run"],
         environment: &[],
     },
-    // About 10 s.
+    // About 5 s.
     Stage {
         name: "configuration",
         limit_seconds: 300,
         command: &["tests/acceptance/configuration.py"],
         environment: &[],
     },
-    // About 20 s.
+    // About 12 s.
     Stage {
         name: "proxies",
         limit_seconds: 300,
         command: &["tests/acceptance/proxies.py"],
         environment: &[],
     },
-    // About 60 s, half of it for debootstrap.
+    // About 45 s, half of it for debootstrap.
     Stage {
         name: "install",
         limit_seconds: 900,
@@ -139,8 +139,8 @@ const STAGES: &[Stage] = &[
     Stage {
         name: "demo",
         limit_seconds: 900,
-        // The other variants take minutes more; `cargo xtask accept demo` runs them all.
-        command: &["tests/acceptance/demo.py", "--only", "model,command,plain,changelog"],
+        // The other variants take minutes more; `cargo xtask soak demo` runs them all.
+        command: &["tests/acceptance/demo.py", "--only", "model,command"],
         environment: &[],
     },
     Stage {

@@ -60,7 +60,7 @@ const VERBS: &[Verb] = &[
     ),
     (
         "soak",
-        "run storage's simulations over many seeds: `soak log [--seeds 20000] [--from S]`",
+        "run tests that take too long for CI: `soak log [--seeds 20000] [--from S]`, `soak demo`",
         soak::run,
     ),
     ("tidy", "check the repository's conventions", tidy::run),

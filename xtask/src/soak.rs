@@ -2,13 +2,15 @@
 //! use. It prints progress, and a command that reproduces each failure.
 //!
 //! A simulation is a test that takes its seeds from `tests/support/seeds.rs`. [`SIMULATIONS`] lists them.
+//!
+//! `soak demo` runs all variants of the demo test, which take too long for CI.
 
 use std::process::{Command, Output};
 use std::time::Instant;
 
 use anyhow::{Context, bail, ensure};
 
-use crate::{console, root};
+use crate::{accept, console, root};
 
 /// A file of `server/storage/tests`, and those of its tests that run seeds.
 struct Simulation {
@@ -49,6 +51,9 @@ const FAILURES_MAX: usize = 20;
 const FAILED: &str = "failed with STORAGE_SEED=";
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
+    if arguments.first().is_some_and(|name| name == "demo") {
+        return accept::run(arguments);
+    }
     let (from, count) = parse(arguments)?;
     let build = ["test", "--release", "--quiet", "--package", "storage", "--no-run"];
     let files = SIMULATIONS.iter().flat_map(|simulation| ["--test", simulation.file]);
@@ -74,7 +79,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
 /// Returns the first seed and the seed count.
 fn parse(arguments: &[String]) -> anyhow::Result<(u64, u64)> {
     let Some(("log", options)) = arguments.split_first().map(|(name, rest)| (name.as_str(), rest)) else {
-        bail!("usage: soak log [--seeds N] [--from S]");
+        bail!("usage: soak log [--seeds N] [--from S] | soak demo");
     };
     let (mut from, mut count) = (0, SEEDS);
     for pair in options.chunks(2) {
