@@ -5,6 +5,7 @@
 
 mod admission;
 mod answers;
+mod authorization;
 pub mod connection;
 pub mod dispatch;
 pub mod frame;
@@ -13,6 +14,7 @@ pub mod listener;
 pub mod peer;
 
 pub use admission::{Admission, ConnectionQuotas};
+pub use authorization::authorize_cluster_action;
 pub use connection::ConnectionLimits;
 pub use dispatch::{Answer, ApiVersionRange, Dispatch, DispatchFuture, Principal, RequestContext};
 pub use listener::{BindError, Listener, ListenerLimits, SocketOptions};
