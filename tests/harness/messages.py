@@ -6,6 +6,7 @@ A message is a dict keyed by the schema's field names. Missing fields get their 
 import dataclasses
 import functools
 import io
+import socket
 import struct
 
 from server import ROOT
@@ -32,7 +33,7 @@ class Field:
 
 @functools.cache
 def schema(message):
-    parents = []
+    parents, fields = [], []
     for line in (SCHEMAS / f"{message}.txt").read_text().splitlines():
         name, kind, *words = line.split()
         field = Field(name, kind, {"versions": words[0], **dict(word.split("=") for word in words if "=" in word)}, [])
@@ -40,7 +41,11 @@ def schema(message):
         if parents:
             parents[-1].children.append(field)
         parents.append(field)
-    return parents[0]
+        fields.append(field)
+    shared = {field.kind: field.children for field in fields if field.name == "struct"}
+    for field in fields:
+        field.children = shared.get(field.kind.removeprefix("[]"), field.children)
+    return fields[0]
 
 
 def unsigned_varint(number):
@@ -130,3 +135,25 @@ class Codec:
             if child:
                 value[child.name] = self._read(data, child, child.kind)
         return value
+
+
+class Request:
+    """A request that was sent to a loopback port, on a connection of its own."""
+
+    def __init__(self, port, api, version, fields, seconds=60):
+        self._codec = Codec(api, version)
+        frame = self._codec.encode_request(fields)
+        self._socket = socket.create_connection(("127.0.0.1", port), timeout=seconds)
+        self._socket.sendall(struct.pack(">i", len(frame)) + frame)
+
+    def response(self):
+        """Waits for the response and closes the connection."""
+        with self._socket, self._socket.makefile("rb") as stream:
+            size = int.from_bytes(stream.read(4))
+            frame = stream.read(size)
+        if not frame or len(frame) < size:
+            raise ConnectionError(f"the connection closed before the {self._codec.api} response")
+        return self._codec.decode_response(frame)
+
+    def close(self):
+        self._socket.close()

@@ -1,0 +1,343 @@
+"""Runs several Millstream nodes on loopback. Standard library only.
+
+    with Cluster({"min.insync.replicas": 2}) as cluster:
+        cluster.form(combined=3)                  # or: form(controllers=1, brokers=6, racks="abc")
+        cluster[2].kill()
+        until(lambda: cluster[1].live_brokers() == {1, 3}, "broker 2 is fenced")
+        cluster.add(4, BROKER).start()
+
+Leaving the block kills all nodes and deletes their files. It fails if a node panicked or exited unexpectedly. A failure
+carries the end of each node's log. With $KEEP_FAILED set, the files of a failed cluster are kept.
+
+A node dies with the thread that started it, so start nodes from the main thread.
+"""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import random
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+
+import server
+from messages import Request
+from server import ServerError
+
+BROKER, CONTROLLER, COMBINED = "broker", "controller", "broker,controller"
+FIRST_CONTROLLER_ID = 101
+WAIT_SECONDS = 60
+POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.01, 0.1
+# Lower ports are left to services and to the tests that use Kafka's default ports.
+PORT_MIN = 20000
+READY_LINE = "Kafka clients: "
+PANIC = re.compile(r"^.*(panicked at|fatal runtime error).*\n?.*", re.MULTILINE)
+SETTINGS = {**server.TEST_SETTINGS, "millstream.log.reserve.bytes": 0}
+
+_port_claims = []
+
+
+def claim_port():
+    """Returns a free port that stays reserved until this process ends, also while its node is down.
+
+    The port is outside the ephemeral range, so no outgoing connection takes it. An abstract socket with the port in its
+    name keeps parallel test runs from choosing it.
+    """
+    low, high = map(int, pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    ports = [*range(PORT_MIN, low), *range(high + 1, 1 << 16)]
+    first = random.SystemRandom().randint(0, len(ports))
+    for port in ports[first:] + ports[:first]:
+        claim = socket.socket(socket.AF_UNIX)
+        try:
+            claim.bind(f"\0millstream-test-port-{port}")
+            with socket.socket() as probe:
+                probe.bind(("127.0.0.1", port))
+        except OSError:
+            claim.close()
+            continue
+        _port_claims.append(claim)
+        return port
+    raise ServerError(f"no free port from {PORT_MIN} up outside the ephemeral range {low}-{high}")
+
+
+def new_cluster_id():
+    # The first byte keeps the id from starting with a dash.
+    return base64.urlsafe_b64encode(b"\x30" + os.urandom(15)).decode().rstrip("=")
+
+
+def until(probe, what, accept=bool, seconds=WAIT_SECONDS):
+    """Polls until `accept(probe())` holds and returns the probe's value. A network error counts as "not yet"."""
+    deadline, pause = time.monotonic() + seconds, POLL_SECONDS_MIN
+    while True:
+        try:
+            last = probe()
+            if accept(last):
+                return last
+        except OSError as error:
+            last = error
+        if time.monotonic() > deadline:
+            raise ServerError(f"timed out after {seconds} s waiting until {what}; last seen: {last!r:.2000}")
+        time.sleep(pause)
+        pause = min(pause * 1.3, POLL_SECONDS_MAX)
+
+
+def until_equal(expected, probe, what):
+    until(probe, f"{what} is {expected!r:.2000}", lambda found: found == expected)
+
+
+class Node:
+    """One node. It keeps its ports across restarts. Each start reads `settings`, where None omits a key."""
+
+    ready_line = READY_LINE
+
+    def __init__(self, directory, node_id, roles):
+        self.id, self.directory = node_id, directory
+        self.is_broker, self.is_controller = BROKER in roles, CONTROLLER in roles
+        self.data_directory = directory / "data"
+        self.log_directory = self.data_directory / "log"
+        self.config_file, self.log_file = directory / "server.properties", directory / "server.log"
+        self.port, self.controller_port, self.http_port = claim_port(), claim_port(), claim_port()
+        self.bootstrap, self.controller_address = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.controller_port}"
+        self.http = f"http://127.0.0.1:{self.http_port}"
+        listeners = [f"PLAINTEXT://{self.bootstrap}"] * self.is_broker
+        listeners += [f"CONTROLLER://{self.controller_address}"] * self.is_controller
+        self.settings = {
+            "process.roles": roles,
+            "node.id": node_id,
+            "controller.listener.names": "CONTROLLER",
+            "listeners": ",".join(listeners),
+            "log.dirs": self.log_directory,
+            "millstream.http.listeners": self.http,
+        }
+        self.process, self.is_frozen, self._log_start = None, False, 0
+        directory.mkdir()
+        self.log_file.touch()
+
+    def __repr__(self):
+        return f"node {self.id}"
+
+    @property
+    def is_up(self):
+        return self.process is not None and not self.is_frozen
+
+    def command(self):
+        return [server.binary(), "serve", "--config", self.config_file]
+
+    def launch(self):
+        """Starts the process without waiting for it."""
+        assert self.process is None, f"{self} is already running"
+        lines = [f"{key}={value}\n" for key, value in self.settings.items() if value is not None]
+        self.config_file.write_text("".join(lines))
+        self._note("start")
+        self._log_start = self.log_file.stat().st_size
+        with open(self.log_file, "ab") as log:
+            self.process = subprocess.Popen(
+                self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=server._die_with_parent
+            )
+        return self
+
+    def wait_ready(self):
+        """Waits until a broker serves clients, or until a dedicated controller answers requests."""
+
+        def is_ready():
+            if self.process.poll() is not None:
+                raise ServerError(f"{self} exited with {self.process.returncode}")
+            return self.ready_line in self.log() if self.is_broker else self.call_controller("api_versions", 0)
+
+        until(is_ready, f"{self} is ready", seconds=server.READY_SECONDS_MAX)
+        return self
+
+    def start(self):
+        return self.launch().wait_ready()
+
+    def wait_exit(self, seconds=WAIT_SECONDS):
+        """Waits until the process ends and returns its exit code."""
+        code = until(self.process.poll, f"{self} exits", lambda code: code is not None, seconds)
+        self.process = None
+        return code
+
+    def stop(self):
+        """Stops the node cleanly. It must exit with success."""
+        self._signal(signal.SIGTERM)
+        if code := self.wait_exit(server.STOP_SECONDS_MAX):
+            raise ServerError(f"{self} exited with {code} after SIGTERM")
+
+    def kill(self):
+        self._signal(signal.SIGKILL)
+        self.process.wait()
+        self.process, self.is_frozen = None, False
+
+    def freeze(self):
+        """Suspends all threads. The kernel still accepts connections and buffers data for the process."""
+        self._signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        self.is_frozen = True
+
+    def thaw(self):
+        self._signal(signal.SIGCONT)
+        self.is_frozen = False
+
+    def wipe(self):
+        """Deletes the node's data, as a replaced disk would."""
+        assert self.process is None, f"{self} is running"
+        self._note("wipe")
+        shutil.rmtree(self.data_directory)
+
+    def log(self):
+        """The output since the last start."""
+        return self.log_file.read_bytes()[self._log_start :].decode(errors="replace")
+
+    def log_tail(self, lines=25):
+        return "\n".join(self.log_file.read_text(errors="replace").splitlines()[-lines:])
+
+    def call(self, api, version, **fields):
+        """Sends a Kafka request to the broker listener. See messages.py for the form of messages."""
+        return Request(self.port, api, version, fields).response()
+
+    def call_controller(self, api, version, **fields):
+        return Request(self.controller_port, api, version, fields).response()
+
+    def live_brokers(self):
+        return {broker["NodeId"] for broker in self.call("metadata", 12)["Brokers"]}
+
+    def request(self, method, path, body=None):
+        """Sends an HTTP request and returns the status and the text. A relative path is below /api/v1."""
+        headers = {"content-type": "application/wasm" if isinstance(body, bytes) else "application/json"}
+        body = json.dumps(body) if isinstance(body, dict) else body
+        connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=server.READY_SECONDS_MAX)
+        with contextlib.closing(connection):
+            connection.request(method, path if path.startswith("/") else f"/api/v1/{path}", body, headers)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+
+    def api(self, method, path, body=None):
+        """Sends an HTTP request that must succeed and returns the parsed body."""
+        status, text = self.request(method, path, body)
+        if status >= 300 or status == http.HTTPStatus.MULTI_STATUS:
+            raise ServerError(f"{method} {path} on {self} returned {status}: {text}")
+        return json.loads(text) if text else None
+
+    def _signal(self, number):
+        if self.process.poll() is not None:
+            raise ServerError(f"{self} exited unexpectedly with {self.process.returncode}")
+        self._note(number.name)
+        self.process.send_signal(number)
+
+    def _note(self, event):
+        now = time.time()
+        with open(self.log_file, "a") as log:
+            log.write(f"{time.strftime('%FT%T', time.gmtime(now))}.{int(now % 1 * 1e6):06}Z  TEST {event}\n")
+
+
+class Cluster:
+    """A set of nodes in a temporary directory. `settings` apply to the nodes that are added afterwards."""
+
+    def __init__(self, settings=None):
+        self.id = new_cluster_id()
+        self.settings = {**SETTINGS, **(settings or {})}
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="millstream-cluster-"))
+        self.nodes = []
+
+    def __enter__(self):
+        signal.signal(signal.SIGTERM, server._terminated)
+        return self
+
+    def __exit__(self, _kind, error, _traceback):
+        faults = self._kill_all()
+        failure = error or (ServerError("a node failed") if faults else None)
+        if failure:
+            tails = [f"-- end of {node.log_file}:\n{node.log_tail()}" for node in self.nodes]
+            failure.add_note("\n".join(faults + tails))
+        if not (failure and os.environ.get("KEEP_FAILED")):
+            shutil.rmtree(self.directory, ignore_errors=True)
+        if failure is not error:
+            raise failure
+
+    def __getitem__(self, node_id):
+        return {node.id: node for node in reversed(self.nodes)}[node_id]
+
+    @property
+    def brokers(self):
+        """The brokers that are running and not frozen."""
+        return [node for node in self.nodes if node.is_broker and node.is_up]
+
+    @property
+    def controllers(self):
+        """The controllers that are running and not frozen."""
+        return [node for node in self.nodes if node.is_controller and node.is_up]
+
+    @property
+    def bootstrap(self):
+        return ",".join(node.bootstrap for node in self.brokers)
+
+    def add(self, node_id, roles, settings=None, kind=Node):
+        """Defines a node that joins through the controllers defined so far. The first controller founds a cluster."""
+        twins = sum(node.id == node_id for node in self.nodes)
+        node = kind(self.directory / f"{node_id}{'-twin' * twins}", node_id, roles)
+        controllers = [other for other in self.nodes if other.is_controller] or [node]
+        node.settings |= {
+            "millstream.cluster.id": self.id,
+            "controller.quorum.bootstrap.servers": ",".join(other.controller_address for other in controllers),
+            **self.settings,
+            **(settings or {}),
+        }
+        self.nodes.append(node)
+        return node
+
+    def define(self, combined=0, controllers=0, brokers=0, racks=(), settings=None):
+        """Defines the nodes of a new cluster and returns them, brokers first. All controllers are voters.
+
+        Combined nodes and brokers get ids from 1 and take `racks` in turn. Dedicated controllers get ids from 101.
+        """
+        self.settings |= settings or {}
+        self.settings.setdefault("offsets.topic.replication.factor", max(1, min(3, combined + brokers)))
+        voters = [self.add(1 + index, COMBINED) for index in range(combined)]
+        voters += [self.add(FIRST_CONTROLLER_ID + index, CONTROLLER) for index in range(controllers)]
+        for node in voters:
+            node.settings["controller.quorum.bootstrap.servers"] = None
+            node.settings["controller.quorum.voters"] = ",".join(f"{it.id}@{it.controller_address}" for it in voters)
+        for index in range(brokers):
+            self.add(1 + combined + index, BROKER)
+        for node in self.nodes:
+            if racks and node.is_broker:
+                node.settings["broker.rack"] = racks[(node.id - 1) % len(racks)]
+        return sorted(self.nodes, key=lambda node: node.id)
+
+    def form(self, **shape):
+        """Like `define`, and starts the nodes."""
+        nodes = self.define(**shape)
+        self.start()
+        return nodes
+
+    def start(self, *nodes):
+        """Starts the given nodes together, or all that are down. Waits until all running brokers know each other."""
+        nodes = nodes or [node for node in self.nodes if node.process is None]
+        for node in nodes:
+            node.launch()
+        for node in nodes:
+            node.wait_ready()
+        ids = {node.id for node in self.brokers}
+        for node in self.brokers:
+            until(node.live_brokers, f"{node} knows the brokers {ids}", ids.issubset)
+
+    def _kill_all(self):
+        """Returns a line for each panic and each unexpected exit."""
+        running = [node for node in self.nodes if node.process]
+        exited = [node for node in running if node.process.poll() is not None]
+        faults = [f"{node} exited unexpectedly with {node.process.returncode}" for node in exited]
+        for node in running:
+            node.process.kill()
+        for node in running:
+            node.process.wait()
+            node.process = None
+        for node in self.nodes:
+            if panic := PANIC.search(node.log_file.read_text(errors="replace")):
+                faults.append(f"{node}: {panic.group()}")
+        return faults
