@@ -96,6 +96,7 @@ class Node:
     """One node. It keeps its ports across restarts. Each start reads `settings`, where None omits a key."""
 
     ready_line = READY_LINE
+    stop_code = 0
 
     def __init__(self, directory, node_id, roles):
         self.id, self.directory = node_id, directory
@@ -130,11 +131,14 @@ class Node:
     def command(self):
         return [server.binary(), "serve", "--config", self.config_file]
 
+    def write_config(self):
+        lines = [f"{key}={value}\n" for key, value in self.settings.items() if value is not None]
+        self.config_file.write_text("".join(lines))
+
     def launch(self):
         """Starts the process without waiting for it."""
         assert self.process is None, f"{self} is already running"
-        lines = [f"{key}={value}\n" for key, value in self.settings.items() if value is not None]
-        self.config_file.write_text("".join(lines))
+        self.write_config()
         self._note("start")
         self._log_start = self.log_file.stat().st_size
         with open(self.log_file, "ab") as log:
@@ -166,7 +170,7 @@ class Node:
     def stop(self):
         """Stops the node cleanly. It must exit with success."""
         self._signal(signal.SIGTERM)
-        if code := self.wait_exit(server.STOP_SECONDS_MAX):
+        if (code := self.wait_exit(server.STOP_SECONDS_MAX)) != self.stop_code:
             raise ServerError(f"{self} exited with {code} after SIGTERM")
 
     def kill(self):

@@ -1,0 +1,171 @@
+"""The controller quorum: failover, changes of voters, and snapshots."""
+
+from cluster import BROKER, COMBINED, CONTROLLER, until, until_equal
+from steps import quorum
+from steps.admin import config_on
+from steps.errors import Error, refused
+from steps.scenario import equal, scenario
+from steps.topic import Topic
+
+EAGER_SNAPSHOTS = {
+    "metadata.log.max.record.bytes.between.snapshots": 1024,
+    "internal.metadata.log.segment.bytes": 4096,
+    "metadata.max.retention.bytes": 1,
+    "internal.metadata.delete.delay.millis": 0,
+}
+
+
+def announce_leader(cluster, node, leader, epoch):
+    """Sends the BeginQuorumEpoch request of `leader` to `node` and returns the error code."""
+    partition = {"VoterDirectoryId": quorum.directory_id(node), "LeaderId": leader.id, "LeaderEpoch": epoch}
+    response = node.call_controller(
+        "begin_quorum_epoch",
+        1,
+        ClusterId=cluster.id,
+        VoterId=node.id,
+        Topics=[{"TopicName": quorum.METADATA_TOPIC, "Partitions": [partition]}],
+        LeaderEndpoints=[{"Name": "CONTROLLER", "Host": "127.0.0.1", "Port": leader.controller_port}],
+    )
+    return response["Topics"][0]["Partitions"][0]["ErrorCode"]
+
+
+@scenario
+def e24_new_controller_finishes_pending_work(cluster, admin):
+    leaving, *_ = cluster.form(controllers=3, brokers=3)
+    topic = admin.create("pending", [1, 2, 3])
+    topic.write("before")
+    before = admin.describe_quorum()
+    old = cluster[before.leader]
+    # The controller is frozen first, so that it cannot handle the two changes.
+    old.freeze()
+    leaving.kill()
+    joining = cluster.add(4, BROKER).launch()
+    old.kill()
+    joining.wait_ready()
+    topic.expect(leader=2, isr={2, 3})
+    until_equal({2, 3, 4}, joining.live_brokers, "the broker list")
+    after = admin.describe_quorum()
+    # A split vote uses up an epoch, so the step can be larger than one.
+    assert after.epoch > before.epoch and after.leader != old.id, (before, after)
+    for node in cluster.controllers:
+        equal(Error.FENCED_LEADER_EPOCH, announce_leader(cluster, node, old, before.epoch), f"the old epoch on {node}")
+    old.start()
+    quorum.wait_caught_up(cluster, old)
+    equal(["before"], topic.read(), "records")
+
+
+@scenario
+def frozen_controller_follows_its_successor(cluster, admin):
+    cluster.form(controllers=3, brokers=1)
+    old = quorum.leader(cluster)
+    old.freeze()
+    epoch = quorum.describe(cluster).epoch
+    topic = admin.create("meanwhile", [1])
+    old.thaw()
+    quorum.wait_caught_up(cluster, old)
+    assert quorum.describe(cluster).epoch >= epoch
+    quorum.leader(cluster).kill()
+    admin.create("afterwards", [1])
+    topic.write("record")
+
+
+@scenario
+def controller_without_a_majority_resigns_while_brokers_serve(cluster, admin):
+    cluster.form(controllers=3, brokers=2)
+    topic = admin.create("served", [1, 2])
+    topic.write("before")
+    leader = quorum.leader(cluster)
+    followers = [node for node in cluster.controllers if node is not leader]
+    for node in followers:
+        node.kill()
+    wanted = [{"Name": "uncommitted", "NumPartitions": 1, "ReplicationFactor": 1}]
+    (result,) = leader.call_controller("create_topics", 7, Topics=wanted)["Topics"]
+    assert result["ErrorCode"] in (Error.NOT_CONTROLLER, Error.REQUEST_TIMED_OUT), result
+    until_equal(None, lambda: quorum.led_by(leader), "the quorum that the old leader describes")
+    equal(["before"], topic.read(), "records")
+    # The other two never saw the topic. Their log wins, and the old leader truncates its own.
+    leader.kill()
+    cluster.start(*followers)
+    admin.create("committed", [1, 2]).write("record")
+    leader.start()
+    quorum.wait_caught_up(cluster, leader)
+    assert b"uncommitted" not in Topic(cluster, quorum.METADATA_TOPIC).stored_bytes(leader)
+    equal([[], []], [Topic(cluster, "uncommitted").seen_by(node) for node in cluster.brokers], "the uncommitted topic")
+
+
+@scenario
+def voters_are_added_and_removed_one_at_a_time(cluster, admin):
+    _, founder = cluster.form(controllers=1, brokers=1)
+    topic = admin.create("kept", [1])
+    voters = [founder]
+    for node_id in (102, 103):
+        node = cluster.add(node_id, CONTROLLER).start()
+        quorum.wait_caught_up(cluster, node)
+        quorum.expect_voters(cluster, voters)
+        admin.add_voter(node)
+        voters.append(node)
+    equal({101, 102, 103}, set(admin.describe_quorum().voters), "voters")
+    with refused(Error.DUPLICATE_VOTER):
+        admin.add_voter(voters[1])
+    with refused(Error.VOTER_NOT_FOUND):
+        admin.remove_voter(102, quorum.directory_id(founder))
+    # The broker's own keys name only the founder, so it must learn the other voters from the log.
+    while len(voters) > 1:
+        leaving = voters.pop(0)
+        admin.remove_voter(leaving.id, quorum.directory_id(leaving))
+        quorum.expect_voters(cluster, voters)
+        leaving.stop()
+        admin.create(f"without-{leaving.id}", [1])
+    topic.write("record")
+
+
+@scenario
+def wiped_voter_has_no_vote_until_it_is_added_again(cluster, admin):
+    # The lowest id founded the cluster, and it must not do so again.
+    nodes = wiped, second, _ = cluster.form(combined=3)
+    topic = admin.create("kept", [1, 2, 3])
+    topic.write("before")
+    voters = admin.describe_quorum().voters
+    wiped.kill()
+    wiped.wipe()
+    cluster.start()
+    quorum.wait_caught_up(cluster, wiped)
+    assert quorum.directory_id(wiped) != voters[wiped.id]
+    equal(voters, admin.describe_quorum().voters, "voters")
+    admin.remove_voter(wiped.id, voters[wiped.id])
+    admin.add_voter(wiped)
+    quorum.expect_voters(cluster, nodes)
+    topic.wait_in_sync()
+    second.kill()
+    admin.create("needs-the-new-vote", [1, 3])
+    topic.write("after")
+    topic.expect_stored(cluster.brokers, ["before", "after"])
+
+
+@scenario
+def nodes_catch_up_from_a_snapshot(cluster, admin):
+    first, second, away = cluster.form(combined=3, settings=EAGER_SNAPSHOTS)
+    kept, deleted = admin.create("kept", [1, 2, 3]), admin.create("deleted", [3, 1])
+    kept.write("before")
+    away.stop()
+    admin.delete(deleted)
+    created = admin.create("created", [1, 3], configs={"retention.ms": 123_456_789})
+    created.write("meanwhile")
+    missed, log = quorum.describe(cluster).high_watermark, Topic(cluster, quorum.METADATA_TOPIC)
+
+    def grow_log():
+        admin.configure("topics", kept.name, {"retention.ms": 10**9 + quorum.describe(cluster).high_watermark})
+        return min(int(log.segments(node)[0].stem) for node in (first, second))
+
+    until(grow_log, f"the metadata log starts after offset {missed}", lambda start: start > missed)
+    cluster.start(away, cluster.add(4, COMBINED), cluster.add(5, BROKER))
+    for node in cluster.brokers:
+        equal([], deleted.seen_by(node), f"the deleted topic on {node}")
+        equal("123456789", config_on(node, "topics", created.name, "retention.ms"), f"the config on {node}")
+    created.wait_in_sync()
+    first.kill()
+    equal(["meanwhile"], created.read(), "records on the node that was away")
+    away.kill()
+    cluster.start()
+    kept.wait_in_sync()
+    equal(["before"], kept.read(), "records after a restart from snapshots")

@@ -1,0 +1,158 @@
+"""Replicas that lose a disk or hold a damaged batch are restored from their peers."""
+
+from cluster import until, until_equal
+from steps.errors import Error
+from steps.scenario import NO_TIMEOUTS, equal, scenario
+from steps.topic import NO_LEADER, numbered, records_in
+
+VALUES = numbered(12, size=200)
+SMALL_SEGMENTS = {"internal.segment.bytes": 1024}
+# One batch in a sealed segment and one in the active segment.
+DAMAGED_OFFSETS = (1, 10)
+
+
+@scenario
+def e23_empty_broker_with_a_known_id_is_refilled(cluster, admin):
+    first, second, third, _ = cluster.form(controllers=1, brokers=3)
+    topic = admin.create("refilled", [1, 2, 3], [2, 3, 1], configs=SMALL_SEGMENTS)
+    for partition in range(2):
+        topic.write(*VALUES, partition=partition)
+    first.stop()
+    first.wipe()
+    first.start()
+    topic.expect(leader=2, isr={1, 2, 3})
+    equal([[1, 2, 3], [2, 3, 1]], [it.replicas for it in admin.describe(topic)], "replicas")
+    second.stop()
+    third.stop()
+    topic.expect(leader=1)
+    for partition in range(2):
+        equal(VALUES, topic.read(partition), f"partition {partition}")
+        topic.expect_stored([first, second, third], VALUES, partition)
+
+
+@scenario
+def replaced_disk_does_not_lead_before_it_is_refilled(cluster, admin):
+    replaced, intact, _ = cluster.form(controllers=1, brokers=2)
+    topic = admin.create("precious", [1, 2], configs={"min.insync.replicas": 2})
+    topic.write(*VALUES)
+    # The broker that loses its disk is the last leader and the preferred one.
+    intact.stop()
+    replaced.stop()
+    replaced.wipe()
+    replaced.start()
+    # A clean restart must not make the empty replica look trustworthy.
+    replaced.stop()
+    replaced.start()
+    admin.create("other", [1]).write("the broker serves other topics")
+    equal(NO_LEADER, admin.describe(topic)[0].leader, "the leader")
+    intact.start()
+    topic.expect(leader=intact.id, isr={1, 2})
+    topic.expect_stored([replaced, intact], VALUES)
+
+
+@scenario
+def last_in_sync_replica_does_not_lead_with_an_empty_disk(cluster, admin):
+    replaced, stale, _ = cluster.form(controllers=1, brokers=2)
+    topic = admin.create("precious", [1, 2])
+    topic.write(*VALUES)
+    stale.stop()
+    replaced.kill()
+    replaced.wipe()
+    cluster.start()
+    admin.create("other", [1, 2]).write("the brokers serve other topics")
+    equal(NO_LEADER, admin.describe(topic)[0].leader, "the leader")
+    admin.elect(topic, "unclean")
+    topic.expect(leader=stale.id, isr={1, 2})
+    topic.expect_stored([replaced, stale], VALUES)
+
+
+def replicated_topic(cluster, admin):
+    cluster.form(controllers=1, brokers=3, settings={**NO_TIMEOUTS, "millstream.log.scrub.bytes.per.second": 0})
+    topic = admin.create("damaged", [1, 2, 3], configs=SMALL_SEGMENTS)
+    topic.write(*VALUES)
+    return topic
+
+
+def damage(topic, node, offsets=DAMAGED_OFFSETS):
+    for offset in offsets:
+        value = VALUES[offset].encode()
+        (segment,) = [path for path in topic.segments(node) if value in path.read_bytes()]
+        with open(segment, "r+b") as file:
+            file.seek(file.read().index(value))
+            file.write(bytes([value[0] ^ 1]))
+
+
+def read_until_repaired(topic, source, offsets=DAMAGED_OFFSETS):
+    """A fetch may fail meanwhile, but `records_in` raises if it ever returns damaged bytes."""
+    for offset in offsets:
+        until(
+            lambda: topic.fetch(source(), offset),
+            f"offset {offset} is readable",
+            lambda it: it["ErrorCode"] == Error.NONE and records_in(it["Records"]).get(offset) == VALUES[offset],
+        )
+
+
+def start_with_scrubber(node):
+    node.settings |= {"millstream.log.scrub.bytes.per.second": None, "log.initial.task.delay.ms": 0}
+    node.start()
+
+
+def expect_repaired(topic, node):
+    """The repaired replica has the original bytes and can serve them alone."""
+    topic.expect_stored(topic.cluster.brokers, VALUES)
+    topic.wait_in_sync()
+    for other in topic.cluster.brokers:
+        if other is not node:
+            other.stop()
+    topic.write("after")
+    equal([*VALUES, "after"], topic.read(), "records")
+
+
+@scenario
+def read_on_a_leader_repairs_damaged_batches(cluster, admin):
+    topic = replicated_topic(cluster, admin)
+    damage(topic, cluster[1])
+    read_until_repaired(topic, topic.leader)
+    expect_repaired(topic, cluster[1])
+
+
+@scenario
+def read_on_a_follower_repairs_damaged_batches(cluster, admin):
+    topic, follower = replicated_topic(cluster, admin), cluster[2]
+    until_equal(len(VALUES), lambda: topic.fetch(follower)["HighWatermark"], "the follower's high watermark")
+    damage(topic, follower)
+    read_until_repaired(topic, lambda: follower)
+    expect_repaired(topic, follower)
+
+
+@scenario
+def scrubber_on_a_follower_repairs_damaged_batches(cluster, admin):
+    topic, follower = replicated_topic(cluster, admin), cluster[2]
+    follower.stop()
+    damage(topic, follower)
+    start_with_scrubber(follower)
+    expect_repaired(topic, follower)
+
+
+@scenario
+def scrubber_on_a_leader_repairs_damaged_batches(cluster, admin):
+    topic, leader = replicated_topic(cluster, admin), cluster[1]
+    # The broker that stops last leads again when it returns.
+    for node in reversed(cluster.brokers):
+        node.stop()
+    damage(topic, leader)
+    start_with_scrubber(leader)
+    topic.expect(leader=leader.id)
+    cluster.start()
+    expect_repaired(topic, leader)
+
+
+@scenario
+def replicas_with_different_damage_repair_each_other(cluster, admin):
+    topic = replicated_topic(cluster, admin)
+    damaged = dict(zip(cluster.brokers, ([1, 4], [4, 7], [7, 1])))
+    for node, offsets in damaged.items():
+        damage(topic, node, offsets)
+    for node, offsets in damaged.items():
+        read_until_repaired(topic, lambda: node, offsets)
+    expect_repaired(topic, cluster[3])

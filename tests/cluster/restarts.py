@@ -1,0 +1,29 @@
+"""Rolling restarts under load."""
+
+from steps.load import JavaLoad, LibrdkafkaLoad
+from steps.scenario import extended_scenario, scenario
+from steps.topic import all_topics
+
+
+def roll(cluster, admin, load_kind):
+    nodes = cluster.form(combined=3, settings={"min.insync.replicas": 2})
+    topic = admin.create("rolling", partitions=3, replication_factor=3)
+    with load_kind(topic) as load:
+        for node in nodes:
+            node.stop()
+            load.wait_for_progress()
+            node.start()
+            for each in all_topics(cluster):
+                each.wait_in_sync()
+    for partition in load.partitions:
+        topic.expect_stored(nodes, topic.read(partition), partition)
+
+
+@scenario
+def rolling_restart_causes_no_error_in_librdkafka(cluster, admin):
+    roll(cluster, admin, LibrdkafkaLoad)
+
+
+@extended_scenario
+def rolling_restart_causes_no_error_in_java(cluster, admin):
+    roll(cluster, admin, JavaLoad)
