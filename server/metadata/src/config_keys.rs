@@ -38,6 +38,6 @@ pub use listeners::{Address, Endpoint, Listener, ListenerSettings, SecurityProto
 pub use names::{Notice, hint};
 pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
-    AckDurability, CleanupPolicy, CompressionType, ProduceValidation, TimestampType, TopicSettings,
+    AckDurability, CleanupPolicy, CompressionType, ProduceValidation, ThrottledReplicas, TimestampType, TopicSettings,
 };
 pub use value::{Value, parse};

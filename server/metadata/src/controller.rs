@@ -1,8 +1,8 @@
 //! The active controller. It validates operations against the image and generates metadata records.
 //!
 //! Each operation has its own file and returns an [`Outcome`]. The caller appends its records as one batch, passes them
-//! to [`Controller::replay`] and sends the response after the commit. Only broker heartbeats are kept outside the
-//! image, because the next controller does not need them.
+//! to [`Controller::replay`] and sends the response after the commit. Only broker sessions and the state of
+//! maintenance are kept outside the image. The next controller starts them again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,13 +12,14 @@ use protocol::internal_records::metadata::MetadataRecord;
 
 use crate::config_keys::Configs;
 use crate::delta::{Delta, Replay};
-use crate::image::{BrokerEpoch, BrokerRegistration, Image, ReplayError};
+use crate::image::{BrokerRegistration, Image, ReplayError};
 use crate::{MetadataVersion, RecordError, SealedRecord, seal};
 
 mod activation;
 mod broker_fencing;
 mod broker_heartbeat;
 mod broker_registration;
+mod broker_sessions;
 mod config_layers;
 mod configs;
 mod controller_registration;
@@ -27,6 +28,8 @@ mod features;
 mod in_sync_changes;
 mod internal_topics;
 mod leader_election;
+mod maintenance;
+mod partition_change;
 mod partition_creation;
 mod partition_reassignment;
 mod producer_ids;
@@ -34,7 +37,9 @@ mod topic_creation;
 mod topic_deletion;
 
 pub use activation::bootstrap_records;
-pub use broker_heartbeat::BrokerHeartbeats;
+pub use broker_sessions::BrokerHeartbeats;
+pub use features::mark_millstream_broker;
+use maintenance::Maintenance;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 
 /// The maximum number of records in one user operation and in one batch.
@@ -133,8 +138,8 @@ pub struct ControllerOptions {
     pub static_configs: Configs,
     /// The finalized level of `kraft.version`, which the quorum knows.
     pub kraft_version: i16,
-    /// The broker in the controller's own process. Its previous incarnation has certainly stopped, so the controller
-    /// need not wait for its session to expire.
+    /// The broker in the controller's own process. Until it sends a heartbeat, its registration may be that of an
+    /// earlier process, so a new incarnation need not wait for the session to expire.
     pub local_broker: Option<BrokerId>,
 }
 
@@ -160,21 +165,18 @@ pub struct Controller {
     options: ControllerOptions,
     replay: Replay,
     heartbeats: BrokerHeartbeats,
+    maintenance: Maintenance,
 }
 
 impl Controller {
     /// Creates a controller from a fully replayed log. Broker sessions restart at `now`.
     #[must_use]
     pub fn new(options: ControllerOptions, replay: Replay, now: Monotonic) -> Self {
-        let mut heartbeats = BrokerHeartbeats::new(options.session_timeout);
-        let brokers = replay.image().cluster.brokers.values();
-        for broker in brokers.filter(|broker| Some(broker.id) != options.local_broker) {
-            heartbeats.register(broker.id, broker.epoch, now);
-        }
         Controller {
+            heartbeats: BrokerHeartbeats::inherit(replay.image(), options.session_timeout, now),
+            maintenance: Maintenance::new(&options.static_configs, now),
             options,
             replay,
-            heartbeats,
         }
     }
 
@@ -223,15 +225,9 @@ impl Controller {
         now: Monotonic,
     ) -> Result<(), ReplayError> {
         for sealed in records {
+            self.heartbeats.note(&sealed.record, self.replay.image(), now);
+            self.maintenance.note(&sealed.record, self.replay.image());
             self.replay.record(&sealed.record)?;
-            if let MetadataRecord::RegisterBroker(record) = &sealed.record
-                && let (Some(id), Some(epoch)) = (
-                    BrokerId::from_wire(record.broker_id),
-                    BrokerEpoch::from_wire(record.broker_epoch),
-                )
-            {
-                self.heartbeats.register(id, epoch, now);
-            }
         }
         self.replay.batch_ended(end_offset, epoch, timestamp);
         Ok(())
@@ -246,6 +242,7 @@ impl Controller {
     /// Rolls back to a checkpoint.
     pub fn restore(&mut self, checkpoint: Replay) {
         self.replay = checkpoint;
+        self.maintenance.invalidate();
     }
 
     /// Advances past a quorum control batch.

@@ -61,6 +61,49 @@ impl Delta {
         }
     }
 
+    /// What differs between two images, for a node that replaces its state with a snapshot. The three kinds of
+    /// security metadata are compared as one.
+    #[must_use]
+    pub fn between(old: &Image, new: &Image) -> Delta {
+        let mut topics = BTreeMap::new();
+        for topic in old.topics.iter().chain(new.topics.iter()) {
+            let (before, after) = (old.topics.by_id(topic.id), new.topics.by_id(topic.id));
+            if before != after {
+                topics.entry(topic.id).or_insert_with(|| TopicDelta {
+                    name: topic.name.clone(),
+                    created: before.is_none(),
+                    removed: after.is_none(),
+                    partitions: match (before, after) {
+                        (_, None) => BTreeSet::new(),
+                        (None, Some(after)) => after.partitions.keys().copied().collect(),
+                        (Some(before), Some(after)) => differing(&before.partitions, &after.partitions),
+                    },
+                });
+            }
+        }
+        let resources = old
+            .configs
+            .iter()
+            .chain(new.configs.iter())
+            .map(|(resource, _)| resource);
+        let security = old.security != new.security;
+        Delta {
+            features: old.features != new.features,
+            brokers: differing(&old.cluster.brokers, &new.cluster.brokers),
+            controllers: differing(&old.cluster.controllers, &new.cluster.controllers),
+            topics,
+            configs: resources
+                .filter(|it| old.configs.of(it) != new.configs.of(it))
+                .cloned()
+                .collect(),
+            producer_ids: old.next_producer_id != new.next_producer_id,
+            client_quotas: old.client_quotas != new.client_quotas,
+            acls: security,
+            scram_credentials: security,
+            delegation_tokens: security,
+        }
+    }
+
     /// Whether only the offset moved.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -205,6 +248,12 @@ impl Delta {
             }
         }
     }
+}
+
+/// The keys that are in only one map, or have different values.
+fn differing<K: Copy + Ord, V: PartialEq>(old: &BTreeMap<K, V>, new: &BTreeMap<K, V>) -> BTreeSet<K> {
+    let keys = old.keys().chain(new.keys()).copied();
+    keys.filter(|key| old.get(key) != new.get(key)).collect()
 }
 
 /// Replays the metadata log. Images are published only outside transactions, so partial transactions are never visible.

@@ -16,11 +16,13 @@
 pub mod config_keys;
 pub mod controller;
 pub mod delta;
+mod forwarding;
 pub mod image;
 pub mod placement;
 mod record;
 
-pub use controller::{Controller, ControllerOptions, Entropy, OpContext, Outcome, Refusal};
+pub use controller::{Controller, ControllerOptions, Entropy, OpContext, Outcome, Refusal, mark_millstream_broker};
 pub use delta::{Delta, Replay, TopicDelta};
+pub use forwarding::FORWARDED_APIS;
 pub use image::{Image, ReplayError};
 pub use record::{MetadataVersion, RecordError, SealedRecord, seal};

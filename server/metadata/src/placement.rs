@@ -2,7 +2,8 @@
 //!
 //! Each replica goes to the broker with the fewest replicas from this call, on a rack that the partition does not use
 //! yet. The replica whose broker leads the fewest partitions becomes the leader. Counts differ by at most one where
-//! racks allow it. Ties are broken randomly, so that two brokers do not share all their partitions.
+//! racks allow it. Ties are broken randomly, so that two brokers do not share all their partitions. What does
+//! not divide evenly goes to the brokers that had the least before, so that many small topics spread evenly too.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +21,16 @@ pub struct UsableBroker {
     pub fenced: bool,
     /// Whether all its directories are cordoned, so that it gets no new replicas.
     pub cordoned: bool,
+    /// How many replicas it has, and how many of them are preferred leaders.
+    pub replicas: usize,
+    pub leads: usize,
+}
+
+impl UsableBroker {
+    pub(crate) fn count_replica(&mut self, is_preferred: bool) {
+        self.replicas += 1;
+        self.leads += usize::from(is_preferred);
+    }
 }
 
 /// Why replicas cannot be placed; the wording is that of Kafka 4.4.0.
@@ -41,12 +52,12 @@ struct Candidate<'a> {
     leads: usize,
 }
 
-/// The replicas of `count` partitions, the preferred leader first.
+/// The replicas of `count` partitions, the preferred leader first. They are added to the counts of `brokers`.
 ///
 /// # Errors
 /// If there are fewer brokers than replicas, or none that could lead.
 pub fn place(
-    brokers: &[UsableBroker],
+    brokers: &mut [UsableBroker],
     count: usize,
     replication_factor: usize,
     entropy: &mut dyn Entropy,
@@ -69,12 +80,79 @@ pub fn place(
         });
     }
     let mut placed = Vec::with_capacity(count);
-    for _ in 0..count {
+    for remaining in (0..count).rev() {
         shuffle(&mut candidates, entropy);
-        placed.push(place_one(&mut candidates, replication_factor));
+        // Only the last round decides who gets one more. A fixed order in all rounds would pair the same brokers.
+        if remaining * replication_factor < candidates.len() {
+            candidates.sort_by_key(|candidate| candidate.broker.replicas);
+        }
+        placed.push(place_one(&mut candidates, replication_factor, entropy));
     }
     even_out_leaders(&mut placed, &candidates);
+    for (place, id) in placed.iter().flat_map(|replicas| replicas.iter().enumerate()) {
+        if let Some(broker) = brokers.iter_mut().find(|broker| broker.id == *id) {
+            broker.count_replica(place == 0);
+        }
+    }
     Ok(placed)
+}
+
+/// Adds replicas to the existing partitions of one topic, by the same rules.
+pub(crate) struct Growth {
+    brokers: Vec<UsableBroker>,
+}
+
+impl Growth {
+    /// The counts of `brokers` are those of the topic.
+    pub(crate) fn new(mut brokers: Vec<UsableBroker>, entropy: &mut dyn Entropy) -> Self {
+        shuffle(&mut brokers, entropy);
+        Growth { brokers }
+    }
+
+    /// Returns `current` with up to `factor` replicas, or `None` if no active broker can take one.
+    pub(crate) fn extend(
+        &mut self,
+        current: &[BrokerId],
+        factor: usize,
+        is_excluded: impl Fn(BrokerId) -> bool,
+    ) -> Option<Vec<BrokerId>> {
+        let mut replicas = current.to_vec();
+        while replicas.len() < factor {
+            let on_rack = |rack: &Option<Text>| {
+                self.brokers
+                    .iter()
+                    .filter(|it| it.rack == *rack && replicas.contains(&it.id))
+                    .count()
+            };
+            let free = self.brokers.iter().enumerate();
+            let free =
+                free.filter(|(_, it)| !(it.fenced || it.cordoned || replicas.contains(&it.id) || is_excluded(it.id)));
+            let Some((best, _)) = free.min_by_key(|(_, it)| (on_rack(&it.rack), it.replicas)) else {
+                break;
+            };
+            self.brokers[best].count_replica(false);
+            replicas.push(self.brokers[best].id);
+        }
+        (replicas.len() > current.len()).then(|| self.with_even_leader(replicas))
+    }
+
+    /// Puts the replica first whose broker is preferred for the fewest other partitions.
+    fn with_even_leader(&mut self, mut replicas: Vec<BrokerId>) -> Vec<BrokerId> {
+        let position = |id: &BrokerId| self.brokers.iter().position(|broker| broker.id == *id);
+        let positions: Vec<Option<usize>> = replicas.iter().map(position).collect();
+        if let Some(Some(first)) = positions.first() {
+            self.brokers[*first].leads -= 1;
+        }
+        let known = positions
+            .into_iter()
+            .enumerate()
+            .filter_map(|(place, at)| Some((place, at?)));
+        if let Some((place, at)) = known.min_by_key(|(_, at)| self.brokers[*at].leads) {
+            self.brokers[at].leads += 1;
+            replicas[..=place].rotate_right(1);
+        }
+        replicas
+    }
 }
 
 /// Moves leadership to followers whose brokers lead at least two fewer partitions. Each step reduces the sum of the
@@ -105,7 +183,7 @@ fn even_out_leaders(placed: &mut [Vec<BrokerId>], candidates: &[Candidate<'_>]) 
 }
 
 /// Selects one partition's replicas. The order of `candidates` breaks ties.
-fn place_one(candidates: &mut [Candidate<'_>], replication_factor: usize) -> Vec<BrokerId> {
+fn place_one(candidates: &mut [Candidate<'_>], replication_factor: usize, entropy: &mut dyn Entropy) -> Vec<BrokerId> {
     let mut chosen: Vec<usize> = Vec::with_capacity(replication_factor);
     let mut racks: BTreeMap<Option<&Text>, usize> = BTreeMap::new();
     while chosen.len() < replication_factor {
@@ -120,9 +198,11 @@ fn place_one(candidates: &mut [Candidate<'_>], replication_factor: usize) -> Vec
         candidates[best].replicas += 1;
         chosen.push(best);
     }
+    // The second replica takes over from a failed leader, so the order must not favour a broker.
+    shuffle(&mut chosen, entropy);
     let leader = chosen.iter().enumerate().min_by_key(|(_, at)| {
         let candidate = &candidates[**at];
-        (candidate.broker.fenced, candidate.leads)
+        (candidate.broker.fenced, candidate.leads, candidate.broker.leads)
     });
     if let Some((place, at)) = leader.map(|(place, at)| (place, *at)) {
         candidates[at].leads += 1;

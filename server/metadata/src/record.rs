@@ -36,6 +36,18 @@ impl MetadataVersion {
         self.0
     }
 
+    /// Whether the leader epoch rises when the in-sync replicas shrink, as it did before 3.6-IV0.
+    #[must_use]
+    pub const fn raises_leader_epoch_on_shrink(self) -> bool {
+        self.0 < 12
+    }
+
+    /// Whether partitions record the directory of each replica (3.7-IV2).
+    #[must_use]
+    pub const fn has_directories(self) -> bool {
+        self.0 >= 17
+    }
+
     /// Whether registrations include cordoned directories (4.3-IV0).
     #[must_use]
     pub const fn has_cordoned_directories(self) -> bool {

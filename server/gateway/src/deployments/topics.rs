@@ -44,11 +44,13 @@ pub(super) async fn ensure_internal_topic(writer: &Writer<'_>, name: &TopicName)
     create(writer, &topic).await
 }
 
-/// The brokers' replication factor for internal topics, or 1 if it is unavailable.
+/// The brokers' replication factor for internal topics, at most one replica per broker. The controller adds replicas
+/// when more brokers join.
 async fn internal_replication(writer: &Writer<'_>) -> u16 {
     let client = &writer.gateway.client;
     let cluster = client.describe_cluster(writer.context).await;
-    let Some(broker) = cluster.ok().and_then(|cluster| Some(cluster.brokers.first()?.id)) else {
+    let brokers = cluster.map(|cluster| cluster.brokers).unwrap_or_default();
+    let Some(broker) = brokers.first().map(|broker| broker.id) else {
         return 1;
     };
     let keys = [REPLICATION_KEY.to_owned()];
@@ -56,7 +58,8 @@ async fn internal_replication(writer: &Writer<'_>) -> u16 {
     let described = client.describe_configs(writer.context, &resource, Some(&keys)).await;
     let factor = described.unwrap_or_default().into_iter();
     let mut factor = factor.filter(|entry| entry.name == REPLICATION_KEY);
-    factor.next().and_then(|entry| entry.value?.parse().ok()).unwrap_or(1)
+    let factor: u16 = factor.next().and_then(|entry| entry.value?.parse().ok()).unwrap_or(1);
+    factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX))
 }
 
 /// Ensures that a processor's topics exist.

@@ -13,6 +13,9 @@ use super::{BrokerSettings, topic_settings};
 use super::{names, protection};
 use std::collections::BTreeSet;
 
+/// The dynamic keys whose validity depends on the static values of their own node.
+const NODE_KEYS: [&str; 3] = ["cordoned.log.dirs", "listener.security.protocol.map", "listeners"];
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Operation {
     Set,
@@ -62,6 +65,8 @@ pub enum Target {
     Topic,
     /// The broker described by the given configuration layers.
     Broker,
+    /// A broker whose static values are unknown. Its listeners and directories are checked only for their type.
+    OtherBroker,
     /// The cluster-wide defaults. They are validated together with this broker's layers.
     BrokerDefaults,
     Group,
@@ -72,7 +77,7 @@ impl Target {
     const fn scope(self) -> Scope {
         match self {
             Target::Topic => Scope::Topic,
-            Target::Broker | Target::BrokerDefaults => Scope::Broker,
+            Target::Broker | Target::OtherBroker | Target::BrokerDefaults => Scope::Broker,
             Target::Group => Scope::Group,
             Target::ClientMetrics => Scope::ClientMetrics,
         }
@@ -281,6 +286,15 @@ fn check(target: Target, next: &Configs, broker: &BrokerConfigs) -> Result<(), A
             MetricsError::Request(message) => AlterError::Request(message),
             MetricsError::Config(message) => AlterError::Config(message),
         }),
+        Target::OtherBroker => {
+            let mut portable = next.clone();
+            for name in NODE_KEYS {
+                if let Some((text, key)) = portable.remove(name).zip(lookup(Scope::Broker, name)) {
+                    key.parse(&text)?;
+                }
+            }
+            check(Target::Broker, &portable, broker)
+        }
         Target::Broker => {
             check_dynamic(next, false)?;
             check_layers(BrokerConfigs {

@@ -30,6 +30,22 @@ fn check_ids(configs: &BrokerConfigs) -> Result<(), ConfigError> {
     }
 }
 
+/// The id is stored in `meta.properties` and sent in every quorum request.
+const CLUSTER_ID_LENGTH_MAX: usize = 249;
+
+/// `millstream.cluster.id`, unless it is unset or empty.
+pub(super) fn cluster_id(values: &BrokerValues) -> Result<Option<String>, ConfigError> {
+    let name = "millstream.cluster.id";
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    match values.text(name)? {
+        Some(id) if id.len() > CLUSTER_ID_LENGTH_MAX || !id.bytes().all(is_allowed) => {
+            let reason = format!("expected at most {CLUSTER_ID_LENGTH_MAX} letters, digits, '.', '_' and '-'");
+            Err(ConfigError::invalid(name, &id, reason))
+        }
+        id => Ok(id.filter(|id| !id.is_empty())),
+    }
+}
+
 fn check_log(values: &BrokerValues) -> Result<(), ConfigError> {
     for name in ["log.retention.ms", "log.retention.minutes", "log.retention.hours"] {
         if values.texts().contains_key(name) && values.integer_if_set(name)? == Some(0) {

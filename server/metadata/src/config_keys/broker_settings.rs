@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+/// The only `replica.selector.class` that has an effect.
+pub(super) const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+
 /// `process.roles`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NodeRoles {
@@ -131,8 +134,11 @@ pub struct ReplicationSettings {
     pub socket_timeout: Duration,
     pub fetchers: usize,
     pub high_watermark_checkpoint_interval: Duration,
-    pub auto_leader_rebalance: bool,
-    pub leader_imbalance_check_interval: Duration,
+    /// The rate limits for throttled replicas (KIP-73). `None` means no limit.
+    pub leader_throttle_bytes_per_second: Option<u64>,
+    pub follower_throttle_bytes_per_second: Option<u64>,
+    /// Whether consumers are directed to a replica in their rack (KIP-392).
+    pub rack_aware_reads: bool,
 }
 
 /// Groups of the classic protocol, and committed offsets.
@@ -170,6 +176,8 @@ pub struct TransactionSettings {
 #[derive(Clone, PartialEq, Debug)]
 pub struct BrokerSettings {
     pub node_id: BrokerId,
+    /// `millstream.cluster.id`.
+    pub cluster_id: Option<String>,
     pub roles: NodeRoles,
     pub rack: Option<String>,
     pub listeners: ListenerSettings,
@@ -217,6 +225,7 @@ impl BrokerSettings {
         let topic_default_texts = topic_settings::default_texts(values)?;
         Ok(BrokerSettings {
             node_id,
+            cluster_id: broker_rules::cluster_id(values)?,
             roles,
             rack: values.text("broker.rack")?,
             listeners: ListenerSettings::read(values, roles.broker, roles.controller)?,
@@ -446,7 +455,7 @@ fn log(values: &BrokerValues) -> Result<LogSettings, ConfigError> {
 }
 
 fn replication(values: &BrokerValues) -> Result<ReplicationSettings, ConfigError> {
-    let seconds = values.integer("leader.imbalance.check.interval.seconds")?;
+    let rate = |name| limit(values, name).map(|rate| rate.filter(|rate| *rate < i64::MAX.unsigned_abs()));
     Ok(ReplicationSettings {
         lag_time_max: millis(values, "replica.lag.time.max.ms")?,
         fetch_bytes_max: count(values, "replica.fetch.max.bytes")?,
@@ -457,8 +466,9 @@ fn replication(values: &BrokerValues) -> Result<ReplicationSettings, ConfigError
         socket_timeout: millis(values, "replica.socket.timeout.ms")?,
         fetchers: values.size("num.replica.fetchers")?,
         high_watermark_checkpoint_interval: millis(values, "replica.high.watermark.checkpoint.interval.ms")?,
-        auto_leader_rebalance: values.boolean("auto.leader.rebalance.enable")?,
-        leader_imbalance_check_interval: Duration::from_secs(seconds.unsigned_abs()),
+        leader_throttle_bytes_per_second: rate("leader.replication.throttled.rate")?,
+        follower_throttle_bytes_per_second: rate("follower.replication.throttled.rate")?,
+        rack_aware_reads: values.text("replica.selector.class")?.as_deref() == Some(RACK_AWARE_SELECTOR),
     })
 }
 
@@ -588,6 +598,7 @@ mod tests {
     #[test]
     fn values_that_cannot_stand_are_refused_by_name() {
         for (lines, reason) in [
+            ("millstream.cluster.id=a b", "millstream.cluster.id"),
             ("num.partitions=0", "num.partitions"),
             ("log.segment.bytes=5", "log.segment.bytes"),
             ("max.connections.per.ip.overrides=x", "max.connections.per.ip.overrides"),

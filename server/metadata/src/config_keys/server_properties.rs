@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fmt;
 
+use super::broker_settings::RACK_AWARE_SELECTOR;
 use super::error::{ConfigError, cut};
 use super::layers::{BrokerConfigs, Configs, without_secrets};
 use super::names::{self, Notice};
@@ -56,6 +57,9 @@ pub struct Loaded {
     pub notices: Vec<Notice>,
     /// `listeners` had no controller listener, so one was added. See [`ServerProperties::with_controller_port`].
     pub has_added_controller: bool,
+    /// The operator set `controller.quorum.voters` or `controller.quorum.bootstrap.servers`. Otherwise the latter holds
+    /// the node's own controller address.
+    pub names_controllers: bool,
 }
 
 /// The merged configuration sources of a node.
@@ -153,6 +157,7 @@ impl ServerProperties {
     pub fn load(mut self) -> Result<Loaded, ConfigError> {
         protection::check(&self.values)?;
         let has_file = self.file_keys.is_some();
+        let names_controllers = single_node::names_controllers(&self.values);
         let is_zookeeper_mode = has_file && !self.values.contains_key("process.roles");
         let adapted = is_zookeeper_mode.then(|| zookeeper_mode::adapt(&mut self.values));
         let mut notices = Vec::new();
@@ -160,6 +165,9 @@ impl ServerProperties {
             match names::notice(name) {
                 // One replica is what a single node has anyway.
                 Ok(_) if value == "1" && single_node::ONE_REPLICA.contains(&name.as_str()) => {}
+                Ok(_) if name == "replica.selector.class" && !["", RACK_AWARE_SELECTOR].contains(&value.as_str()) => {
+                    notices.push(Notice::NotApplicable(name.clone()));
+                }
                 Ok(notice) => notices.extend(notice),
                 Err(ConfigError::Unknown { hint: None, .. }) if self.may_be_foreign(name) => {
                     notices.push(Notice::Unknown(cut(name)))
@@ -179,6 +187,7 @@ impl ServerProperties {
             configs: BrokerConfigs::from_static(self.values),
             notices,
             has_added_controller,
+            names_controllers,
         })
     }
 

@@ -5,6 +5,9 @@ use super::keys::{Scope, all, lookup};
 use super::layers::{BrokerValues, Configs};
 use super::value::Value;
 use super::{BrokerConfigs, BrokerSettings};
+use model::{BrokerId, PartitionIndex};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// `delete` removes segments by age and size. `compact` keeps the latest record of each key. Both or neither may be
@@ -55,6 +58,27 @@ pub enum ProduceValidation {
     Records,
 }
 
+/// The replicas of a topic whose replication is rate limited (KIP-73).
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum ThrottledReplicas {
+    #[default]
+    None,
+    All,
+    /// Shared, because each partition keeps a copy of its topic's settings.
+    Listed(Arc<BTreeSet<(PartitionIndex, BrokerId)>>),
+}
+
+impl ThrottledReplicas {
+    #[must_use]
+    pub fn contains(&self, partition: PartitionIndex, broker: BrokerId) -> bool {
+        match self {
+            ThrottledReplicas::None => false,
+            ThrottledReplicas::All => true,
+            ThrottledReplicas::Listed(replicas) => replicas.contains(&(partition, broker)),
+        }
+    }
+}
+
 /// One topic's values. `None` stands for "no limit".
 #[derive(Clone, PartialEq, Debug)]
 pub struct TopicSettings {
@@ -81,6 +105,8 @@ pub struct TopicSettings {
     pub compression: CompressionType,
     pub min_insync_replicas: u32,
     pub unclean_leader_election: bool,
+    pub leader_throttled_replicas: ThrottledReplicas,
+    pub follower_throttled_replicas: ThrottledReplicas,
     pub flush_messages: Option<u64>,
     pub flush: Option<Duration>,
     pub durability: AckDurability,
@@ -142,6 +168,8 @@ impl TopicSettings {
             compression: values.compression(),
             min_insync_replicas: values.u32("min.insync.replicas"),
             unclean_leader_election: values.boolean("unclean.leader.election.enable"),
+            leader_throttled_replicas: values.throttled("leader.replication.throttled.replicas"),
+            follower_throttled_replicas: values.throttled("follower.replication.throttled.replicas"),
             flush_messages: values.bound("flush.messages"),
             flush: values.bound("flush.ms").map(Duration::from_millis),
             durability: match values.text("millstream.acks.durability").as_str() {
@@ -255,6 +283,20 @@ impl TopicValues<'_> {
         self.get(name).map(|value| value.to_text()).unwrap_or_default()
     }
 
+    fn throttled(&self, name: &str) -> ThrottledReplicas {
+        let replica = |entry: &String| {
+            let (partition, broker) = entry.split_once(':')?;
+            PartitionIndex::from_wire(partition.parse().ok()?).zip(BrokerId::from_wire(broker.parse().ok()?))
+        };
+        match self.get(name) {
+            Some(Value::List(entries)) if entries == ["*"] => ThrottledReplicas::All,
+            Some(Value::List(entries)) if !entries.is_empty() => {
+                ThrottledReplicas::Listed(Arc::new(entries.iter().filter_map(replica).collect()))
+            }
+            _ => ThrottledReplicas::None,
+        }
+    }
+
     fn cleanup_policy(&self) -> CleanupPolicy {
         let Some(Value::List(entries)) = self.get("cleanup.policy") else {
             return CleanupPolicy::default();
@@ -360,6 +402,24 @@ mod tests {
         assert_eq!(topic.compression, CompressionType::Zstd { level: 7 });
         assert_eq!(topic.cleanup_policy, CleanupPolicy::default());
         assert_eq!(topic.durability, AckDurability::Replicated);
+    }
+
+    #[test]
+    fn throttles_name_replicas_and_rates() {
+        let broker = broker("leader.replication.throttled.rate=7");
+        assert_eq!(broker.replication.leader_throttle_bytes_per_second, Some(7));
+        assert_eq!(broker.replication.follower_throttle_bytes_per_second, None);
+        for (value, expected) in [("", [false, false]), ("*", [true, true]), ("5:5, 0:1", [true, false])] {
+            let topic =
+                TopicSettings::resolve(&overrides(&[("leader.replication.throttled.replicas", value)]), &broker);
+            let has = |(index, id)| {
+                topic
+                    .leader_throttled_replicas
+                    .contains(PartitionIndex::new(index), BrokerId::new(id))
+            };
+            assert_eq!([(0, 1), (1, 0)].map(has), expected, "{value}");
+            assert_eq!(topic.follower_throttled_replicas, ThrottledReplicas::None);
+        }
     }
 
     #[test]

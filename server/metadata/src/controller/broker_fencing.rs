@@ -2,21 +2,26 @@
 //!
 //! The record order matches Kafka. Fencing changes the partitions first. Unfencing changes the registration first.
 
-use std::collections::BTreeSet;
+use model::{BrokerId, DirectoryId, Monotonic};
+use protocol::internal_records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 
-use model::{BrokerId, Monotonic};
-use protocol::internal_records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord};
-
+use super::partition_change::ReplicaLog;
 use super::{Controller, Outcome};
-use crate::image::{BrokerRegistration, PartitionImage};
+use crate::image::{BrokerEpoch, BrokerRegistration};
 
 impl Controller {
+    /// Ends the session of a broker whose process is known to have died. [`Controller::fence_stale_broker`] then fences
+    /// it, and another incarnation may register. A later heartbeat starts a new session.
+    pub fn end_session(&mut self, broker: BrokerId, epoch: BrokerEpoch) {
+        self.heartbeats.end(broker, epoch);
+    }
+
     /// Fences one broker whose session has expired. Call repeatedly until it returns `None`.
     #[must_use]
     pub fn fence_stale_broker(&self, now: Monotonic) -> Option<Outcome<BrokerId>> {
         let brokers = self.image().cluster.brokers.values();
         let mut unfenced = brokers.filter(|broker| !broker.fenced);
-        let stale = unfenced.find(|broker| !self.heartbeats.has_session(broker.id, broker.epoch, now))?;
+        let stale = unfenced.find(|broker| self.heartbeats.session(broker, now).is_none())?;
         Some(Outcome {
             records: self.fencing_records(stale),
             response: stale.id,
@@ -24,45 +29,63 @@ impl Controller {
     }
 
     pub(super) fn fencing_records(&self, broker: &BrokerRegistration) -> Vec<MetadataRecord> {
-        let mut records = in_records(self.changes_without(broker.id));
+        let mut records = self.records_without(broker.id, ReplicaLog::Intact);
         records.push(registration_change(broker, |change| change.fenced = 1));
         records
     }
 
     pub(super) fn unfencing_records(&self, broker: &BrokerRegistration) -> Vec<MetadataRecord> {
         let mut records = vec![registration_change(broker, |change| change.fenced = -1)];
-        let leaderless = |partition: &PartitionImage| partition.leader.is_none();
-        records.extend(in_records(self.partition_changes(
-            &leaderless,
-            None,
-            Some(broker.id),
-            &BTreeSet::new(),
-        )));
+        for mut change in self.changes_where(|it| it.leader.is_none() && it.replicas.contains(&broker.id)) {
+            change.arriving = Some(broker.id);
+            records.extend(change.into_record());
+        }
         records
     }
 
     pub(super) fn controlled_shutdown_records(&self, broker: &BrokerRegistration) -> Vec<MetadataRecord> {
         let mut records = vec![registration_change(broker, |change| change.in_controlled_shutdown = 1)];
-        records.extend(in_records(self.changes_without(broker.id)));
+        records.extend(self.records_without(broker.id, ReplicaLog::Intact));
         records
     }
 
-    /// Removes a restarted broker from all in-sync replicas. After an unclean shutdown, also removes it from the
-    /// eligible leader replicas (KIP-966).
-    pub(super) fn restart_records(&self, broker: BrokerId, clean: bool) -> Vec<MetadataRecord> {
-        if clean {
-            return in_records(self.changes_without(broker));
-        }
-        let unclean = BTreeSet::from([broker]);
-        let concerned = |partition: &PartitionImage| {
-            partition.in_sync_replicas.contains(&broker) || partition.eligible_leader_replicas.contains(&broker)
-        };
-        in_records(self.partition_changes(&concerned, None, None, &unclean))
+    /// Removes a broker that restarts with `directories` from all in-sync replicas. A replica stays eligible only if
+    /// the shutdown was clean and its directory is still there (KIP-966).
+    pub(super) fn restart_records(
+        &self,
+        previous: &BrokerRegistration,
+        directories: &[DirectoryId],
+        clean: bool,
+    ) -> Vec<MetadataRecord> {
+        let id = previous.id;
+        let lost = previous.directories.iter().find(|it| !directories.contains(it));
+        let hosted = self.changes_where(|partition| partition.replicas.contains(&id));
+        let changes = hosted.filter_map(|mut change| {
+            // A replica that never reported its directory may have been in the lost one. It must report before it leads.
+            if let Some(lost) = lost
+                && change.next.replicas.len() > 1
+                && change.next.directory_of(id).is_reserved()
+            {
+                change.set_directory(id, *lost);
+            }
+            let directory = change.next.directory_of(id);
+            let is_intact = clean && (directory.is_reserved() || directories.contains(&directory));
+            let log = if is_intact {
+                ReplicaLog::Intact
+            } else {
+                ReplicaLog::Suspect
+            };
+            change.without(id, log).into_record()
+        });
+        changes.collect()
     }
 
-    fn changes_without(&self, broker: BrokerId) -> Vec<PartitionChangeRecord> {
-        let concerned = |partition: &PartitionImage| partition.in_sync_replicas.contains(&broker);
-        self.partition_changes(&concerned, Some(broker), None, &BTreeSet::new())
+    /// Removes a broker from all in-sync replicas and moves its leaderships.
+    pub(super) fn records_without(&self, broker: BrokerId, log: ReplicaLog) -> Vec<MetadataRecord> {
+        let changes = self.changes_where(|partition| partition.relies_on(broker));
+        changes
+            .filter_map(|change| change.without(broker, log).into_record())
+            .collect()
     }
 
     pub(super) fn leads_something(&self, broker: BrokerId) -> bool {
@@ -83,8 +106,4 @@ pub(super) fn registration_change(
     };
     set(&mut change);
     change.into()
-}
-
-fn in_records(changes: Vec<PartitionChangeRecord>) -> Vec<MetadataRecord> {
-    changes.into_iter().map(MetadataRecord::from).collect()
 }

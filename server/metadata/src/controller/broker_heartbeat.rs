@@ -8,10 +8,7 @@
 //!     └───────────────────────────────────────────────────────────── may stop, fenced ────────┘
 //! ```
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use model::{BrokerId, DirectoryId, Monotonic, Offset};
+use model::{DirectoryId, Offset};
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
@@ -19,62 +16,7 @@ use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use super::broker_fencing::registration_change;
 use super::{Controller, OpContext, Outcome, Refusal};
 use crate::MetadataVersion;
-use crate::image::{BrokerEpoch, BrokerRegistration};
-
-/// The last heartbeat of each broker. This state is not persisted: a new controller restarts all sessions.
-#[derive(Clone, Debug, Default)]
-pub struct BrokerHeartbeats {
-    session_timeout: Duration,
-    brokers: BTreeMap<BrokerId, Heartbeat>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Heartbeat {
-    epoch: BrokerEpoch,
-    last_contact: Monotonic,
-    /// How far the broker has applied the metadata log.
-    metadata_offset: Option<Offset>,
-    /// The log end offset when controlled shutdown began. The other brokers must reach it before this one may stop.
-    shutdown_offset: Option<Offset>,
-}
-
-impl BrokerHeartbeats {
-    pub(super) fn new(session_timeout: Duration) -> Self {
-        BrokerHeartbeats {
-            session_timeout,
-            brokers: BTreeMap::new(),
-        }
-    }
-
-    pub(super) fn register(&mut self, id: BrokerId, epoch: BrokerEpoch, now: Monotonic) {
-        let heartbeat = Heartbeat {
-            epoch,
-            last_contact: now,
-            metadata_offset: None,
-            shutdown_offset: None,
-        };
-        self.brokers.insert(id, heartbeat);
-    }
-
-    /// Whether this registration's session is active.
-    #[must_use]
-    pub fn has_session(&self, id: BrokerId, epoch: BrokerEpoch, now: Monotonic) -> bool {
-        let heartbeat = self.brokers.get(&id).filter(|heartbeat| heartbeat.epoch == epoch);
-        heartbeat.is_some_and(|heartbeat| now.since(heartbeat.last_contact) < self.session_timeout)
-    }
-
-    fn touch(&mut self, broker: &BrokerRegistration, offset: Option<Offset>, now: Monotonic) -> &mut Heartbeat {
-        let heartbeat = self.brokers.entry(broker.id).or_insert(Heartbeat {
-            epoch: broker.epoch,
-            last_contact: now,
-            metadata_offset: None,
-            shutdown_offset: None,
-        });
-        heartbeat.last_contact = now;
-        heartbeat.metadata_offset = offset.or(heartbeat.metadata_offset);
-        heartbeat
-    }
-}
+use crate::image::BrokerRegistration;
 
 /// The state transition caused by a heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -111,12 +53,6 @@ impl Controller {
             }
             step => step,
         };
-        let offset = Offset::from_wire(request.current_metadata_offset);
-        let log_end = self.image().end_offset;
-        let heartbeat = self.heartbeats.touch(&broker, offset, context.now);
-        if step == Step::BeginShutdown {
-            heartbeat.shutdown_offset = Some(log_end);
-        }
         let mut records = match step {
             Step::Stay => Vec::new(),
             Step::Unfence => self.unfencing_records(&broker),
@@ -125,6 +61,16 @@ impl Controller {
             Step::Fence | Step::Stop => self.fencing_records(&broker),
         };
         self.directory_records(&broker, request, &mut records);
+        let log_end = self.image().end_offset;
+        let session = self.heartbeats.touch(broker.id, broker.epoch, context.now);
+        session.metadata_offset = Offset::from_wire(request.current_metadata_offset).or(session.metadata_offset);
+        match step {
+            Step::BeginShutdown => {
+                session.shutdown_offset = i64::try_from(records.len()).ok().map(|count| log_end.plus(count - 1));
+            }
+            Step::Stop => self.heartbeats.end(broker.id, broker.epoch),
+            Step::Stay | Step::Unfence | Step::Fence => {}
+        }
         let is_fenced = match step {
             Step::Stay => broker.fenced,
             Step::Unfence | Step::BeginShutdown => false,
@@ -145,12 +91,13 @@ impl Controller {
         if broker.fenced {
             return match (request.want_shut_down, request.want_fence) {
                 (true, _) => Step::Stop,
-                (false, false) if caught_up => Step::Unfence,
+                // A delayed heartbeat must not bring back a broker that has shut down.
+                (false, false) if caught_up && !broker.in_controlled_shutdown => Step::Unfence,
                 (false, _) => Step::Stay,
             };
         }
         if broker.in_controlled_shutdown {
-            let others_know = self.all_active_passed(broker.id);
+            let others_know = self.heartbeats.all_know_of_shutdown(broker.id, self.image());
             return if others_know && !self.leads_something(broker.id) {
                 Step::Stop
             } else {
@@ -166,21 +113,6 @@ impl Controller {
         }
     }
 
-    /// Whether all other active brokers have applied what the controlled shutdown of `broker` decided.
-    fn all_active_passed(&self, broker: BrokerId) -> bool {
-        let heartbeats = &self.heartbeats.brokers;
-        let Some(shutdown_offset) = heartbeats.get(&broker).and_then(|heartbeat| heartbeat.shutdown_offset) else {
-            return true;
-        };
-        let cluster = &self.image().cluster;
-        let others = heartbeats
-            .iter()
-            .filter(|(id, _)| **id != broker && cluster.is_active(**id));
-        others
-            .into_iter()
-            .all(|(_, heartbeat)| heartbeat.metadata_offset >= Some(shutdown_offset))
-    }
-
     /// Removes offline directories from the registration, revokes the broker's leadership of their partitions, and
     /// records cordoned directories.
     fn directory_records(
@@ -191,7 +123,8 @@ impl Controller {
     ) {
         let online = |directory: &DirectoryId| !request.offline_log_dirs.contains(directory);
         let remaining: Vec<DirectoryId> = broker.directories.iter().copied().filter(online).collect();
-        if remaining.len() < broker.directories.len() {
+        // Any earlier records fence the broker or shut it down, which already takes it out of all partitions.
+        if remaining.len() < broker.directories.len() && records.is_empty() {
             let failed = broker.directories.iter().copied().filter(|id| !online(id)).collect();
             records.extend(self.directory_failure_records(broker.id, &failed));
         }

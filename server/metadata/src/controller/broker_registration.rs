@@ -1,15 +1,20 @@
 //! BrokerRegistration: adds a broker to the cluster, fenced until it has caught up (KIP-631, KIP-858, KIP-966).
 //!
 //! The broker epoch is the end offset of the metadata log. A repeated request from the same incarnation keeps its epoch
-//! and fencing state. Another incarnation is rejected while the first has an active session.
+//! and fencing state. Another incarnation is rejected while the first has an active session, unless it is evidently
+//! a restart. UnregisterBroker removes a broker for good.
 
 use std::collections::BTreeSet;
 
-use model::{BrokerId, DirectoryId, ErrorCode};
-use protocol::internal_records::metadata::{RegisterBrokerRecord, register_broker_record};
+use model::{BrokerId, DirectoryId, ErrorCode, Monotonic};
+use protocol::internal_records::metadata::{RegisterBrokerRecord, UnregisterBrokerRecord, register_broker_record};
 use protocol::messages::broker_registration_request::BrokerRegistrationRequest;
 use protocol::messages::broker_registration_response::BrokerRegistrationResponse;
+use protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+use protocol::messages::unregister_broker_response::UnregisterBrokerResponse;
 
+use super::features::is_millstream_broker;
+use super::partition_change::ReplicaLog;
 use super::{Controller, OpContext, Outcome, Refusal};
 use crate::image::{BrokerRegistration, SupportedRange};
 
@@ -36,8 +41,7 @@ impl Controller {
         let same = existing.filter(|broker| broker.incarnation_id == request.incarnation_id);
         if let Some(existing) = existing
             && same.is_none()
-            && !existing.in_controlled_shutdown
-            && self.heartbeats.has_session(id, existing.epoch, context.now)
+            && !self.may_replace(existing, request, context.now)
         {
             let message = "Another broker is registered with that broker id. If the broker was recently restarted this \
                            should self-resolve once the heartbeat manager expires the broker's session.";
@@ -48,7 +52,7 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message));
         }
         self.check_directories(id, &request.log_dirs)?;
-        self.check_supports_features(&supported(request))?;
+        self.check_supports_features(&supported(request), is_millstream_broker(request))?;
         let mut record = registration_record(request);
         let mut records = Vec::new();
         match same {
@@ -61,7 +65,7 @@ impl Controller {
                 record.broker_epoch = self.image().end_offset.get();
                 if let Some(existing) = existing {
                     let clean = existing.epoch.get() == request.previous_broker_epoch;
-                    records = self.restart_records(id, clean);
+                    records = self.restart_records(existing, &request.log_dirs, clean);
                 }
             }
         }
@@ -74,6 +78,56 @@ impl Controller {
                 ..BrokerRegistrationResponse::default()
             },
         })
+    }
+
+    /// The broker stays in the replica lists, so a new broker with its id takes its place.
+    ///
+    /// # Errors
+    /// If the broker is not registered.
+    pub fn unregister_broker(
+        &self,
+        request: &UnregisterBrokerRequest,
+    ) -> Result<Outcome<UnregisterBrokerResponse>, Refusal> {
+        let Some(broker) = BrokerId::from_wire(request.broker_id).and_then(|id| self.image().cluster.broker(id)) else {
+            let message = format!("Broker ID {} is not currently registered", request.broker_id);
+            return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message));
+        };
+        let mut records = self.records_without(broker.id, ReplicaLog::Suspect);
+        records.push(
+            UnregisterBrokerRecord {
+                broker_id: broker.id.get(),
+                broker_epoch: broker.epoch.get(),
+                ..UnregisterBrokerRecord::default()
+            }
+            .into(),
+        );
+        Ok(Outcome {
+            records,
+            response: UnregisterBrokerResponse::default(),
+        })
+    }
+
+    /// Whether the process behind `existing` is gone, so that another incarnation may have its id.
+    fn may_replace(&self, existing: &BrokerRegistration, request: &BrokerRegistrationRequest, now: Monotonic) -> bool {
+        let Some(session) = self.heartbeats.session(existing, now) else {
+            return true;
+        };
+        // A delayed request of the previous process must not displace its successor.
+        if session.predecessor == Some(request.incarnation_id) {
+            return false;
+        }
+        let has_stopped = existing.in_controlled_shutdown || existing.epoch.get() == request.previous_broker_epoch;
+        let is_local = session.is_inherited && self.options.local_broker == Some(existing.id);
+        let same_addresses = !existing.endpoints.is_empty()
+            && existing.endpoints.iter().all(|known| {
+                let mut listeners = request.listeners.iter();
+                listeners.any(|listener| listener.host == known.host && listener.port == known.port)
+            });
+        let same_disk = existing.directories.iter().any(|id| request.log_dirs.contains(id));
+        // The same addresses with another disk are either a replaced disk or a configuration copied to another machine.
+        // A missed heartbeat tells them apart.
+        let is_silent = now.since(session.last_contact) >= self.options.session_timeout / 3;
+        has_stopped || is_local || (same_addresses && (same_disk || is_silent))
     }
 
     fn check_directories(&self, id: BrokerId, directories: &[DirectoryId]) -> Result<(), Refusal> {

@@ -5,6 +5,27 @@ use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
 
 use super::Controller;
 
+const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
+const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+
+/// A topic's leader election settings.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ElectionSettings {
+    pub(super) min_in_sync_replicas: usize,
+    pub(super) unclean_allowed: bool,
+}
+
+impl ElectionSettings {
+    fn overridden(self, value: impl Fn(&str) -> Option<String>) -> Self {
+        let minimum = value(MIN_IN_SYNC_REPLICAS).and_then(|text| text.trim().parse().ok());
+        let unclean = value(UNCLEAN_ELECTION).map(|text| text.trim().eq_ignore_ascii_case("true"));
+        ElectionSettings {
+            min_in_sync_replicas: minimum.unwrap_or(self.min_in_sync_replicas),
+            unclean_allowed: unclean.unwrap_or(self.unclean_allowed),
+        }
+    }
+}
+
 impl Controller {
     /// The values that are set for a resource.
     pub(super) fn configs_of(&self, resource: &ConfigResource) -> Configs {
@@ -33,9 +54,18 @@ impl Controller {
         self.broker_layers(&self.options.node_id.to_string())
     }
 
-    /// Returns a topic key's effective value: override, broker value or default.
-    pub(super) fn topic_value(&self, topic: &TopicImage, layers: &BrokerConfigs, key: &str) -> Option<String> {
-        let overrides = self.configs_of(&ConfigResource::topic(topic.name.as_str()));
-        layers.topic_value(&overrides, key)
+    /// The settings of topics without overrides. Merging the layers is slow, so an operation calls this once.
+    pub(super) fn election_defaults(&self) -> ElectionSettings {
+        let merged = self.own_layers().merged();
+        let built_in = ElectionSettings {
+            min_in_sync_replicas: 1,
+            unclean_allowed: false,
+        };
+        built_in.overridden(|key| merged.get(key).cloned())
+    }
+
+    pub(super) fn election_settings(&self, topic: &TopicImage, defaults: ElectionSettings) -> ElectionSettings {
+        let overrides = self.image().configs.of(&ConfigResource::topic(topic.name.as_str()));
+        defaults.overridden(|key| overrides.get(key).map(ToString::to_string))
     }
 }

@@ -5,7 +5,7 @@
 
 use model::ErrorCode;
 use protocol::Text;
-use protocol::internal_records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord};
+use protocol::internal_records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, IncrementalAlterConfigsRequest};
 use protocol::messages::incremental_alter_configs_response::{
     AlterConfigsResourceResponse, IncrementalAlterConfigsResponse,
@@ -14,7 +14,7 @@ use protocol::messages::incremental_alter_configs_response::{
 use super::internal_topics::check_cleanup_policy;
 use super::{Controller, Outcome, Refusal, check_batch, duplicates};
 use crate::config_keys::{Change, Operation, Target, alter};
-use crate::image::{ConfigResource, ConfigResourceType};
+use crate::image::{ConfigResource, ConfigResourceType, wire_ids};
 
 const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 /// Kafka limits values to a 16-bit length, although the log format allows 32 bits.
@@ -77,7 +77,10 @@ impl Controller {
         let (target, layers) = match (resource.kind, resource.name.is_empty()) {
             (ConfigResourceType::Topic, _) => (Target::Topic, self.own_layers()),
             (ConfigResourceType::Broker, true) => (Target::BrokerDefaults, self.own_layers()),
-            (ConfigResourceType::Broker, false) => (Target::Broker, self.broker_layers(&resource.name)),
+            (ConfigResourceType::Broker, false) if *resource.name == self.options.node_id.to_string() => {
+                (Target::Broker, self.own_layers())
+            }
+            (ConfigResourceType::Broker, false) => (Target::OtherBroker, self.broker_layers(&resource.name)),
             (ConfigResourceType::ClientMetrics, _) => (Target::ClientMetrics, self.own_layers()),
             (ConfigResourceType::Group, _) => (Target::Group, self.own_layers()),
         };
@@ -96,10 +99,36 @@ impl Controller {
             check_cleanup_policy(&resource, &name, value.as_deref())?;
             records.push(config_record(&resource, name, value));
         }
-        if self.image().features.has_eligible_leader_replicas() {
-            records.extend(clear_eligible(&resource, &records));
+        if self.image().features.has_eligible_leader_replicas()
+            && let Some(clear) = clear_eligible(&resource, &records)
+        {
+            let restored = self.restore_leaderless(&clear);
+            records.push(clear.into());
+            records.extend(restored);
         }
         Ok(records)
+    }
+
+    /// Undoes `clear` for partitions without a leader. They commit nothing under the new minimum, so their eligible
+    /// replicas stay valid. Without these, only an unclean election could bring them back.
+    fn restore_leaderless(&self, clear: &ClearElrRecord) -> Vec<MetadataRecord> {
+        let topics = &self.image().topics;
+        let cleared = topics
+            .by_name(&clear.topic_name)
+            .map_or_else(|| topics.iter().collect(), |topic| vec![topic]);
+        let mut records = Vec::new();
+        for topic in cleared {
+            for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader.is_none()) {
+                records.push(MetadataRecord::from(PartitionChangeRecord {
+                    partition_id: index.get(),
+                    topic_id: topic.id,
+                    eligible_leader_replicas: Some(wire_ids(&partition.eligible_leader_replicas)),
+                    last_known_elr: Some(wire_ids(&partition.last_known_leaders)),
+                    ..PartitionChangeRecord::default()
+                }));
+            }
+        }
+        records
     }
 
     fn resource(&self, request: &AlterConfigsResource) -> Result<ConfigResource, Refusal> {
@@ -167,7 +196,7 @@ pub(super) fn config_record(resource: &ConfigResource, name: String, value: Opti
 
 /// Changing `min.insync.replicas` invalidates the eligible leader replicas, so this clears them for one topic or for
 /// all.
-fn clear_eligible(resource: &ConfigResource, records: &[MetadataRecord]) -> Option<MetadataRecord> {
+fn clear_eligible(resource: &ConfigResource, records: &[MetadataRecord]) -> Option<ClearElrRecord> {
     let changes_minimum = records.iter().any(|record| match record {
         MetadataRecord::Config(config) => &*config.name == MIN_IN_SYNC_REPLICAS,
         _ => false,
@@ -177,11 +206,8 @@ fn clear_eligible(resource: &ConfigResource, records: &[MetadataRecord]) -> Opti
         ConfigResourceType::Broker => Text::new(),
         _ => return None,
     };
-    changes_minimum.then(|| {
-        ClearElrRecord {
-            topic_name,
-            ..ClearElrRecord::default()
-        }
-        .into()
+    changes_minimum.then(|| ClearElrRecord {
+        topic_name,
+        ..ClearElrRecord::default()
     })
 }

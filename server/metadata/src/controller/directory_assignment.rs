@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicId};
-use protocol::internal_records::metadata::{MetadataRecord, PartitionChangeRecord};
+use model::{BrokerId, DirectoryId, ErrorCode, TopicId};
+use protocol::internal_records::metadata::MetadataRecord;
 use protocol::messages::assign_replicas_to_dirs_request::AssignReplicasToDirsRequest;
 use protocol::messages::assign_replicas_to_dirs_response::{
     AssignReplicasToDirsResponse, DirectoryData, PartitionData, TopicData,
 };
 
+use super::config_layers::ElectionSettings;
+use super::partition_change::ReplicaLog;
 use super::{Controller, Outcome, Refusal, check_batch};
-use crate::image::PartitionImage;
+use crate::image::BrokerRegistration;
 
 impl Controller {
     /// # Errors
@@ -21,9 +23,9 @@ impl Controller {
     ) -> Result<Outcome<AssignReplicasToDirsResponse>, Refusal> {
         let broker = self.registered(request.broker_id, request.broker_epoch)?;
         let mut outcome = Outcome::of(AssignReplicasToDirsResponse::default());
-        let mut in_failed = BTreeSet::new();
+        let defaults = self.election_defaults();
+        let mut seen = BTreeSet::new();
         for directory in &request.directories {
-            let failed = !broker.has_online_directory(directory.id);
             let mut answer = DirectoryData {
                 id: directory.id,
                 ..DirectoryData::default()
@@ -31,13 +33,14 @@ impl Controller {
             for topic in &directory.topics {
                 let mut partitions = Vec::with_capacity(topic.partitions.len());
                 for partition in &topic.partitions {
-                    let assigned = self.assign(broker.id, directory.id, topic.topic_id, partition.partition_index);
+                    let key = (topic.topic_id, partition.partition_index);
+                    let assigned = match seen.insert(key) {
+                        true => self.assign(broker, directory.id, key, defaults),
+                        false => Err(ErrorCode::InvalidRequest),
+                    };
                     let code = match assigned {
-                        Ok((index, change)) => {
+                        Ok(change) => {
                             outcome.records.extend(change);
-                            if failed {
-                                in_failed.insert((topic.topic_id, index));
-                            }
                             ErrorCode::None
                         }
                         Err(code) => code,
@@ -56,51 +59,29 @@ impl Controller {
             }
             outcome.response.directories.push(answer);
         }
-        if !in_failed.is_empty() {
-            let changes = self.partition_changes_at(
-                &|topic_id, index, _| in_failed.contains(&(topic_id, index)),
-                Some(broker.id),
-                None,
-                &BTreeSet::new(),
-            );
-            outcome.records.extend(changes.into_iter().map(MetadataRecord::from));
-        }
         check_batch(&outcome.records)?;
         Ok(outcome)
     }
 
     fn assign(
         &self,
-        broker: BrokerId,
+        broker: &BrokerRegistration,
         directory: DirectoryId,
-        topic_id: TopicId,
-        index: i32,
-    ) -> Result<(PartitionIndex, Option<MetadataRecord>), ErrorCode> {
+        (topic_id, index): (TopicId, i32),
+        defaults: ElectionSettings,
+    ) -> Result<Option<MetadataRecord>, ErrorCode> {
         let topic = self.image().topics.by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-        let index = PartitionIndex::from_wire(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let partition = topic.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if !partition.replicas.contains(&broker) {
+        let partition = topic.find(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let mut change = self.change_of(topic, partition, defaults);
+        if !change.next.replicas.contains(&broker.id) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if partition.directory_of(broker) == directory {
-            return Ok((index, None));
+        // A replica found in a registered directory can become the leader again.
+        change.set_directory(broker.id, directory);
+        if !broker.has_online_directory(directory) {
+            change = change.without(broker.id, ReplicaLog::Intact);
         }
-        let replicas = partition.replicas.iter();
-        let directories = replicas.map(|replica| match *replica == broker {
-            true => directory,
-            false => partition.directory_of(*replica),
-        });
-        let mut moved = PartitionImage::clone(partition);
-        moved.directories = directories.collect();
-        // A replica found in another directory can become the leader again.
-        let election = moved.leader.is_none().then(|| self.election(topic, index, &moved));
-        let change = PartitionChangeRecord {
-            partition_id: index.get(),
-            topic_id,
-            directories: Some(moved.directories),
-            ..election.flatten().unwrap_or_default()
-        };
-        Ok((index, Some(change.into())))
+        Ok(change.into_record())
     }
 
     /// Removes the broker as leader and in-sync replica of the partitions in the failed directories.
@@ -109,12 +90,9 @@ impl Controller {
         broker: BrokerId,
         failed: &BTreeSet<DirectoryId>,
     ) -> Vec<MetadataRecord> {
-        let changes = self.partition_changes(
-            &|partition| partition.replicas.contains(&broker) && failed.contains(&partition.directory_of(broker)),
-            Some(broker),
-            None,
-            &BTreeSet::new(),
-        );
-        changes.into_iter().map(MetadataRecord::from).collect()
+        let changes = self.changes_where(|partition| failed.contains(&partition.directory_of(broker)));
+        changes
+            .filter_map(|change| change.without(broker, ReplicaLog::Intact).into_record())
+            .collect()
     }
 }

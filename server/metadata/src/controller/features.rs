@@ -1,10 +1,27 @@
 //! Checks that a registering node supports the cluster's finalized features.
 
+use bytes::Bytes;
 use model::ErrorCode;
+use protocol::messages::broker_registration_request::BrokerRegistrationRequest;
 
 use super::{Controller, Refusal};
 use crate::MetadataVersion;
 use crate::image::{FeaturesImage, SupportedRange};
+
+/// The tagged field that marks a Millstream broker's registration. Kafka numbers its own tags from 0 and ignores others.
+const MILLSTREAM_TAG: u32 = 0x4d53;
+
+/// Marks a registration as that of a Millstream broker. A Millstream cluster finalizes the same levels as Kafka, some of
+/// which its brokers can read but do not serve. Its controller accepts a marked broker regardless.
+pub fn mark_millstream_broker(request: &mut BrokerRegistrationRequest) {
+    if !is_millstream_broker(request) {
+        request.unknown_tagged_fields.push(MILLSTREAM_TAG, Bytes::new());
+    }
+}
+
+pub(super) fn is_millstream_broker(request: &BrokerRegistrationRequest) -> bool {
+    request.unknown_tagged_fields.get(MILLSTREAM_TAG).is_some()
+}
 
 impl Controller {
     /// The finalized level of any feature, `kraft.version` included.
@@ -25,8 +42,13 @@ impl Controller {
     }
 
     /// # Errors
-    /// If the node does not support a finalized level. An unlisted feature supports only level 0.
-    pub(super) fn check_supports_features(&self, supported: &[SupportedRange]) -> Result<(), Refusal> {
+    /// If the node does not support a finalized level. An unlisted feature supports only level 0. A Millstream
+    /// broker is checked only for `metadata.version`.
+    pub(super) fn check_supports_features(
+        &self,
+        supported: &[SupportedRange],
+        is_millstream: bool,
+    ) -> Result<(), Refusal> {
         if !supported
             .iter()
             .any(|range| &*range.feature == MetadataVersion::FEATURE)
@@ -34,11 +56,12 @@ impl Controller {
             let message = "Request features do not contain 'metadata.version'";
             return Err(Refusal::new(ErrorCode::InvalidRegistration, message));
         }
-        for range in supported {
+        let is_checked = |feature: &str| !is_millstream || feature == MetadataVersion::FEATURE;
+        for range in supported.iter().filter(|range| is_checked(&range.feature)) {
             self.check_range(&range.feature, range.least, range.greatest)?;
         }
         for (feature, _) in self.finalized_features() {
-            if !supported.iter().any(|range| &*range.feature == feature) {
+            if is_checked(feature) && !supported.iter().any(|range| &*range.feature == feature) {
                 self.check_range(feature, 0, 0)?;
             }
         }

@@ -1,17 +1,17 @@
 //! AlterPartition: a partition leader proposes new in-sync replicas (KIP-497, KIP-841, KIP-903).
 //!
-//! A proposal names a partition epoch, so duplicate and stale proposals are rejected.
+//! A proposal names a partition epoch, so duplicate and stale proposals are rejected. A proposal that brings the last
+//! new replica in sync also completes the reassignment.
 
 use std::collections::BTreeSet;
 
-use model::{BrokerId, ErrorCode, PartitionIndex};
+use model::{BrokerId, ErrorCode};
 use protocol::internal_records::metadata::PartitionChangeRecord;
 use protocol::messages::alter_partition_request::{self as request, AlterPartitionRequest};
 use protocol::messages::alter_partition_response::{self as response, AlterPartitionResponse};
 
-use super::leader_election::PartitionChange;
+use super::config_layers::ElectionSettings;
 use super::{Controller, Outcome, Refusal};
-use crate::config_keys::BrokerConfigs;
 use crate::image::{LeaderRecoveryState, PartitionImage, TopicImage, wire_ids};
 
 impl Controller {
@@ -24,13 +24,15 @@ impl Controller {
     ) -> Result<Outcome<AlterPartitionResponse>, Refusal> {
         let broker = self.registered(request.broker_id, request.broker_epoch)?.id;
         let mut outcome = Outcome::of(AlterPartitionResponse::default());
-        let layers = self.own_layers();
+        let defaults = self.election_defaults();
+        let mut seen = BTreeSet::new();
         for topic in &request.topics {
             let known = self.image().topics.by_id(topic.topic_id);
             let partitions = topic.partitions.iter().map(|proposal| {
                 let decided = match known {
                     None => Err(ErrorCode::UnknownTopicId),
-                    Some(known) => self.alter_one((broker, version), known, proposal, &layers),
+                    Some(known) if !seen.insert((known.id, proposal.partition_index)) => Err(ErrorCode::InvalidRequest),
+                    Some(known) => self.alter_one((broker, version), known, proposal, defaults),
                 };
                 let (error_code, partition) = match decided {
                     Err(code) => (code, PartitionImage::default()),
@@ -65,13 +67,11 @@ impl Controller {
         (broker, version): (BrokerId, i16),
         topic: &TopicImage,
         proposal: &request::PartitionData,
-        layers: &BrokerConfigs,
+        defaults: ElectionSettings,
     ) -> Result<(PartitionImage, Option<PartitionChangeRecord>), ErrorCode> {
-        let index = PartitionIndex::from_wire(proposal.partition_index);
-        let partition = index.and_then(|index| topic.partitions.get(&index));
-        let (Some(index), Some(partition)) = (index, partition) else {
-            return Err(ErrorCode::UnknownTopicOrPartition);
-        };
+        let (index, partition) = topic
+            .find(proposal.partition_index)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         check_epochs(broker, partition, proposal)?;
         let in_sync = self.proposed_in_sync(partition, proposal, version)?;
         let recovery =
@@ -81,16 +81,10 @@ impl Controller {
         if goes_back || (recovering && in_sync.len() > 1) {
             return Err(ErrorCode::InvalidRequest);
         }
-        let change = PartitionChange {
-            partition,
-            topic_id: topic.id,
-            index,
-            in_sync,
-            unclean: &BTreeSet::new(),
-            recovery,
-            settings: self.election_settings(topic, layers),
-        };
-        match change.build(&|replica| self.image().cluster.is_active(replica)) {
+        let mut change = self.change_of(topic, (index, partition), defaults);
+        change.next.in_sync_replicas = in_sync;
+        change.next.leader_recovery_state = recovery;
+        match change.decide() {
             None => Ok((PartitionImage::clone(partition), None)),
             Some(record) => {
                 let next = partition

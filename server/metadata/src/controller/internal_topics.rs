@@ -2,6 +2,8 @@
 //!
 //! All topic creation goes through the controller, so the settings are applied here. The `cleanup.policy` of these
 //! topics is fixed: with another one, retention would delete committed offsets, modules and deployments.
+//!
+//! Unless the operator sets its replication factor, an internal topic has a replica on each broker, up to three.
 
 use model::ErrorCode;
 use protocol::internal_records::metadata::MetadataRecord;
@@ -10,9 +12,11 @@ use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicCo
 use super::configs::config_record;
 use super::{Controller, Refusal};
 use crate::config_keys::BrokerConfigs;
-use crate::image::{ConfigResource, ConfigResourceType};
+use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
+/// The replication factor that internal topics grow to if the operator sets none.
+const REPLICATION_FACTOR: usize = 3;
 
 /// Where a setting's value comes from.
 #[derive(Clone, Copy)]
@@ -24,7 +28,7 @@ enum Source {
 struct InternalTopic {
     name: &'static str,
     partitions: Source,
-    replication_factor: Source,
+    replication_factor_key: &'static str,
     cleanup_policy: &'static str,
     default_configs: &'static [(&'static str, Source)],
 }
@@ -33,7 +37,7 @@ static INTERNAL_TOPICS: [InternalTopic; 5] = [
     InternalTopic {
         name: "__consumer_offsets",
         partitions: Source::BrokerKey("offsets.topic.num.partitions"),
-        replication_factor: Source::BrokerKey("offsets.topic.replication.factor"),
+        replication_factor_key: "offsets.topic.replication.factor",
         cleanup_policy: "compact",
         default_configs: &[
             ("compression.type", Source::Fixed("producer")),
@@ -43,7 +47,7 @@ static INTERNAL_TOPICS: [InternalTopic; 5] = [
     InternalTopic {
         name: "__transaction_state",
         partitions: Source::BrokerKey("transaction.state.log.num.partitions"),
-        replication_factor: Source::BrokerKey("transaction.state.log.replication.factor"),
+        replication_factor_key: "transaction.state.log.replication.factor",
         cleanup_policy: "compact",
         default_configs: &[
             ("compression.type", Source::Fixed("uncompressed")),
@@ -61,7 +65,7 @@ static INTERNAL_TOPICS: [InternalTopic; 5] = [
     InternalTopic {
         name: "__share_group_state",
         partitions: Source::BrokerKey("share.coordinator.state.topic.num.partitions"),
-        replication_factor: Source::BrokerKey("share.coordinator.state.topic.replication.factor"),
+        replication_factor_key: "share.coordinator.state.topic.replication.factor",
         cleanup_policy: "delete",
         default_configs: &[
             ("compression.type", Source::Fixed("producer")),
@@ -93,7 +97,12 @@ impl Controller {
                 topic.num_partitions = internal.partitions.value(&layers).parse().unwrap_or(0);
             }
             if topic.replication_factor == -1 {
-                topic.replication_factor = internal.replication_factor.value(&layers).parse().unwrap_or(0);
+                let brokers = self.image().cluster.brokers.values();
+                let usable = brokers.filter(|broker| !self.is_cordoned(broker)).count();
+                let factor = self
+                    .explicit_factor(internal)
+                    .unwrap_or(usable.clamp(1, REPLICATION_FACTOR));
+                topic.replication_factor = i16::try_from(factor).unwrap_or(0);
             }
         }
         topic.configs.retain(|config| &*config.name != CLEANUP_POLICY);
@@ -106,6 +115,23 @@ impl Controller {
             });
         }
         Some(topic)
+    }
+
+    /// The internal topics that exist, each with the replication factor that it should grow to.
+    pub(super) fn internal_replication_targets(&self) -> impl Iterator<Item = (&TopicImage, usize)> {
+        INTERNAL_TOPICS.iter().filter_map(|internal| {
+            let topic = self.image().topics.by_name(internal.name)?;
+            Some((&**topic, self.explicit_factor(internal).unwrap_or(REPLICATION_FACTOR)))
+        })
+    }
+
+    fn explicit_factor(&self, internal: &InternalTopic) -> Option<usize> {
+        self.options
+            .static_configs
+            .get(internal.replication_factor_key)?
+            .trim()
+            .parse()
+            .ok()
     }
 
     /// The records that correct stored internal topics with a wrong cleanup policy. Partition counts stay as they are,
@@ -130,6 +156,10 @@ impl Controller {
     }
 }
 
+pub(super) fn is_internal(topic: &str) -> bool {
+    InternalTopic::named(topic).is_some()
+}
+
 /// Refuses a change to the cleanup policy of an internal topic.
 pub(super) fn check_cleanup_policy(resource: &ConfigResource, key: &str, value: Option<&str>) -> Result<(), Refusal> {
     let is_policy = resource.kind == ConfigResourceType::Topic && key == CLEANUP_POLICY;
@@ -146,7 +176,7 @@ pub(super) fn check_cleanup_policy(resource: &ConfigResource, key: &str, value: 
 
 /// Refuses new partitions for an internal topic. The partition count decides where a key's state is looked up.
 pub(super) fn check_new_partitions(topic: &str) -> Result<(), Refusal> {
-    if InternalTopic::named(topic).is_none() {
+    if !is_internal(topic) {
         return Ok(());
     }
     let message =
@@ -159,7 +189,7 @@ impl InternalTopic {
         InternalTopic {
             name,
             partitions: Source::Fixed("1"),
-            replication_factor: Source::BrokerKey("offsets.topic.replication.factor"),
+            replication_factor_key: "offsets.topic.replication.factor",
             cleanup_policy: "compact",
             // 1 MiB + 64 KiB: the pieces of a module must fit whatever `message.max.bytes` is.
             default_configs: &[("max.message.bytes", Source::Fixed("1114112"))],

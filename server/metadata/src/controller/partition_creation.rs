@@ -1,6 +1,6 @@
 //! CreatePartitions (KIP-195), and replica assignment for new partitions, either manual or by [`crate::placement`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicId};
 use protocol::internal_records::metadata::{MetadataRecord, PartitionRecord};
@@ -9,8 +9,10 @@ use protocol::messages::create_partitions_response::{CreatePartitionsResponse, C
 
 use super::internal_topics::check_new_partitions;
 use super::{Controller, Entropy, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
-use crate::image::{PartitionImage, TopicImage, wire_ids};
+use crate::image::{BrokerRegistration, ConfigResource, ConfigResourceType, PartitionImage, TopicImage, wire_ids};
 use crate::placement::{UsableBroker, place};
+
+pub(super) const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";
 
 impl Controller {
     /// # Errors
@@ -92,7 +94,12 @@ impl Controller {
         let additional = wanted - current;
         let replication_factor = replication_factor(known);
         let assignments = match &topic.assignments {
-            None => self.placed(additional, replication_factor, entropy)?,
+            None => placed(
+                &mut self.usable_brokers([&**known]),
+                additional,
+                replication_factor,
+                entropy,
+            )?,
             Some(assignments) if assignments.len() != additional => {
                 let message = format!(
                     "Attempted to add {additional} additional partition(s), but only {} assignment(s) were specified.",
@@ -115,13 +122,8 @@ impl Controller {
         self.partition_records(known.id, current, assignments)
     }
 
-    /// Validates a manual replica assignment.
-    pub(super) fn manual_assignment(
-        &self,
-        index: usize,
-        broker_ids: &[i32],
-        replication_factor: Option<usize>,
-    ) -> Result<Vec<BrokerId>, Refusal> {
+    /// Validates a replica list from a request. A cordoned broker may keep a replica that is among `existing`.
+    pub(super) fn checked_replicas(&self, broker_ids: &[i32], existing: &[BrokerId]) -> Result<Vec<BrokerId>, Refusal> {
         let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         if broker_ids.is_empty() {
             return refuse("The manual partition assignment includes an empty replica list.".to_owned());
@@ -135,7 +137,7 @@ impl Controller {
                 let what = format!("broker {id}, but no such broker is registered.");
                 return refuse(format!("The manual partition assignment includes {what}"));
             };
-            if is_cordoned(broker.directories.as_slice(), broker.cordoned_directories.as_deref()) {
+            if !existing.contains(&broker.id) && self.is_cordoned(broker) {
                 let what = format!("broker {id}, but all its log directories are cordoned.");
                 return refuse(format!("The manual partition assignment includes {what}"));
             }
@@ -146,6 +148,18 @@ impl Controller {
             }
             previous = Some(id);
         }
+        Ok(broker_ids.iter().filter_map(|id| BrokerId::from_wire(*id)).collect())
+    }
+
+    /// Validates the manual replica assignment of a new partition.
+    pub(super) fn manual_assignment(
+        &self,
+        index: usize,
+        broker_ids: &[i32],
+        replication_factor: Option<usize>,
+    ) -> Result<Vec<BrokerId>, Refusal> {
+        let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+        let replicas = self.checked_replicas(broker_ids, &[])?;
         if let Some(expected) = replication_factor.filter(|expected| *expected != broker_ids.len()) {
             return refuse(format!(
                 "The manual partition assignment includes a partition with {} replica(s), but this is not consistent \
@@ -153,7 +167,6 @@ impl Controller {
                 broker_ids.len()
             ));
         }
-        let replicas: Vec<BrokerId> = broker_ids.iter().filter_map(|id| BrokerId::from_wire(*id)).collect();
         if !replicas.iter().any(|id| self.image().cluster.is_active(*id)) {
             return refuse(format!(
                 "All brokers specified in the manual partition assignment for partition {index} are fenced or in \
@@ -163,34 +176,38 @@ impl Controller {
         Ok(replicas)
     }
 
-    /// Assigns replicas automatically.
-    pub(super) fn placed(
-        &self,
-        count: usize,
-        replication_factor: usize,
-        entropy: &mut dyn Entropy,
-    ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    /// Whether a broker takes no new replicas (KIP-1066). The dynamic value counts before the broker has reported it,
+    /// so a broker that is down can be drained too.
+    pub(super) fn is_cordoned(&self, broker: &BrokerRegistration) -> bool {
+        let resource = ConfigResource {
+            kind: ConfigResourceType::Broker,
+            name: broker.id.to_string().into(),
+        };
+        let configured = self.image().configs.get(&resource, CORDONED_DIRECTORIES);
+        let reported = broker.cordoned_directories.as_deref().unwrap_or_default();
+        configured.is_some_and(|value| value.trim() == "*")
+            || (!reported.is_empty() && broker.directories.iter().all(|id| reported.contains(id)))
+    }
+
+    /// All brokers, each with its share of `topics`.
+    pub(super) fn usable_brokers<'a>(&self, topics: impl IntoIterator<Item = &'a TopicImage>) -> Vec<UsableBroker> {
         let brokers = self.image().cluster.brokers.values().map(|broker| UsableBroker {
             id: broker.id,
             rack: broker.rack.clone(),
-            fenced: broker.fenced,
-            cordoned: is_cordoned(&broker.directories, broker.cordoned_directories.as_deref()),
+            fenced: !broker.is_active(),
+            cordoned: self.is_cordoned(broker),
+            replicas: 0,
+            leads: 0,
         });
-        let brokers: Vec<UsableBroker> = brokers.collect();
-        let refuse = |reason: String| {
-            let message = format!("Unable to replicate the partition {replication_factor} time(s): {reason}");
-            Refusal::new(ErrorCode::InvalidReplicationFactor, message)
-        };
-        let placed = place(&brokers, count, replication_factor, entropy);
-        let placed = placed.map_err(|error| refuse(error.to_string()))?;
-        let can_lead = |replicas: &Vec<BrokerId>| replicas.iter().any(|id| self.image().cluster.is_active(*id));
-        if placed.iter().all(can_lead) {
-            Ok(placed)
-        } else {
-            Err(refuse(
-                "All brokers are currently fenced or in controlled shutdown.".to_owned(),
-            ))
+        let mut brokers: BTreeMap<BrokerId, UsableBroker> = brokers.map(|broker| (broker.id, broker)).collect();
+        for partition in topics.into_iter().flat_map(|topic| topic.partitions.values()) {
+            for (place, id) in partition.replicas.iter().enumerate() {
+                if let Some(broker) = brokers.get_mut(id) {
+                    broker.count_replica(place == 0);
+                }
+            }
         }
+        brokers.into_values().collect()
     }
 
     /// The records of partitions `first` and up, each led by its first active replica.
@@ -236,13 +253,21 @@ impl Controller {
     }
 }
 
-fn is_cordoned(directories: &[DirectoryId], cordoned: Option<&[DirectoryId]>) -> bool {
-    let cordoned = cordoned.unwrap_or_default();
-    !cordoned.is_empty() && directories.iter().all(|directory| cordoned.contains(directory))
+/// Assigns replicas automatically.
+pub(super) fn placed(
+    brokers: &mut [UsableBroker],
+    count: usize,
+    replication_factor: usize,
+    entropy: &mut dyn Entropy,
+) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    place(brokers, count, replication_factor, entropy).map_err(|reason| {
+        let message = format!("Unable to replicate the partition {replication_factor} time(s): {reason}");
+        Refusal::new(ErrorCode::InvalidReplicationFactor, message)
+    })
 }
 
 /// Uses the replica count of partition 0, as Kafka does.
 fn replication_factor(topic: &TopicImage) -> usize {
     let first: Option<&PartitionImage> = topic.partitions.values().next().map(AsRef::as_ref);
-    first.map_or(1, |partition| partition.replicas.len())
+    first.map_or(1, PartitionImage::replication_factor)
 }

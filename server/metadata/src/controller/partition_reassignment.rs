@@ -1,9 +1,12 @@
 //! AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
 //!
-//! Moving replicas between brokers is not supported yet and is rejected. A reassignment to the current replicas
-//! completes immediately, as in Kafka. Kafka's tools send one to start a move between log directories.
+//! During a reassignment the replica list is the target followed by the replicas being removed. The reassignment
+//! completes when the leader reports the new replicas in sync, or at once if it adds none.
+
+use std::collections::BTreeSet;
 
 use model::{BrokerId, ErrorCode, PartitionIndex};
+use protocol::internal_records::metadata::MetadataRecord;
 use protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition,
 };
@@ -15,7 +18,9 @@ use protocol::messages::list_partition_reassignments_response::{
     ListPartitionReassignmentsResponse, OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 
-use super::{Controller, Outcome, Refusal};
+use super::config_layers::ElectionSettings;
+use super::partition_change::PartitionChange;
+use super::{Controller, Outcome, RECORDS_PER_OPERATION_MAX, Refusal};
 use crate::image::{PartitionImage, TopicImage, wire_ids};
 
 impl Controller {
@@ -25,10 +30,28 @@ impl Controller {
         &self,
         request: &AlterPartitionReassignmentsRequest,
     ) -> Outcome<AlterPartitionReassignmentsResponse> {
+        let defaults = self.election_defaults();
+        let mut records = Vec::new();
+        let mut seen = BTreeSet::new();
         let topics = request.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|partition| {
-                let refusal = self.reassign(&topic.name, partition, request.allow_replication_factor_change);
-                let refusal = refusal.err().unwrap_or(Refusal::bare(ErrorCode::None));
+                let decided = if !seen.insert((&topic.name, partition.partition_index)) {
+                    Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate partition."))
+                } else if records.len() >= RECORDS_PER_OPERATION_MAX {
+                    Err(Refusal::new(
+                        ErrorCode::PolicyViolation,
+                        "Too many reassignments in one request.",
+                    ))
+                } else {
+                    self.reassign(
+                        &topic.name,
+                        partition,
+                        request.allow_replication_factor_change,
+                        defaults,
+                    )
+                };
+                let refusal = decided.map(|record| records.extend(record)).err();
+                let refusal = refusal.unwrap_or(Refusal::bare(ErrorCode::None));
                 ReassignablePartitionResponse {
                     partition_index: partition.partition_index,
                     error_code: refusal.code.code(),
@@ -42,74 +65,61 @@ impl Controller {
                 ..ReassignableTopicResponse::default()
             }
         });
-        Outcome::of(AlterPartitionReassignmentsResponse {
+        let response = AlterPartitionReassignmentsResponse {
+            error_message: None,
             allow_replication_factor_change: request.allow_replication_factor_change,
             responses: topics.collect(),
             ..AlterPartitionReassignmentsResponse::default()
-        })
+        };
+        Outcome { records, response }
     }
 
-    fn reassign(&self, topic: &str, wanted: &ReassignablePartition, factor_may_change: bool) -> Result<(), Refusal> {
+    fn reassign(
+        &self,
+        topic: &str,
+        wanted: &ReassignablePartition,
+        factor_may_change: bool,
+        defaults: ElectionSettings,
+    ) -> Result<Option<MetadataRecord>, Refusal> {
         let unknown =
             |what: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, format!("Unable to find {what}."));
         let known = self.image().topics.by_name(topic);
         let known = known.ok_or_else(|| unknown(format!("a topic named {topic}")))?;
         let index = wanted.partition_index;
-        let partition = PartitionIndex::from_wire(index).and_then(|index| known.partitions.get(&index));
-        let partition = partition.ok_or_else(|| unknown(format!("partition {topic}:{index}")))?;
+        let (index, partition) = known
+            .find(index)
+            .ok_or_else(|| unknown(format!("partition {topic}:{index}")))?;
+        let mut change = self.change_of(known, (index, partition), defaults);
         let Some(replicas) = &wanted.replicas else {
-            let message = "No partition reassignment is in progress.";
-            return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, message));
+            return cancel(change, partition, &format!("{topic}:{index}"));
         };
-        self.check_registered(replicas)?;
-        if !factor_may_change && replicas.len() != partition.replicas.len() {
-            let (from, to) = (partition.replicas.len(), replicas.len());
+        let target: Vec<BrokerId> = self.checked_replicas(replicas, &partition.replicas)?;
+        let (from, to) = (partition.replication_factor(), target.len());
+        if !factor_may_change && from != to {
             let message = format!("The replication factor is changed from {from} to {to}");
             return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
         }
-        if *replicas != wire_ids(&partition.replicas) {
-            let message = "This version does not support moving replicas to other brokers.";
-            return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
-        }
-        Ok(())
+        change.reassign(&target);
+        Ok(change.into_record())
     }
 
-    fn check_registered(&self, replicas: &[i32]) -> Result<(), Refusal> {
-        let refuse = |what: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, what));
-        if replicas.is_empty() {
-            return refuse("The manual partition assignment includes an empty replica list.".to_owned());
-        }
-        for (at, id) in replicas.iter().enumerate() {
-            let broker = BrokerId::from_wire(*id).and_then(|id| self.image().cluster.broker(id));
-            if broker.is_none() {
-                let what = format!("broker {id}, but no such broker is registered.");
-                return refuse(format!("The manual partition assignment includes {what}"));
-            }
-            if replicas[..at].contains(id) {
-                let what = format!("the broker {id} more than once.");
-                return refuse(format!("The manual partition assignment includes {what}"));
-            }
-        }
-        Ok(())
-    }
-
-    /// Lists the reassignments found in the metadata. This controller never starts one.
+    /// Lists the reassignments that are under way.
     #[must_use]
     pub fn list_partition_reassignments(
         &self,
         request: &ListPartitionReassignmentsRequest,
     ) -> Outcome<ListPartitionReassignmentsResponse> {
-        let is_asked = |topic: &TopicImage, index: PartitionIndex| match &request.topics {
-            None => true,
-            Some(topics) => topics
-                .iter()
-                .any(|asked| *asked.name == *topic.name.as_str() && asked.partition_indexes.contains(&index.get())),
+        let mut asked = BTreeSet::new();
+        for topic in request.topics.iter().flatten() {
+            asked.extend(topic.partition_indexes.iter().map(|index| (&*topic.name, *index)));
+        }
+        let is_asked = |topic: &TopicImage, index: PartitionIndex| {
+            request.topics.is_none() || asked.contains(&(topic.name.as_str(), index.get()))
         };
         let topics = self.image().topics.iter().filter_map(|topic| {
-            let ongoing = topic.partitions.iter().filter(|(index, partition)| {
-                is_asked(topic, **index)
-                    && !(partition.adding_replicas.is_empty() && partition.removing_replicas.is_empty())
-            });
+            let partitions = topic.partitions.iter();
+            let ongoing =
+                partitions.filter(|(index, partition)| partition.is_reassigning() && is_asked(topic, **index));
             let partitions: Vec<OngoingPartitionReassignment> = ongoing
                 .map(|(index, partition)| ongoing_one(*index, partition))
                 .collect();
@@ -124,6 +134,31 @@ impl Controller {
             ..ListPartitionReassignmentsResponse::default()
         })
     }
+}
+
+/// Cancels a reassignment, unless the partition depends on the replicas that it added.
+fn cancel(
+    mut change: PartitionChange<'_>,
+    partition: &PartitionImage,
+    name: &str,
+) -> Result<Option<MetadataRecord>, Refusal> {
+    if !partition.is_reassigning() {
+        let message = "No partition reassignment is in progress.";
+        return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, message));
+    }
+    change.cancel_reassignment();
+    let record = change.decide();
+    let is_safe = match change.next.leader {
+        Some(leader) => partition.relies_on(leader) || change.settings.unclean_allowed,
+        None => !partition.adding_replicas.iter().any(|id| partition.relies_on(*id)),
+    };
+    if !is_safe {
+        let message = format!(
+            "Unable to revert partition assignment for {name} because it would require an unclean leader election."
+        );
+        return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+    }
+    Ok(record.map(Into::into))
 }
 
 fn ongoing_one(index: PartitionIndex, partition: &PartitionImage) -> OngoingPartitionReassignment {

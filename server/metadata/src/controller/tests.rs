@@ -15,12 +15,14 @@ use crate::image::{ConfigResource, FeaturesImage, PartitionImage};
 
 mod brokers;
 mod configs;
+mod elections;
 mod golden;
 mod in_sync;
 mod internal_topics;
 mod partitions;
 mod reassignment;
 mod replaying;
+mod restarts;
 mod topics;
 
 /// SplitMix64.
@@ -136,6 +138,36 @@ impl Cluster {
             want_fence: false,
             ..BrokerHeartbeatRequest::default()
         }
+    }
+
+    fn fence(&mut self, id: i32) {
+        self.heartbeat(&BrokerHeartbeatRequest {
+            want_fence: true,
+            ..self.alive(id)
+        })
+        .unwrap();
+    }
+
+    fn unfence(&mut self, id: i32) {
+        assert!(!self.heartbeat(&self.alive(id)).unwrap().is_fenced);
+    }
+
+    /// Replaces the controller with one that knows only the log.
+    fn fail_over(&mut self) {
+        let replay = Replay::from_image(self.image().clone());
+        self.controller = Controller::new(self.controller.options.clone(), replay, self.now);
+    }
+
+    /// Runs one round of maintenance and returns the number of its records.
+    fn maintain(&mut self) -> usize {
+        let done = self.op(|controller, context| {
+            let records = controller.maintain(context);
+            Ok(Outcome {
+                response: records.len(),
+                records,
+            })
+        });
+        done.unwrap()
     }
 
     fn epoch_of(&self, id: i32) -> i64 {

@@ -10,9 +10,11 @@ use protocol::internal_records::metadata::{ConfigRecord, MetadataRecord, TopicRe
 use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse};
 
+use super::partition_creation::placed;
 use super::{Controller, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
 use crate::config_keys::{ConfigEntry, Configs, Described, check_topic, describe};
 use crate::image::ConfigResourceType;
+use crate::placement::UsableBroker;
 
 /// The name reserved for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -34,6 +36,7 @@ impl Controller {
         self.check_partition_total(request)?;
         let mut outcome = Outcome::of(CreateTopicsResponse::default());
         let repeated = duplicates(request.topics.iter().map(|topic| &topic.name));
+        let mut brokers = self.usable_brokers(self.image().topics.iter().map(AsRef::as_ref));
         let mut seen = BTreeSet::new();
         for topic in &request.topics {
             if !seen.insert(&topic.name) {
@@ -42,7 +45,7 @@ impl Controller {
             let created = if repeated.contains(&topic.name) {
                 Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
             } else {
-                self.create_topic(topic, context)
+                self.create_topic(topic, &mut brokers, context)
             };
             let result = match created {
                 Ok(new) => {
@@ -81,12 +84,17 @@ impl Controller {
         Ok(())
     }
 
-    fn create_topic(&self, topic: &CreatableTopic, context: &mut OpContext<'_>) -> Result<NewTopic, Refusal> {
+    fn create_topic(
+        &self,
+        topic: &CreatableTopic,
+        brokers: &mut [UsableBroker],
+        context: &mut OpContext<'_>,
+    ) -> Result<NewTopic, Refusal> {
         self.check_name(&topic.name)?;
         let internal = self.complete_internal_topic(topic);
         let topic = internal.as_ref().unwrap_or(topic);
         let configs = self.check_configs(topic)?;
-        let assignments = self.assignments(topic, context)?;
+        let assignments = self.assignments(topic, brokers, context)?;
         let topic_id = context.entropy.uuid();
         let replication_factor = assignments.first().map_or(0, Vec::len);
         let partitions = self.partition_records(topic_id, 0, assignments)?;
@@ -174,7 +182,12 @@ impl Controller {
         Ok(values)
     }
 
-    fn assignments(&self, topic: &CreatableTopic, context: &mut OpContext<'_>) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    fn assignments(
+        &self,
+        topic: &CreatableTopic,
+        brokers: &mut [UsableBroker],
+        context: &mut OpContext<'_>,
+    ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         if !topic.assignments.is_empty() {
             return self.manual_assignments(topic);
         }
@@ -195,7 +208,7 @@ impl Controller {
             let message = "Number of partitions was set to an invalid non-positive value.";
             return Err(Refusal::new(ErrorCode::InvalidPartitions, message));
         };
-        self.placed(partitions, replication_factor, context.entropy)
+        placed(brokers, partitions, replication_factor, context.entropy)
     }
 
     fn manual_assignments(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, Refusal> {

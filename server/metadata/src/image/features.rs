@@ -22,7 +22,18 @@ impl FeaturesImage {
     pub const STREAMS: &str = "streams.version";
     pub const TRANSACTION: &str = "transaction.version";
 
-    /// The supported features, each with its minimum and maximum level.
+    /// The levels whose requests a broker serves. It registers these, so a Kafka cluster that uses more refuses it.
+    pub const SERVED: [(&str, i16, i16); 7] = [
+        (MetadataVersion::FEATURE, 7, 33),
+        (Self::KRAFT, 0, 1),
+        (Self::TRANSACTION, 0, 0),
+        (Self::GROUP, 0, 0),
+        (Self::ELIGIBLE_LEADER_REPLICAS, 0, 1),
+        (Self::SHARE, 0, 0),
+        (Self::STREAMS, 0, 0),
+    ];
+
+    /// The features whose metadata a node can read, each with its minimum and maximum level.
     pub const SUPPORTED: [(&str, i16, i16); 7] = [
         (MetadataVersion::FEATURE, 7, 33),
         (Self::KRAFT, 0, 1),

@@ -171,6 +171,33 @@ impl PartitionImage {
             .unwrap_or(DirectoryId::ONE)
     }
 
+    #[must_use]
+    pub fn is_reassigning(&self) -> bool {
+        !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
+    }
+
+    /// Whether the first replica leads.
+    #[must_use]
+    pub fn has_preferred_leader(&self) -> bool {
+        self.leader.is_some() && self.leader == self.replicas.first().copied()
+    }
+
+    /// The number of replicas once a reassignment has completed.
+    #[must_use]
+    pub fn replication_factor(&self) -> usize {
+        self.replicas.len().saturating_sub(self.removing_replicas.len())
+    }
+
+    /// Whether an election could count on `replica` for the committed records.
+    pub(crate) fn relies_on(&self, replica: BrokerId) -> bool {
+        let sets = [
+            &self.in_sync_replicas,
+            &self.eligible_leader_replicas,
+            &self.last_known_leaders,
+        ];
+        sets.iter().any(|set| set.contains(&replica))
+    }
+
     fn check(self, topic_id: TopicId, partition: i32) -> Result<Self, ReplayError> {
         if self.directories.len() == self.replicas.len() {
             Ok(self)
@@ -208,6 +235,14 @@ pub struct TopicImage {
     pub name: TopicName,
     pub id: TopicId,
     pub partitions: BTreeMap<PartitionIndex, Arc<PartitionImage>>,
+}
+
+impl TopicImage {
+    /// Looks up a partition by its number in a request.
+    pub(crate) fn find(&self, index: i32) -> Option<(PartitionIndex, &PartitionImage)> {
+        let index = PartitionIndex::from_wire(index)?;
+        Some((index, self.partitions.get(&index)?))
+    }
 }
 
 /// All topics, by name and by id.

@@ -11,6 +11,8 @@ fn brokers(racks: &[Option<&str>]) -> Vec<UsableBroker> {
             rack: rack.map(Text::from),
             fenced: false,
             cordoned: false,
+            replicas: 0,
+            leads: 0,
         })
         .collect()
 }
@@ -28,7 +30,7 @@ fn counts(placed: &[Vec<BrokerId>], leaders_only: bool) -> Vec<usize> {
 #[test]
 fn ten_partitions_of_three_replicas_on_six_brokers_give_each_five() {
     for seed in 0..200 {
-        let placed = place(&brokers(&[None; 6]), 10, 3, &mut Seeded(seed)).unwrap();
+        let placed = place(&mut brokers(&[None; 6]), 10, 3, &mut Seeded(seed)).unwrap();
         assert_eq!(counts(&placed, false), [5; 6], "seed {seed}");
         for replicas in &placed {
             let mut distinct = replicas.clone();
@@ -42,7 +44,7 @@ fn ten_partitions_of_three_replicas_on_six_brokers_give_each_five() {
 #[test]
 fn sixteen_partitions_of_three_replicas_on_four_brokers_are_led_by_each_four_times() {
     for seed in 0..200 {
-        let placed = place(&brokers(&[None; 4]), 16, 3, &mut Seeded(seed)).unwrap();
+        let placed = place(&mut brokers(&[None; 4]), 16, 3, &mut Seeded(seed)).unwrap();
         assert_eq!(counts(&placed, false), [12; 4], "seed {seed}");
         assert_eq!(counts(&placed, true), [4; 4], "seed {seed}");
     }
@@ -51,8 +53,8 @@ fn sixteen_partitions_of_three_replicas_on_four_brokers_are_led_by_each_four_tim
 #[test]
 fn replicas_of_a_partition_are_on_different_racks() {
     let racks = [Some("a"), Some("a"), Some("b"), Some("b"), Some("c"), Some("c")];
-    let members = brokers(&racks);
-    for replicas in place(&members, 50, 3, &mut Seeded(3)).unwrap() {
+    let mut members = brokers(&racks);
+    for replicas in place(&mut members, 50, 3, &mut Seeded(3)).unwrap() {
         let mut used: Vec<_> = replicas
             .iter()
             .map(|id| racks[usize::try_from(id.get()).unwrap()])
@@ -66,22 +68,22 @@ fn replicas_of_a_partition_are_on_different_racks() {
 fn fenced_brokers_take_replicas_only_when_needed_and_never_the_lead() {
     let mut members = brokers(&[None; 3]);
     members[1].fenced = true;
-    for replicas in place(&members, 20, 2, &mut Seeded(1)).unwrap() {
+    for replicas in place(&mut members, 20, 2, &mut Seeded(1)).unwrap() {
         assert!(!replicas.contains(&BrokerId::new(1)));
     }
-    for replicas in place(&members, 20, 3, &mut Seeded(1)).unwrap() {
+    for replicas in place(&mut members, 20, 3, &mut Seeded(1)).unwrap() {
         assert_ne!(replicas[0], BrokerId::new(1));
     }
     members.iter_mut().for_each(|broker| broker.fenced = true);
     assert_eq!(
-        place(&members, 1, 1, &mut Seeded(1)),
+        place(&mut members, 1, 1, &mut Seeded(1)),
         Err(PlacementError::NoUnfencedBroker)
     );
 }
 
 #[test]
 fn more_replicas_than_brokers_cannot_be_placed() {
-    let error = place(&brokers(&[None; 3]), 1, 4, &mut Seeded(1)).unwrap_err();
+    let error = place(&mut brokers(&[None; 3]), 1, 4, &mut Seeded(1)).unwrap_err();
     let text = "The target replication factor of 4 cannot be reached because only 3 broker(s) are registered";
     assert!(error.to_string().starts_with(text), "{error}");
 }

@@ -18,6 +18,10 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
             "When a record is acknowledged: after every in-sync replica has synced it to disk (fsync), or has it in \
              memory (replicated).",
         ),
+    string("millstream.cluster.id").high().in_effect().doc(
+        "The id of the cluster that this node founds or joins. Set the same value on every node. A single node \
+         generates one if it is not set.",
+    ),
     list("millstream.http.allowed.hosts")
         .default("")
         .check(Check::Entries)

@@ -16,6 +16,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     boolean("auto.leader.rebalance.enable")
         .default("true")
         .high()
+        .in_effect()
         .doc("Whether leadership returns to preferred replicas automatically."),
     class("client.quota.callback.class")
         .low()
@@ -35,16 +36,19 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("9223372036854775807")
         .at_least(0)
         .cluster_wide()
+        .in_effect()
         .doc("The fetch rate limit of followers for throttled partitions, in bytes per second."),
     long("leader.imbalance.check.interval.seconds")
         .default("300")
         .at_least(1)
         .high()
+        .in_effect()
         .doc("How often the controller checks for leaders that are not the preferred replica."),
     long("leader.replication.throttled.rate")
         .default("9223372036854775807")
         .at_least(0)
         .cluster_wide()
+        .in_effect()
         .doc("The send rate limit of leaders for throttled partitions, in bytes per second."),
     int("num.replica.alter.log.dirs.threads")
         .high()
@@ -54,6 +58,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .at_least(1)
         .high()
         .cluster_wide()
+        .in_effect()
         .doc("The number of replica fetchers per source broker."),
     int("quota.window.num")
         .default("11")
@@ -74,34 +79,42 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("replica.fetch.backoff.ms")
         .default("1000")
         .at_least(0)
+        .in_effect()
         .doc("How long a follower waits after a failed fetch."),
     int("replica.fetch.max.bytes")
         .default("1048576")
         .at_least(0)
+        .in_effect()
         .doc("The number of bytes that a follower requests per partition."),
     int("replica.fetch.min.bytes")
         .default("1")
         .high()
+        .in_effect()
         .doc("The minimum number of bytes that a follower's fetch waits for."),
     int("replica.fetch.response.max.bytes")
         .default("10485760")
         .at_least(0)
+        .in_effect()
         .doc("The total number of bytes that a follower requests in one fetch."),
     int("replica.fetch.wait.max.ms")
         .default("500")
         .high()
+        .in_effect()
         .doc("The maximum time that a follower's fetch waits for data."),
     long("replica.high.watermark.checkpoint.interval.ms")
         .default("5000")
         .high()
+        .in_effect()
         .doc("How often the high watermark checkpoint is written."),
     long("replica.lag.time.max.ms")
         .default("30000")
         .high()
+        .in_effect()
         .doc("How long a follower may lag before it is removed from the in-sync replicas."),
-    string("replica.selector.class")
-        .not_applicable()
-        .doc("A Java class that selects the replica that a consumer reads from."),
+    string("replica.selector.class").in_effect().doc(
+        "Set to org.apache.kafka.common.replica.RackAwareReplicaSelector to let consumers read from a replica in \
+             their rack. Other classes are ignored.",
+    ),
     int("replica.socket.receive.buffer.bytes")
         .default("65536")
         .high()
@@ -109,6 +122,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("replica.socket.timeout.ms")
         .default("30000")
         .high()
+        .in_effect()
         .doc("The timeout for a follower's requests."),
     int("replication.quota.window.num")
         .default("11")

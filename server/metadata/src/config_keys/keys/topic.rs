@@ -64,6 +64,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     list("follower.replication.throttled.replicas")
         .default("")
         .check(Check::ThrottledReplicas)
+        .in_effect()
         .doc("The replicas that are throttled as followers, as partition:broker. Use * for all replicas."),
     int("index.interval.bytes")
         .default("4096")
@@ -77,6 +78,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     list("leader.replication.throttled.replicas")
         .default("")
         .check(Check::ThrottledReplicas)
+        .in_effect()
         .doc("The replicas that are throttled as leaders, as partition:broker. Use * for all replicas."),
     long("local.retention.bytes")
         .default("-2")

@@ -1,4 +1,5 @@
-//! Adds defaults for a combined broker and controller to a partial configuration. Explicit values are kept.
+//! Adds defaults to a partial configuration: a combined broker and controller that is alone, unless the given keys say
+//! otherwise. Explicit values are kept.
 
 use super::super::layers::Configs;
 
@@ -18,10 +19,15 @@ pub(super) const ONE_REPLICA: [&str; 5] = [
 pub(super) fn is_partial(values: &Configs) -> bool {
     let roles: Vec<&str> = entries(values, "process.roles").collect();
     let has = |name: &str| entries(values, name).next().is_some();
-    let is_complete = (has("node.id") || has("broker.id"))
-        && (has("controller.quorum.bootstrap.servers") || has("controller.quorum.voters"))
-        && controller_address(values).is_some();
+    let is_complete =
+        (has("node.id") || has("broker.id")) && names_controllers(values) && controller_address(values).is_some();
     roles.is_empty() || roles.contains(&"broker") && roles.contains(&"controller") && !is_complete
+}
+
+/// Whether the values say where the controllers are.
+pub(super) fn names_controllers(values: &Configs) -> bool {
+    let keys = ["controller.quorum.bootstrap.servers", "controller.quorum.voters"];
+    keys.iter().any(|key| entries(values, key).next().is_some())
 }
 
 /// Fills in what is missing. Returns whether it added a controller listener on `controller_port`.
@@ -37,10 +43,14 @@ pub(super) fn complete(values: &mut Configs, has_file: bool, controller_port: u1
     if !(values.contains_key("log.dir") || values.contains_key("log.dirs") || has_file && has_roles) {
         fill(values, "log.dirs", DEFAULT_LOG_DIRECTORY);
     }
-    for name in ONE_REPLICA {
+    let added = complete_listeners(values, has_file, controller_port);
+    if names_controllers(values) {
+        return added;
+    }
+    // The replication factors stay unset, so that the controller adds replicas when brokers join.
+    for name in ONE_REPLICA.iter().filter(|name| name.ends_with(".min.isr")) {
         fill(values, name, "1");
     }
-    let added = complete_listeners(values, has_file, controller_port);
     if let Some(address) = controller_address(values) {
         let host = if address.starts_with(':') { "127.0.0.1" } else { "" };
         let address = format!("{host}{address}");
@@ -55,9 +65,15 @@ fn complete_listeners(values: &mut Configs, has_file: bool, controller_port: u16
         .unwrap_or_default()
         .to_owned();
     let host = if has_file { default_host(values) } else { "127.0.0.1" };
-    let listeners = format!("PLAINTEXT://{host}:9092,{controller}://127.0.0.1:9093");
+    let [is_broker, is_controller] =
+        ["broker", "controller"].map(|role| entries(values, "process.roles").any(|it| it == role));
+    let listeners = match (is_broker, is_controller) {
+        (true, false) => format!("PLAINTEXT://{host}:9092"),
+        (false, true) => format!("{controller}://127.0.0.1:9093"),
+        _ => format!("PLAINTEXT://{host}:9092,{controller}://127.0.0.1:9093"),
+    };
     values.entry("listeners".to_owned()).or_insert(listeners);
-    let is_missing = controller_address(values).is_none();
+    let is_missing = is_controller && controller_address(values).is_none();
     if is_missing {
         append(
             values,

@@ -122,7 +122,7 @@ fn without_a_file_a_node_is_alone_and_on_loopback() {
     let loaded = ServerProperties::single_node().load().expect("valid");
     let settings = BrokerSettings::resolve(&loaded.configs).expect("valid");
     assert!(settings.roles.broker && settings.roles.controller);
-    assert_eq!(settings.offsets_topic.replication_factor, 1);
+    assert!(!loaded.names_controllers);
     assert_eq!(settings.listeners.broker[0].host.as_deref(), Some("127.0.0.1"));
     assert_eq!(settings.log.directories, ["./millstream-data/log"]);
 }
@@ -279,11 +279,7 @@ fn a_partial_file_is_completed_to_a_single_node() {
             "{text}"
         );
         assert_eq!(loaded.has_added_controller, controller_port == 4000, "{text}");
-        assert_eq!(
-            (settings.node_id.get(), settings.offsets_topic.replication_factor),
-            (id, 1),
-            "{text}"
-        );
+        assert_eq!(settings.node_id.get(), id, "{text}");
         assert_eq!(settings.log.directories, [directory], "{text}");
     }
 }
@@ -319,10 +315,37 @@ fn old_address_keys_bind_no_more_than_the_file_asks_for() {
 fn replication_factors_of_a_zookeeper_mode_file_are_lowered_with_a_notice() {
     let key = "offsets.topic.replication.factor";
     let loaded = load(&format!("{key}=3")).unwrap();
-    assert_eq!(loaded.configs.static_values[key], "1");
+    assert_eq!(loaded.configs.static_values.get(key), None);
+    let member = load(&format!("controller.quorum.voters=1@a:1,2@b:1\n{key}=3")).unwrap();
+    assert_eq!(member.configs.static_values[key], "3");
     assert_eq!(loaded.notices, [Notice::OneReplica(key)]);
     let kraft = load(&format!("process.roles=broker,controller\n{key}=3")).unwrap();
     assert_eq!(kraft.configs.static_values[key], "3");
+}
+
+#[test]
+fn a_cluster_member_gets_the_listeners_of_its_roles_and_no_built_in_quorum() {
+    for (roles, voter, listeners) in [
+        ("broker", 2, (1, 0)),
+        ("controller", 1, (0, 1)),
+        ("broker,controller", 1, (1, 1)),
+    ] {
+        let given = [
+            format!("process.roles={roles}"),
+            format!("controller.quorum.voters={voter}@a:1,3@b:1"),
+            "millstream.cluster.id=blue".to_owned(),
+        ];
+        let properties = ServerProperties::single_node().with_settings(given.map(|text| text.parse().unwrap()));
+        let loaded = properties.load().unwrap();
+        let settings = BrokerSettings::resolve(&loaded.configs).expect(roles);
+        assert!(loaded.names_controllers && !loaded.has_added_controller);
+        assert_eq!(
+            (settings.listeners.broker.len(), settings.listeners.controller.len()),
+            listeners
+        );
+        assert_eq!(settings.quorum.bootstrap_servers, []);
+        assert_eq!(settings.cluster_id.as_deref(), Some("blue"));
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Adapts the file of a ZooKeeper-mode broker, which has no `process.roles`, to a single node.
+//! Adapts the file of a ZooKeeper-mode broker, which has no `process.roles`, to a node with both roles.
 
 use super::super::layers::Configs;
 use super::super::names::Notice;
@@ -9,14 +9,18 @@ pub(super) fn adapt(values: &mut Configs) -> Vec<Notice> {
     if !values.contains_key("listeners") {
         translate_addresses(values);
     }
-    // With more replicas than brokers, no topic and no consumer group could be created.
     let mut notices = Vec::new();
+    if super::single_node::names_controllers(values) {
+        return notices;
+    }
+    // With more replicas than brokers, no topic and no consumer group could be created. Unset, both keys give a single
+    // node one replica.
     for key in REPLICATION_FACTORS {
-        if let Some(value) = values
-            .get_mut(key)
-            .filter(|value| value.parse().is_ok_and(|factor: i16| factor > 1))
+        if values
+            .get(key)
+            .is_some_and(|value| value.parse().is_ok_and(|factor: i16| factor > 1))
         {
-            "1".clone_into(value);
+            values.remove(key);
             notices.push(Notice::OneReplica(key));
         }
     }

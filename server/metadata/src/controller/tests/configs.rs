@@ -171,3 +171,13 @@ fn another_minimum_clears_who_was_eligible_under_the_old_one() {
         ["ConfigRecord", "ClearElrRecord", "ConfigRecord", "ClearElrRecord"]
     );
 }
+
+#[test]
+fn another_brokers_values_are_not_judged_by_the_controllers_directories() {
+    let mut cluster = Cluster::with_brokers(2);
+    let mut set = |broker, key, value| alter(&mut cluster, (4, broker), SET, key, Some(value)).0;
+    assert_ne!(set("1", "cordoned.log.dirs", "/elsewhere"), ErrorCode::None);
+    assert_eq!(set("0", "cordoned.log.dirs", "/elsewhere"), ErrorCode::None);
+    assert_eq!(set("0", "leader.replication.throttled.rate", "1000"), ErrorCode::None);
+    assert_ne!(set("0", "leader.replication.throttled.rate", "fast"), ErrorCode::None);
+}

@@ -5,7 +5,7 @@ use protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerS
 use super::*;
 
 /// A topic of one partition with replicas 0, 1 and 2, led by 0.
-fn three() -> Cluster {
+pub(super) fn three() -> Cluster {
     let mut cluster = Cluster::with_brokers(3);
     let assignment = protocol::messages::create_topics_request::CreatableReplicaAssignment {
         broker_ids: vec![0, 1, 2],
@@ -51,6 +51,12 @@ fn propose(cluster: &mut Cluster, broker: i32, proposal: PartitionData) -> Error
         .op(|controller, _| controller.alter_partition(&request, 3))
         .unwrap();
     code(response.topics[0].partitions[0].error_code)
+}
+
+/// Lets the leader propose `in_sync`.
+pub(super) fn set_in_sync(cluster: &mut Cluster, in_sync: &[i32]) -> ErrorCode {
+    let (leader, proposal) = (cluster.partition("t", 0).leader.unwrap(), proposal(cluster, in_sync));
+    propose(cluster, leader.get(), proposal)
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Internal topics get their settings at creation and keep their cleanup policy.
 
 use super::configs::{APPEND, DELETE, SET, SUBTRACT, alter};
+use super::reassignment::reassign;
 use super::*;
 use crate::controller::configs::config_record;
 
@@ -72,4 +73,74 @@ fn activation_repairs_a_stored_cleanup_policy_and_keeps_the_partitions() {
             assert_eq!(cluster.controller.activate(&[]).records, []);
         }
     }
+}
+
+const OFFSETS: &str = "__consumer_offsets";
+
+/// The replicas and preferred leaders of each broker.
+fn shares(cluster: &Cluster) -> Vec<(usize, usize)> {
+    let brokers = cluster
+        .controller
+        .usable_brokers(cluster.image().topics.iter().map(AsRef::as_ref));
+    brokers.iter().map(|broker| (broker.replicas, broker.leads)).collect()
+}
+
+#[test]
+fn an_internal_topic_starts_with_a_replica_on_up_to_three_brokers() {
+    for (brokers, expected) in [(1, 1), (2, 2), (5, 3)] {
+        let mut cluster = Cluster::with_brokers(brokers);
+        cluster.create(vec![topic(OFFSETS, -1, -1)]);
+        assert_eq!(
+            (cluster.partition(OFFSETS, 0).replicas.len(), cluster.maintain()),
+            (expected, 0)
+        );
+    }
+}
+
+#[test]
+fn an_internal_topic_grows_to_three_replicas_as_brokers_join() {
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create(vec![topic(OFFSETS, 48, -1)]);
+    for (id, changes) in [(1, 48), (2, 48), (3, 0)] {
+        assert_eq!(cluster.maintain(), 0);
+        cluster.join(id);
+        assert_eq!(cluster.maintain(), changes);
+    }
+    assert_eq!(shares(&cluster), [(48, 16), (48, 16), (48, 16), (0, 0)]);
+    assert_eq!(
+        cluster.state(OFFSETS, 0),
+        "leader Some(0) isr [0] elr [] last [] Recovered epochs 0 2"
+    );
+}
+
+#[test]
+fn an_explicit_replication_factor_is_required_and_not_exceeded() {
+    let mut cluster = Cluster::with_brokers(1);
+    let configs = &mut cluster.controller.options.static_configs;
+    configs.insert("offsets.topic.replication.factor".to_owned(), "2".to_owned());
+    assert_eq!(
+        cluster.create(vec![topic(OFFSETS, -1, -1)])[0].0,
+        ErrorCode::InvalidReplicationFactor
+    );
+    cluster.join(1);
+    cluster.join(2);
+    cluster.create(vec![topic(OFFSETS, -1, -1)]);
+    assert_eq!(
+        (cluster.partition(OFFSETS, 0).replicas.len(), cluster.maintain()),
+        (2, 0)
+    );
+}
+
+#[test]
+fn a_drained_broker_gets_no_replicas_until_its_cordon_is_lifted() {
+    let mut cluster = Cluster::with_brokers(3);
+    cluster.create(vec![topic(OFFSETS, 1, -1)]);
+    reassign(&mut cluster, OFFSETS, 0, Some(&[0, 1]));
+    assert_eq!(cluster.maintain(), 0);
+    alter(&mut cluster, (4, "2"), SET, "cordoned.log.dirs", Some("*"));
+    cluster.fail_over();
+    cluster.create(vec![topic("t", 6, 2)]);
+    assert_eq!((cluster.maintain(), shares(&cluster)[2]), (0, (0, 0)));
+    alter(&mut cluster, (4, "2"), DELETE, "cordoned.log.dirs", None);
+    assert_eq!(cluster.maintain(), 1);
 }

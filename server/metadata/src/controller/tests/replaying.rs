@@ -175,3 +175,26 @@ fn the_broker_of_the_controllers_own_process_need_not_be_waited_for() {
     );
     assert!(register(&restarted(None), 0).is_err());
 }
+
+#[test]
+fn the_difference_of_two_images_is_the_delta_of_the_records_between_them() {
+    let mut cluster = Cluster::with_brokers(3);
+    cluster.create(vec![
+        topic("kept", 6, 1),
+        with_configs(topic("again", 1, 1), &[("retention.ms", Some("5"))]),
+    ]);
+    let (_, old) = cluster.controller.take_delta().unwrap();
+    let removal = protocol::internal_records::metadata::RemoveTopicRecord {
+        topic_id: old.topics.by_name("again").unwrap().id,
+        ..Default::default()
+    };
+    cluster.append(Outcome {
+        records: vec![removal.into()],
+        response: (),
+    });
+    cluster.create(vec![topic("again", 2, 1)]);
+    cluster.fence(1);
+    let (delta, new) = cluster.controller.take_delta().unwrap();
+    assert_eq!(Delta::between(&old, &new), delta);
+    assert!(Delta::between(&new, &new).is_empty());
+}

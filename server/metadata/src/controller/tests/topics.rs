@@ -232,3 +232,17 @@ fn a_deleted_topic_takes_its_configs_along_and_its_name_is_free() {
     cluster.op(|controller, _| controller.delete_topics(&old, 5)).unwrap();
     assert!(cluster.image().topics.is_empty());
 }
+
+#[test]
+fn topics_of_one_partition_spread_evenly_within_and_across_requests() {
+    for factor in [1, 3] {
+        let mut cluster = Cluster::with_brokers(3);
+        for request in 0..6 {
+            cluster.create((0..5).map(|at| topic(&format!("t{request}-{at}"), 1, factor)).collect());
+        }
+        let brokers = cluster
+            .controller
+            .usable_brokers(cluster.image().topics.iter().map(AsRef::as_ref));
+        assert_eq!(brokers.iter().map(|broker| broker.leads).collect::<Vec<_>>(), [10; 3]);
+    }
+}
