@@ -38,7 +38,7 @@ impl Controller {
                     Err(code) => (code, PartitionImage::default()),
                     Ok((next, record)) => {
                         let moved = next.leader != Some(broker);
-                        outcome.records.extend(record.map(Into::into));
+                        outcome.records.push(record.into());
                         (
                             if moved {
                                 ErrorCode::NewLeaderElected
@@ -61,14 +61,14 @@ impl Controller {
         Ok(outcome)
     }
 
-    /// Returns the updated partition and its change record. There is no record if nothing changes.
+    /// Returns the updated partition and its change record.
     fn alter_one(
         &self,
         (broker, version): (BrokerId, i16),
         topic: &TopicImage,
         proposal: &request::PartitionData,
         defaults: ElectionSettings,
-    ) -> Result<(PartitionImage, Option<PartitionChangeRecord>), ErrorCode> {
+    ) -> Result<(PartitionImage, PartitionChangeRecord), ErrorCode> {
         let (index, partition) = topic
             .find(proposal.partition_index)
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -84,15 +84,17 @@ impl Controller {
         let mut change = self.change_of(topic, (index, partition), defaults);
         change.next.in_sync_replicas = in_sync;
         change.next.leader_recovery_state = recovery;
-        match change.decide() {
-            None => Ok((PartitionImage::clone(partition), None)),
-            Some(record) => {
-                let next = partition
-                    .changed_by(&record)
-                    .map_err(|_| ErrorCode::UnknownServerError)?;
-                Ok((next, Some(record)))
-            }
-        }
+        // A proposal that changes nothing still raises the partition epoch. A leader cancels a delayed proposal that way.
+        let record = change.decide().unwrap_or_else(|| PartitionChangeRecord {
+            partition_id: index.get(),
+            topic_id: topic.id,
+            isr: Some(wire_ids(&partition.in_sync_replicas)),
+            ..PartitionChangeRecord::default()
+        });
+        let next = partition
+            .changed_by(&record)
+            .map_err(|_| ErrorCode::UnknownServerError)?;
+        Ok((next, record))
     }
 
     /// Validates and returns the proposed in-sync replicas.

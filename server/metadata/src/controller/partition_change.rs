@@ -177,7 +177,9 @@ impl PartitionChange<'_> {
 
     fn update_eligible(&mut self) {
         let (current, next) = (self.current, &mut self.next);
-        let enough = self.settings.min_in_sync_replicas.min(next.replicas.len());
+        // Leaders use the same minimum. Replicas that are being added do not raise it.
+        let established = next.replicas.len().saturating_sub(next.adding_replicas.len());
+        let enough = self.settings.min_in_sync_replicas.min(established);
         if next.in_sync_replicas.len() >= enough || !self.image.features.has_eligible_leader_replicas() {
             next.eligible_leader_replicas.clear();
             return;

@@ -182,15 +182,15 @@ fn an_unclean_leader_tells_that_it_has_recovered() {
         leader_recovery_state: 1,
         ..proposal(&cluster, &[0])
     };
+    assert_eq!(propose(&mut cluster, 0, still.clone()), ErrorCode::None);
+    assert_eq!(propose(&mut cluster, 0, still), ErrorCode::InvalidUpdateVersion);
     let at = cluster.log.len();
-    assert_eq!(propose(&mut cluster, 0, still), ErrorCode::None);
-    assert_eq!(cluster.log.len(), at);
 
     let recovered = proposal(&cluster, &[0]);
     assert_eq!(propose(&mut cluster, 0, recovered), ErrorCode::None);
     assert_eq!(
         cluster.state("t", 0),
-        "leader Some(0) isr [0] elr [] last [] Recovered epochs 2 3"
+        "leader Some(0) isr [0] elr [] last [] Recovered epochs 2 4"
     );
     let [record] = &cluster.log[at..] else {
         panic!("one record")

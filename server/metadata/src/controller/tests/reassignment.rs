@@ -161,3 +161,12 @@ fn cancelling_does_not_return_to_a_single_replica_that_lags() {
         ErrorCode::InvalidReplicaAssignment
     );
 }
+
+#[test]
+fn replicas_that_are_being_added_do_not_raise_the_minimum() {
+    let mut cluster = moving_to(&[0]);
+    reassign(&mut cluster, "t", 0, Some(&[0, 3, 4]));
+    set_in_sync(&mut cluster, &[0, 3]);
+    set_in_sync(&mut cluster, &[0]);
+    assert_eq!(cluster.partition("t", 0).eligible_leader_replicas, []);
+}
