@@ -13,15 +13,30 @@ SOURCE = HERE / "slow_sync.c"
 LIBRARY = HERE.parent / ".cache" / "slow_sync.so"
 
 
-def environment(milliseconds):
-    """What a process has to find in its environment; nothing for 0."""
-    if not milliseconds:
-        return {}
+def build():
     if not LIBRARY.exists() or LIBRARY.stat().st_mtime < SOURCE.stat().st_mtime:
         LIBRARY.parent.mkdir(parents=True, exist_ok=True)
         command = ["cc", "-O2", "-Wall", "-Werror", "-shared", "-fPIC", "-o", LIBRARY, SOURCE, "-ldl"]
         subprocess.run(command, check=True)
+
+
+def environment(milliseconds):
+    """What a process has to find in its environment; nothing for 0."""
+    if not milliseconds:
+        return {}
+    build()
     return {"LD_PRELOAD": str(LIBRARY), "SLOW_SYNC_MICROSECONDS": str(round(milliseconds * 1000))}
+
+
+def adjustable_environment(delay_file):
+    """The environment of a process whose delay `adjust` changes while it runs."""
+    build()
+    return {"LD_PRELOAD": str(LIBRARY), "SLOW_SYNC_FILE": str(delay_file)}
+
+
+def adjust(delay_file, milliseconds):
+    with open(delay_file, "ab") as file:
+        file.truncate(round(milliseconds * 1000))
 
 
 def is_in(process_id):

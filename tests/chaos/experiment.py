@@ -1,0 +1,249 @@
+"""One run: forms the cluster, injects faults under load, and collects the evidence for the checkers."""
+
+import contextlib
+import hashlib
+import itertools
+import random
+import struct
+import time
+
+import checkers
+import faults
+import probes
+import server as harness
+import workload
+from history import History
+from machines import CONTROLLER_PORT, NODE_IDS, Machine
+from probes import OFFSETS_PARTITIONS, OFFSETS_TOPIC, Connection
+from workload import GROUP, PARTITIONS, TOPIC
+
+# Detects only a cluster that is stuck, so that a busy machine cannot fail a run.
+LIVENESS_SECONDS = 120
+POLL_SECONDS = 0.1
+DISK_BYTES, DISK_BYTES_PER_SECOND = 256 << 20, 64 << 10
+# The share of faults after which the next one does not wait for the replicas to catch up.
+HURRIED_SHARE = 0.25
+TOPIC_ALREADY_EXISTS = 36
+# Timeouts keep their defaults. Segments roll, snapshots are taken and leaders move back often enough to meet faults.
+SETTINGS = {
+    "min.insync.replicas": 2,
+    "offsets.topic.replication.factor": len(NODE_IDS),
+    "offsets.topic.num.partitions": OFFSETS_PARTITIONS,
+    "group.initial.rebalance.delay.ms": 0,
+    "auto.create.topics.enable": "false",
+    "leader.imbalance.check.interval.seconds": 5,
+    "metadata.log.max.record.bytes.between.snapshots": 16384,
+}
+TOPIC_CONFIGS = [{"Name": "segment.ms", "Value": "30000"}]
+
+
+class Experiment:
+    def __init__(self, options, output):
+        self.options = options
+        self.history = history = History(output / "history.jsonl")
+        self.evidence = checkers.Evidence(history, available_within=options.available_within)
+        disk_bytes = DISK_BYTES + DISK_BYTES_PER_SECOND * options.seconds
+        self.machines = [Machine(node_id, output, disk_bytes, SETTINGS | options.settings) for node_id in NODE_IDS]
+        self.view = view = probes.View(history)
+        self.watchers = [probes.Watcher(node_id, history, view) for node_id in NODE_IDS]
+        self.probes = [probes.PartitionProbe(partition, history, view) for partition in range(PARTITIONS)]
+        self.probes += [probes.CoordinatorProbe(partition, history, view) for partition in range(OFFSETS_PARTITIONS)]
+        self.producers, self.members = [], []
+
+    def run(self):
+        """Raises ServerError if the run cannot continue. The evidence then holds what was seen so far."""
+        try:
+            self._form()
+            self._start_clients()
+            self._inject_faults()
+            self._drain()
+        finally:
+            for actor in (*self.watchers, *self.probes, *self.producers, *self.members):
+                actor.stopping = True
+            for machine in self.machines:
+                machine.kill()
+                self.evidence.exits[machine.id] = machine.exits
+                with contextlib.suppress(FileNotFoundError):
+                    self.evidence.output[machine.id] = machine.log_file.read_text(errors="replace").splitlines()
+
+    def _wait(self, what, obstacles):
+        """Polls until `obstacles` returns none. A failed request is an obstacle."""
+        deadline = time.monotonic() + LIVENESS_SECONDS
+        while True:
+            if self.history.has_errors or any(machine.has_exited() for machine in self.machines):
+                raise harness.ServerError(f"a node or a client failed before {what}")
+            try:
+                found = obstacles()
+            except probes.FAILURES as error:
+                found = str(error)
+            if not found:
+                return
+            if time.monotonic() > deadline:
+                raise harness.ServerError(f"waited {LIVENESS_SECONDS} s until {what}: {found}")
+            time.sleep(POLL_SECONDS)
+
+    def _form(self):
+        for machine in self.machines:
+            machine.boot()
+            machine.start()
+        for watcher in self.watchers:
+            watcher.start()
+        self._wait("the topics are created", self._create_topics)
+        self._wait("the group has offsets", self._commit_start)
+
+    def _create_topics(self):
+        topic = {
+            "Name": TOPIC,
+            "NumPartitions": PARTITIONS,
+            "ReplicationFactor": len(NODE_IDS),
+            "Configs": TOPIC_CONFIGS,
+        }
+        with Connection(NODE_IDS[0]) as node:
+            if len(brokers := node.call("metadata", 8)["Brokers"]) < len(NODE_IDS):
+                return f"the brokers are {brokers}"
+            (result,) = node.call("create_topics", 4, Topics=[topic])["Topics"]
+            if result["ErrorCode"] not in (0, TOPIC_ALREADY_EXISTS):
+                return result
+            return node.call("find_coordinator", 2, Key=GROUP)["ErrorCode"]
+
+    def _commit_start(self):
+        """With these offsets the members never need a reset, so they can treat one as an error."""
+        with self._coordinator() as node:
+            for partition in range(PARTITIONS):
+                node.commit(GROUP, partition, 0)
+
+    def _coordinator(self):
+        return self.view.connect((OFFSETS_TOPIC, probes.coordinator_partition(GROUP)))[1]
+
+    def _start_clients(self):
+        self._wait("all replicas are in sync", self._lagging)
+        furthest = {}
+        self.producers = [workload.Producer(f"producer-{number}", self.history) for number in range(2)]
+        self.members = [workload.Member(f"member-{number}", self.history, furthest) for number in range(2)]
+        for actor in (*self.probes, *self.producers, *self.members):
+            actor.start()
+        self._settle()
+
+    def _inject_faults(self):
+        """Goes through the kinds in shuffled cycles. The first cycle always completes and has no very long faults."""
+        dice, kinds = random.Random(self.options.seed), self.options.faults
+        end = time.monotonic() + self.options.seconds
+        cycles = (dice.sample(kinds, len(kinds)) for _ in itertools.count())
+        for number, kind in enumerate(itertools.chain.from_iterable(cycles), 1):
+            spare = end - time.monotonic() if number > len(kinds) else 0
+            if spare < 0:
+                return
+            self._inject(number, kind, max(spare, faults.BEYOND_SESSION[1]))
+
+    def _inject(self, number, kind, seconds_max):
+        dice = random.Random(f"{self.options.seed}/{number}")
+        is_hurried, hits_controller = dice.random() < HURRIED_SHARE, dice.random() < 0.5
+        controller = self._controller()
+        machines = dice.sample(self.machines, len(self.machines))
+        machines.sort(key=lambda machine: (machine.id == controller) != hits_controller)
+        self.history.say(f"fault {number}: {kind} (node {controller} is the controller)")
+        for text in faults.KINDS[kind](faults.Turn(dice, machines, seconds_max)):
+            self.history.say(f"  {text}")
+        self.view.healed_at = time.monotonic()
+        self.history.say("  healed")
+        self._availability()
+        in_sync = "" if is_hurried else f", in sync after {self._settle():.2f} s"
+        # Read again, because an outage that begins while the replicas catch up counts too.
+        seconds, slowest = self._availability()
+        self.evidence.recoveries.append((kind, seconds))
+        self.history.say(f"  available after {seconds:.2f} s ({slowest}){in_sync}")
+
+    def _controller(self):
+        topics, claims = [{"TopicName": "__cluster_metadata", "Partitions": [{}]}], []
+
+        def ask():
+            for node_id in NODE_IDS:
+                with Connection(node_id, port=CONTROLLER_PORT) as node:
+                    response = probes.accepted("describe quorum", node.call("describe_quorum", 0, Topics=topics))
+                if not (quorum := response["Topics"][0]["Partitions"][0])["ErrorCode"]:
+                    claims.append((quorum["LeaderEpoch"], quorum["LeaderId"]))
+            return None if claims else "no node leads the quorum"
+
+        self._wait("a controller is active", ask)
+        return max(claims)[1]
+
+    def _availability(self):
+        """Waits until every probe succeeds. Returns the longest wait since healing and the name of its probe."""
+        waits = {}
+
+        def failing():
+            waits.update({probe: probe.longest_wait() for probe in self.probes})
+            return [probe.failure or probe.name for probe, seconds in waits.items() if seconds is None]
+
+        self._wait("produce, fetch and commit succeed", failing)
+        return max((seconds, probe.name) for probe, seconds in waits.items())
+
+    def _settle(self):
+        """Waits for the replicas and the clients. Returns the seconds from healing until all replicas were in sync."""
+        sent = {producer: producer.sent for producer in self.producers}
+        commits = sum(member.commits for member in self.members)
+        self._wait("all replicas are in sync", self._lagging)
+        seconds = time.monotonic() - self.view.healed_at
+        self._wait("the producers continue", lambda: [it.name for it in sent if it.acknowledged <= sent[it]])
+        self._wait("the group commits", lambda: sum(member.commits for member in self.members) == commits)
+        return seconds
+
+    def _lagging(self):
+        found = []
+        for node_id in NODE_IDS:
+            with Connection(node_id) as node:
+                in_sync = {key: it["IsrNodes"] for key, it in node.partitions().items()}
+            for probe in self.probes:
+                if len(in_sync.get(probe.key, ())) < len(NODE_IDS):
+                    found.append(f"node {node_id} lists {in_sync.get(probe.key)} for {probe.name}")
+        return found
+
+    def _drain(self):
+        self._settle()
+        self._stop([*self.producers, *self.probes])
+        logs = {partition: [] for partition in range(PARTITIONS)}
+        self._wait("the topic is read", lambda: self._read(logs))
+        self.evidence.logs = logs
+        self._wait("the group has committed every record", lambda: self._uncommitted(logs))
+        self._stop(self.members)
+        self._wait("the replicas are identical", self._compare_replicas)
+
+    def _stop(self, actors):
+        for actor in actors:
+            actor.stopping = True
+        self._wait("the clients finish", lambda: [actor.name for actor in actors if actor.is_alive()])
+
+    def _read(self, logs):
+        for partition, log in logs.items():
+            epoch, connection = self.view.connect((TOPIC, partition))
+            with connection:
+                # Fails until a new leader's high watermark is current.
+                connection.latest(TOPIC, partition, epoch)
+                while records := connection.fetch(partition, epoch, log[-1][0] + 1 if log else 0):
+                    log += records
+
+    def _uncommitted(self, logs):
+        # A probe's last, abandoned record may have been committed since the topic was read.
+        self._read(logs)
+        with self._coordinator() as node:
+            committed = node.committed(GROUP, logs)
+        return [f"{TOPIC}-{it}: {committed[it]} of {len(logs[it])}" for it in logs if committed[it] != len(logs[it])]
+
+    def _compare_replicas(self):
+        self.evidence.replicas = {
+            name: {machine.id: batch_digests(machine.log_directory / name) for machine in self.machines}
+            for name in (checkers.METADATA_LOG, *(probe.name for probe in self.probes))
+        }
+        return list(checkers.replicas_are_identical(self.evidence))
+
+
+def batch_digests(directory):
+    """Base offset → digest. Covers every byte of the segments, but not where each replica rolled them."""
+    digests = {}
+    for path in sorted(directory.glob("*.log")):
+        data = memoryview(path.read_bytes())
+        while data:
+            offset, length = struct.unpack(">qI", bytes(data[:12]).ljust(12))
+            digests[offset] = digests.get(offset, "") + hashlib.blake2b(data[: 12 + length], digest_size=8).hexdigest()
+            data = data[12 + length :]
+    return digests

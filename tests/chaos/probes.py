@@ -1,0 +1,228 @@
+"""Measures availability and observes offsets with plain requests, so that no client library's back-off counts.
+
+A probe repeats one round of requests at the leader of one partition. It abandons a request as soon as any node names a
+newer leader, or when a fault is healed.
+"""
+
+import contextlib
+import itertools
+import select
+import socket
+import struct
+import threading
+import time
+
+import wire
+from history import Actor
+from machines import BROKER_PORT, NODE_IDS, address
+from messages import Codec
+from workload import GROUP, PARTITIONS, TOPIC, decode, encode
+
+OFFSETS_TOPIC, OFFSETS_PARTITIONS = "__consumer_offsets", 3
+RETRY_SECONDS, METADATA_SECONDS, ROUND_SECONDS = 0.05, 0.1, 0.5
+CONNECT_SECONDS, RESPONSE_SECONDS = 0.2, 10
+FETCH_BYTES = 64 << 10
+FAILURES = (OSError, wire.Refused)
+
+
+def accepted(what, result):
+    if result["ErrorCode"]:
+        raise wire.Refused(what, result["ErrorCode"])
+    return result
+
+
+def coordinator_partition(group):
+    """Kafka's rule, which uses Java's hash of the name."""
+    code = sum(ord(letter) * 31**power for power, letter in enumerate(reversed(group)))
+    return abs((code + 2**31) % 2**32 - 2**31) % OFFSETS_PARTITIONS
+
+
+class Connection(contextlib.AbstractContextManager):
+    def __init__(self, node_id, is_obsolete=lambda: False, port=BROKER_PORT):
+        self._socket = socket.create_connection((address(node_id), port), timeout=CONNECT_SECONDS)
+        self._is_obsolete = is_obsolete
+
+    def __exit__(self, *_):
+        self._socket.close()
+
+    def call(self, api, version, **fields):
+        codec = Codec(api, version)
+        frame = codec.encode_request(fields)
+        self._socket.sendall(struct.pack(">i", len(frame)) + frame)
+        data, deadline = b"", time.monotonic() + RESPONSE_SECONDS
+        while len(data) < 4 + int.from_bytes(data[:4]):
+            if select.select([self._socket], [], [], RETRY_SECONDS)[0]:
+                if not (part := self._socket.recv(FETCH_BYTES)):
+                    raise ConnectionError(f"the connection closed during {api}")
+                data += part
+            elif self._is_obsolete() or time.monotonic() > deadline:
+                raise TimeoutError(f"no response to {api}")
+        return codec.decode_response(data[4:])
+
+    def partitions(self):
+        topics = self.call("metadata", 8, Topics=None)["Topics"]
+        return {(topic["Name"], it["PartitionIndex"]): it for topic in topics for it in topic["Partitions"]}
+
+    def latest(self, topic, partition, epoch):
+        wanted = {"PartitionIndex": partition, "CurrentLeaderEpoch": epoch, "Timestamp": wire.LATEST}
+        response = self.call("list_offsets", 5, ReplicaId=-1, Topics=[{"Name": topic, "Partitions": [wanted]}])
+        return accepted("list offsets", response["Topics"][0]["Partitions"][0])["Offset"]
+
+    def produce(self, partition, value):
+        data = [{"Name": TOPIC, "PartitionData": [{"Index": partition, "Records": wire.batch(encode(value))}]}]
+        response = self.call("produce", 8, Acks=-1, TimeoutMs=RESPONSE_SECONDS * 1000, TopicData=data)
+        return accepted("produce", response["Responses"][0]["PartitionResponses"][0])["BaseOffset"]
+
+    def fetch(self, partition, epoch, offset):
+        """Returns [(offset, value)]."""
+        wanted = {"Partition": partition, "CurrentLeaderEpoch": epoch, "FetchOffset": offset}
+        topics = [{"Topic": TOPIC, "Partitions": [{**wanted, "PartitionMaxBytes": FETCH_BYTES}]}]
+        response = accepted("fetch", self.call("fetch", 11, Topics=topics))
+        batches = wire.batches(accepted("fetch", response["Responses"][0]["Partitions"][0])["Records"] or b"")
+        return [(at, decode(value)) for batch in batches for at, _, value in batch.records]
+
+    def commit(self, group, partition, offset):
+        topics = [{"Name": TOPIC, "Partitions": [{"PartitionIndex": partition, "CommittedOffset": offset}]}]
+        response = self.call("offset_commit", 7, GroupId=group, Topics=topics)
+        return accepted("commit", response["Topics"][0]["Partitions"][0])
+
+    def committed(self, group, partitions):
+        topics = [{"Name": TOPIC, "PartitionIndexes": list(partitions)}]
+        response = accepted("offset fetch", self.call("offset_fetch", 5, GroupId=group, Topics=topics))
+        results = [accepted("offset fetch", it) for it in response["Topics"][0]["Partitions"]]
+        return {it["PartitionIndex"]: it["CommittedOffset"] for it in results}
+
+
+class View:
+    """The newest leaders that any node has named. Like a Kafka client, it never returns to an older epoch (KIP-320)."""
+
+    def __init__(self, history):
+        self.healed_at = time.monotonic()
+        self._history = history
+        self._leaders = {}
+        self._lock = threading.Lock()
+
+    def learn(self, partitions):
+        with self._lock:
+            for key, it in partitions.items():
+                if (leader := (it["LeaderEpoch"], it["LeaderId"])) > self.leader(key):
+                    self._leaders[key] = leader
+                    self._history.add("note", text=f"{key}: epoch and leader {leader}, in sync {it['IsrNodes']}")
+
+    def leader(self, key):
+        """Returns (epoch, node id)."""
+        return self._leaders.get(key, (-1, -1))
+
+    def connect(self, key):
+        """Returns the leader's epoch and a connection to it."""
+        known = self.leader(key), self.healed_at
+        epoch, node_id = known[0]
+        if node_id not in NODE_IDS:
+            raise ConnectionError("no leader")
+        return epoch, Connection(node_id, lambda: (self.leader(key), self.healed_at) != known)
+
+
+class Watcher(Actor):
+    """Feeds one node's metadata into the view."""
+
+    def __init__(self, node_id, history, view):
+        super().__init__(f"watcher-{node_id}", history)
+        self._node_id, self._view = node_id, view
+
+    def step(self):
+        view, healed_at = self._view, self._view.healed_at
+        with contextlib.suppress(OSError), Connection(self._node_id, lambda: view.healed_at != healed_at) as node:
+            while not self.stopping:
+                view.learn(node.partitions())
+                time.sleep(METADATA_SECONDS)
+        time.sleep(RETRY_SECONDS)
+
+
+class Probe(Actor):
+    def __init__(self, topic, partition, history, view):
+        super().__init__(f"{topic}-{partition}", history)
+        self.key, self.partition = (topic, partition), partition
+        self.failure = None
+        self.sequence = itertools.count()
+        self._view = view
+        self._healed_at = self._waiting_since = None
+        self._longest_wait = 0
+        self._result = (None, None)
+
+    def longest_wait(self):
+        """The longest time without a successful round since healing. None while the probe is waiting for one."""
+        healed_at, seconds = self._result
+        return seconds if healed_at == self._view.healed_at and self.failure is None else None
+
+    def step(self):
+        if self._healed_at != self._view.healed_at:
+            self._healed_at = self._waiting_since = self._view.healed_at
+            self._longest_wait = 0
+        self._waiting_since = self._waiting_since or time.monotonic()
+        if not self._attempt():
+            time.sleep(RETRY_SECONDS)
+            return
+        now = time.monotonic()
+        self._longest_wait = max(self._longest_wait, now - self._waiting_since)
+        self._result = self._healed_at, self._longest_wait
+        self._waiting_since = self.failure = None
+        while time.monotonic() < now + ROUND_SECONDS and self._healed_at == self._view.healed_at:
+            time.sleep(RETRY_SECONDS)
+
+    def _attempt(self):
+        """A round reads, writes, and then checks the leader epoch. Its success proves that the reads were current."""
+        asked, answers, confirmed = self.history.length, [], False
+        leader = self._view.leader(self.key)
+        try:
+            epoch, connection = self._view.connect(self.key)
+            with connection:
+                self.round(connection, epoch, answers)
+            confirmed = True
+        except FAILURES as error:
+            if (failure := f"{self.name} at node {leader[1]}, epoch {leader[0]}: {error}") != self.failure:
+                self.failure = failure
+                self.history.add("note", text=failure)
+        for answer in answers:
+            self.history.add(**answer, asked=asked, confirmed=confirmed, node=leader[1])
+        return confirmed
+
+
+class PartitionProbe(Probe):
+    """Lists the latest offset, produces a record and fetches it."""
+
+    def __init__(self, partition, history, view):
+        super().__init__(TOPIC, partition, history, view)
+
+    def round(self, node, epoch, answers):
+        answers.append({"kind": "latest", "partition": self.partition, "offset": node.latest(*self.key, epoch)})
+        value = f"probe-{self.partition}:{next(self.sequence)}"
+        offset = node.produce(self.partition, value)
+        self.history.add("ack", partition=self.partition, offset=offset, value=value)
+        records = dict(node.fetch(self.partition, epoch, offset))
+        assert offset in records, f"the leader acknowledged offset {offset} in epoch {epoch} but does not serve it"
+        self.history.add("read", partition=self.partition, offset=offset, value=records[offset])
+
+
+class CoordinatorProbe(Probe):
+    """Reads the committed offsets of its coordinator's groups, and commits a counter for a group of its own."""
+
+    def __init__(self, partition, history, view):
+        super().__init__(OFFSETS_TOPIC, partition, history, view)
+        names = (f"probe-{number}" for number in itertools.count())
+        self._group = next(name for name in names if coordinator_partition(name) == partition)
+        self._watched = {self._group: [0]}
+        if coordinator_partition(GROUP) == partition:
+            self._watched[GROUP] = range(PARTITIONS)
+
+    def round(self, node, epoch, answers):
+        for group, partitions in self._watched.items():
+            for partition, offset in node.committed(group, partitions).items():
+                answers.append({"kind": "stored", "group": group, "partition": partition, "offset": offset})
+        commit = {"group": self._group, "partition": 0, "offset": next(self.sequence)}
+        try:
+            node.commit(**commit)
+        except OSError:
+            self.history.add("unsure", **commit)
+            raise
+        self.history.add("commit", **commit)
+        node.latest(*self.key, epoch)

@@ -1,0 +1,133 @@
+"""The load: idempotent producers and a consumer group on librdkafka. They run through every fault without a restart."""
+
+import logging
+import time
+
+import confluent_kafka
+from confluent_kafka import KafkaError, KafkaException, TopicPartition
+
+from history import Actor
+from machines import BOOTSTRAP
+
+TOPIC, PARTITIONS = "chaos", 6
+GROUP = "readers"
+VALUE_BYTES = 100
+SEND_SECONDS, RECORDS_PER_SEND = 0.06, 3
+COMMIT_SECONDS = 0.5
+# Short timeouts make the clients retry during a fault, and bring the load back soon after it.
+CLIENT_SETTINGS = {
+    "bootstrap.servers": BOOTSTRAP,
+    "socket.timeout.ms": 5000,
+    "socket.connection.setup.timeout.ms": 3000,
+    "reconnect.backoff.max.ms": 500,
+    "retry.backoff.max.ms": 500,
+    "topic.metadata.refresh.interval.ms": 3000,
+    "logger": logging.getLogger("librdkafka"),
+}
+# The position is out of range, the log was truncated below it, or a batch is corrupt.
+CONSUMER_FAILURES = (KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION, KafkaError._BAD_MSG)
+
+
+def encode(value):
+    return value.encode().ljust(VALUE_BYTES, b".")
+
+
+def decode(data):
+    return data.rstrip(b".").decode()
+
+
+class Producer(Actor):
+    """Retries without a time limit, so every record must be acknowledged in the end."""
+
+    def __init__(self, name, history):
+        super().__init__(name, history)
+        self.sent = self.acknowledged = 0
+        settings = {"enable.idempotence": True, "acks": "all", "message.timeout.ms": 0, "request.timeout.ms": 4000}
+        self._client = confluent_kafka.Producer({**CLIENT_SETTINGS, **settings, "client.id": name})
+
+    def step(self):
+        partition = self.sent // RECORDS_PER_SEND % PARTITIONS
+        for _ in range(RECORDS_PER_SEND):
+            value = encode(f"{self.name}:{self.sent}")
+            self._client.produce(TOPIC, value, partition=partition, on_delivery=self._delivered)
+            self.sent += 1
+        time.sleep(SEND_SECONDS)
+        self._client.poll(0)
+
+    def finish(self):
+        self._client.flush()
+
+    def _delivered(self, error, message):
+        value, offset = decode(message.value()), message.offset()
+        if error is not None:
+            self.history.add("error", text=f"{value} to partition {message.partition()}: {error}")
+            return
+        offset = None if offset is None or offset < 0 else offset
+        self.history.add("ack", partition=message.partition(), offset=offset, value=value)
+        self.acknowledged += 1
+
+
+class Member(Actor):
+    """Members share their highest positions in `furthest`, and commit the highest of all.
+
+    A member that reads records again after a rebalance therefore never moves a committed offset back itself.
+    """
+
+    def __init__(self, name, history, furthest):
+        super().__init__(name, history)
+        self.commits = 0
+        self._furthest = furthest
+        self._positions = furthest.setdefault(name, [0] * PARTITIONS)
+        self._assignments = 0
+        self._commit_at = 0
+        settings = {
+            "group.id": GROUP,
+            "enable.auto.commit": False,
+            "auto.offset.reset": "error",
+            "check.crcs": True,
+            "session.timeout.ms": 6000,
+            "heartbeat.interval.ms": 1000,
+            # Also the time that a JoinGroup waits on a connection to a machine that lost power.
+            "max.poll.interval.ms": 20000,
+        }
+        self._client = confluent_kafka.Consumer({**CLIENT_SETTINGS, **settings, "client.id": name})
+        self._client.subscribe([TOPIC], on_assign=self._assigned)
+
+    def _assigned(self, _client, partitions):
+        self._assignments += 1
+        self.history.add("note", text=f"{self.name} is assigned {[it.partition for it in partitions]}")
+
+    def step(self):
+        message = self._client.poll(COMMIT_SECONDS)
+        if message is not None:
+            self._received(message)
+        if time.monotonic() >= self._commit_at:
+            self._commit()
+            self._commit_at = time.monotonic() + COMMIT_SECONDS
+
+    def finish(self):
+        self._client.close()
+
+    def _received(self, message):
+        if error := message.error():
+            is_failure = error.fatal() or error.code() in CONSUMER_FAILURES
+            self.history.add("error" if is_failure else "note", text=f"{self.name}: {error}")
+            return
+        partition, offset, assignment = message.partition(), message.offset(), f"{self.name}/{self._assignments}"
+        self.history.add(
+            "read", partition=partition, offset=offset, value=decode(message.value()), assignment=assignment
+        )
+        self._positions[partition] = max(self._positions[partition], offset + 1)
+
+    def _commit(self):
+        furthest = [max(positions) for positions in zip(*self._furthest.values())]
+        offsets = [TopicPartition(TOPIC, it.partition, furthest[it.partition]) for it in self._client.assignment()]
+        try:
+            results = self._client.commit(offsets=offsets, asynchronous=False) if offsets else []
+        except KafkaException as error:
+            self.history.add("note", text=f"{self.name}: {error}")
+            return
+        for result in results:
+            if result.error is None:
+                self.history.add("commit", group=GROUP, partition=result.partition, offset=result.offset)
+                self.commits += 1
