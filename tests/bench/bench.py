@@ -3,10 +3,13 @@
 
     bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,validation,log] [--slow-sync MS] [--quick]
              [--json FILE] [--check]
+    bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
 
 The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
 clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
 with --check, a target is missed. The binary is $MILLSTREAM, or this checkout's release build.
+
+The sections of the second form run three nodes per side. Each side runs all its rounds in a row, on the same nodes.
 """
 
 import argparse
@@ -33,9 +36,13 @@ from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 
 import cells  # noqa: E402
 import clients  # noqa: E402
+import cluster_cells  # noqa: E402
+import cluster_report  # noqa: E402
+import clusters  # noqa: E402
 import measure  # noqa: E402
 import report  # noqa: E402
 
+SECTIONS = (*cells.SECTIONS, *cluster_cells.SECTIONS)
 RESIDENT_AFTER_SECONDS = 10
 TOPIC_SECONDS_MAX = 60
 PAYLOADS_PER_FILE = 1000
@@ -178,6 +185,20 @@ def measure_validation(side, options, turn, results):
             results.fail(cell, side, str(error))
 
 
+def measure_cluster(kind, side, options, results):
+    note(f"{kind.section}: {side.title}")
+    try:
+        with clusters.running(side) as nodes:
+            for cell, sample in kind.samples(nodes, side, options):
+                note("  " + ", ".join(f"{metric} {round(value, 2)}" for metric, value in sample.items()))
+                results.add(cell, side, sample)
+    except SIDE_ERRORS as error:
+        note("\n".join([f"FAILED {side.title}: {error}", *getattr(error, "__notes__", ())]))
+        for cell in cluster_cells.CELLS:
+            if isinstance(cell, kind):
+                results.fail(cell, side, str(error))
+
+
 def rotated(items, steps):
     first = steps % len(items)
     return (*items[first:], *items[:first])
@@ -249,7 +270,7 @@ def versions(options):
         lock = (clients.LIBRDKAFKA / "Cargo.lock").read_text()
         crate = lock.split('name = "rdkafka-sys"\nversion = "', 1)[1].split('"', 1)[0]
         found["librdkafka"] = crate.split("+")[1]
-    if cells.Validation.section in options.only:
+    if cells.Validation.section in options.only or cluster_cells.Failover.section in options.only:
         found["python_librdkafka"] = libversion()[0]
     return found
 
@@ -262,7 +283,8 @@ def named_versions(versions):
         used.append(f"librdkafka {versions['librdkafka']}, Kafka 4.4.0's Java tools")
     if "python_librdkafka" in versions:
         used.append(f"confluent-kafka with librdkafka {versions['python_librdkafka']}")
-    return [f"{versions['millstream']}; {versions['kafka']} on {versions['java']}; clients: {', '.join(used)}"]
+    named_clients = f"; clients: {', '.join(used)}" if used else ""
+    return [f"{versions['millstream']}; {versions['kafka']} on {versions['java']}{named_clients}"]
 
 
 def conditions(machine, versions, options):
@@ -318,7 +340,13 @@ def as_json(machine, versions, options, results, verdicts, seconds):
 def arguments():
     parser = argparse.ArgumentParser(prog="cargo xtask bench", description=__doc__.split("\n", 1)[0])
     parser.add_argument("--rounds", type=int, help="default 3; 1 with --quick")
-    parser.add_argument("--only", default=",".join(cells.SECTIONS), help="sections, separated by commas")
+    parser.add_argument("--only", default=",".join(SECTIONS), help="sections, separated by commas")
+    keys = ",".join(cluster_cells.SIDE_KEYS)
+    parser.add_argument("--sides", default=keys, help=f"sides of the three-node sections (default: {keys})")
+    parser.add_argument("--kills", type=int, help="rounds of the failover section: default 20; 2 with --quick")
+    warm_up = "for the replication section (default: %(default)s)"
+    seconds = cluster_cells.KAFKA_WARM_UP_SECONDS
+    parser.add_argument("--kafka-warm-up", type=int, default=seconds, metavar="SECONDS", help=warm_up)
     slow = "each sync takes so much longer, on all sides: produce, consume, latency, start"
     parser.add_argument("--slow-sync", type=float, default=0, metavar="MS", help=slow)
     parser.add_argument("--quick", action="store_true", help="a tenth of the data, one round: to try the program")
@@ -331,9 +359,13 @@ def arguments():
     options.rounds = options.rounds or (1 if options.quick else 3)
     options.directory = options.directory or tempfile.gettempdir()
     options.scale = cells.Scale(options.quick, options.slow_sync > 0)
-    unknown = [section for section in options.only if section not in cells.SECTIONS]
+    unknown = [section for section in options.only if section not in SECTIONS]
     if unknown or options.rounds < 1:
-        parser.error(f"sections are {', '.join(cells.SECTIONS)}; rounds are at least 1")
+        parser.error(f"sections are {', '.join(SECTIONS)}; rounds are at least 1")
+    options.sides = options.sides.split(",")
+    options.kills = options.kills or (2 if options.quick else cluster_cells.FAILOVER_ROUNDS)
+    if not set(options.sides) <= set(cluster_cells.SIDE_KEYS) or options.kills < 1:
+        parser.error(f"sides are {keys}; kills are at least 1")
     return options
 
 
@@ -358,6 +390,7 @@ def set_up(options):
 def main():
     options = arguments()
     set_up(options)
+    tempfile.tempdir = os.path.abspath(options.directory)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     begin = time.monotonic()
     machine, named, results = measure.machine(options.directory), versions(options), report.Results()
@@ -371,9 +404,14 @@ def main():
         if cells.Log.section in options.only:
             note(f"round {turn + 1} of {options.rounds}: {sides.LOG.title}")
             measure_log(options, results)
+    for section, kind in cluster_cells.SECTIONS.items():
+        for side in kind.measured_on:
+            if section in options.only and side.key in options.sides:
+                measure_cluster(kind, side, options, results)
     seconds = time.monotonic() - begin
-    verdicts = report.verdicts(results, options.only)
-    lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only), ""]
+    verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
+    lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only)]
+    lines += [*cluster_report.tables(results, options.only), ""]
     lines += [line for verdict in verdicts for line in verdict.lines()]
     lines.append(f"{len(results.failures)} failed to run; {seconds / 60:.1f} minutes")
     print("\n".join(lines))

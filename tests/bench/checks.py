@@ -7,6 +7,8 @@ import unittest
 
 import cells
 import clients
+import cluster_cells
+import cluster_report
 import report
 import sides
 
@@ -235,6 +237,35 @@ class Tables(unittest.TestCase):
         lines = report.throughput_table(produced(1.0, 4.0), cells.PRODUCE)
         bars = [[index for index, letter in enumerate(line) if letter == "|"] for line in lines]
         self.assertEqual([bars[0]] * len(bars), bars)
+
+
+class ThreeNodes(unittest.TestCase):
+    def met(self, results, *sections):
+        return [verdict.met for verdict in cluster_report.verdicts(results, sections)]
+
+    def test_one_long_stall_misses_the_target_for_the_worst(self):
+        results, cell = report.Results(), cluster_cells.Failover()
+        for side, seconds in ((FSYNC, 1), (FSYNC, 1), (KAFKA, 9), (KAFKA, 10)):
+            results.add(cell, side, {"stall_seconds": seconds, "was_controller": False})
+        self.assertEqual([True, True], self.met(results, cell.section))
+        results.add(cell, FSYNC, {"stall_seconds": 4, "was_controller": True})
+        self.assertEqual([True, False], self.met(results, cell.section))
+        worst_ratios = [line.split()[-1] for line in cluster_report.failover_table(results)[2:]]
+        self.assertEqual(["0.40×", "–", "0.10×"], worst_ratios)
+
+    def test_replication_needs_more_throughput_and_less_cpu(self):
+        results = report.Results()
+        for cell, rate, cpu in zip(cluster_cells.REPLICATION, (150, 149), (36, 35)):
+            results.add(cell, REPLICATED, {"mib_per_second": rate, "cpu_seconds_per_gib": cpu})
+            results.add(cell, KAFKA, {"mib_per_second": 100, "cpu_seconds_per_gib": 100})
+        self.assertEqual([True, False, False, True], self.met(results, "replication"))
+
+    def test_a_missing_or_failed_side_meets_no_target(self):
+        results, cell = report.Results(), cluster_cells.ControllerFailover()
+        results.add(cell, FSYNC, {"created_seconds": 1})
+        self.assertEqual([True], self.met(results, cell.section))
+        results.fail(cell, FSYNC, "timed out")
+        self.assertFalse(any(self.met(results, *cluster_cells.SECTIONS)))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Measures the resource use of another process and of the machine. Standard library only."""
 
+import contextlib
 import os
 import statistics
 import time
@@ -15,6 +16,17 @@ def cpu_seconds(process_id):
     """User and system time of all threads, ended ones too, children not: what /proc/PID/stat says, in nanoseconds."""
     process_clock = (~process_id << 3) | 2
     return time.clock_gettime(process_clock)
+
+
+def compiler_seconds(process_id):
+    """The part of `cpu_seconds` that a JVM's JIT compiler threads have used."""
+    ticks = 0
+    for thread in os.listdir(f"/proc/{process_id}/task"):
+        with contextlib.suppress(OSError), open(f"/proc/{process_id}/task/{thread}/stat") as stat:
+            name, fields = stat.read().rsplit(")", 1)
+            if " CompilerThre" in name:
+                ticks += sum(map(int, fields.split()[11:13]))
+    return ticks / TICKS_PER_SECOND
 
 
 def resident_mebibytes(process_id):
