@@ -12,6 +12,8 @@ pub mod frame;
 mod idle_timer;
 pub mod listener;
 pub mod peer;
+mod pool;
+mod process_watch;
 
 pub use admission::{Admission, ConnectionQuotas};
 pub use authorization::authorize_cluster_action;
@@ -19,3 +21,5 @@ pub use connection::ConnectionLimits;
 pub use dispatch::{Answer, ApiVersionRange, Dispatch, DispatchFuture, Principal, RequestContext};
 pub use listener::{BindError, Listener, ListenerLimits, SocketOptions};
 pub use peer::{CallError, Peer};
+pub use pool::Pool;
+pub use process_watch::{Liveness, ProcessWatch};

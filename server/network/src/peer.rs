@@ -61,6 +61,14 @@ pub enum CallError {
     Refused { address: String, code: i16 },
 }
 
+impl CallError {
+    /// Whether the host is up but no process listens on the port.
+    #[must_use]
+    pub fn is_connection_refused(&self) -> bool {
+        matches!(self, CallError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
+    }
+}
+
 struct Outgoing {
     pieces: Vec<Bytes>,
     answer: oneshot::Sender<Bytes>,

@@ -1,83 +1,100 @@
-//! The task that owns the quorum node. It processes operations in arrival order, syncs their records together and
-//! responds once they are synced.
+//! The thread that owns the quorum node. It supplies time, entropy, syncs and the network.
 //!
-//! ```text
-//!  operations ──▶ decide, append ──▶ decide, append ──▶ …
-//!                       └── sync (on the blocking pool) ──▶ publish images, respond to the synced operations
-//! ```
-//!
-//! More operations are processed while a sync runs. The next sync covers all of them.
+//! The thread has its own runtime. Votes and truncations block on the disk without delaying clients, and busy clients
+//! do not delay the quorum's timers and requests. Operations are processed while a sync runs, and the next sync covers
+//! all of them.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use metadata::Entropy;
-use model::{Monotonic, Offset, Timestamp};
-use protocol::Response;
-use raft::SnapshotId;
+use model::{Monotonic, Timestamp};
+use network::Pool;
+use protocol::{Request, Response};
+use raft::{Address, CallId, RequestId, SendError, SnapshotId};
 use storage::{Disk, SyncDone};
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinHandle;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tracing::{debug, info, warn};
 
-use crate::errors::refused;
-use crate::handle::{Command, ControllerError, ControllerHandle};
+use crate::handle::{Command, ControllerError, ControllerHandle, Status};
 use crate::image_publisher::Publisher;
 use crate::metadata_log::WrittenSnapshot;
-use crate::node::{Moment, Node, NodeError, NodeOptions, disk_refused};
+use crate::moment::Moment;
+use crate::node::{Call, Node, NodeError, Output};
+use crate::options::NodeOptions;
 use crate::snapshot_file::SnapshotError;
+use crate::{broker_watch, registration};
 
 /// The maximum number of queued operations. Further senders wait.
 const COMMANDS_MAX: usize = 1024;
-/// The maximum number of operations processed before the sync is polled again.
-const COMMANDS_PER_ROUND: usize = 256;
-/// The maximum number of operations awaiting their commit. At this limit no more are accepted.
-const WAITING_MAX: usize = 8192;
-/// The interval of the node's timer ticks.
-const TICK: Duration = Duration::from_millis(100);
+/// The maximum time that a stopping leader takes to tell the voters.
+const HANDOVER_WAIT_MAX: Duration = Duration::from_millis(500);
+/// The time without a leader after which the node says whom it waits for.
+const FIRST_REPORT_AFTER: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A running node of the quorum.
+/// A running node of the quorum. It stops when it is dropped.
 pub struct Quorum {
     handle: ControllerHandle,
-    task: JoinHandle<Result<(), NodeError>>,
+    stop: oneshot::Sender<()>,
+    ended: oneshot::Receiver<Result<(), NodeError>>,
 }
 
-/// Opens the node and starts its task. Blocks while the metadata log is read. On return, the node is the leader and its
-/// first image is committed.
+/// Opens the node and starts its thread. Blocks while the metadata log is read. The only voter of a quorum is the active
+/// controller on return. Any other node has yet to find or elect a leader.
 ///
 /// # Errors
-/// If the log cannot be read or written, or this node is not the only voter.
+/// See [`Node::open`].
 pub fn start<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Result<Quorum, NodeError> {
     let clock = Clock(Instant::now());
-    let (node_id, cluster_id) = (
-        options.controller.node_id,
-        Arc::from(options.controller.cluster_id.as_str()),
-    );
-    let mut node = Node::open(disk, log_directory, options, clock.now())?;
+    let mut node = Node::open(disk, log_directory, options.clone(), clock.now())?;
     node.settle(clock.now())?;
-    let kraft_version = node.kraft_version();
-    let publisher = Publisher::new();
-    let (commands, received) = mpsc::channel(COMMANDS_MAX);
+    let (sender, commands) = mpsc::channel(COMMANDS_MAX);
+    let status = watch::Sender::new(Status::of(&node));
+    let handle = ControllerHandle {
+        commands: sender,
+        publisher: Publisher::new(),
+        status: status.subscribe(),
+        options: Arc::new(options),
+    };
     let mut driver = Driver {
+        report_at: clock.now().monotonic.plus(FIRST_REPORT_AFTER),
         clock,
         node,
-        publisher: publisher.clone(),
-        waiting: VecDeque::new(),
+        commands,
+        status,
+        publisher: handle.publisher.clone(),
+        pool: Arc::new(Pool::new(format!("raft-client-{}", handle.node_id()))),
+        request_timeout: handle.options.tuning.request_timeout,
+        callers: BTreeMap::new(),
+        calls: 0,
+        requests: JoinSet::new(),
         snapshot_answers: Vec::new(),
         sync: None,
         snapshot: None,
     };
-    driver.answer_committed();
-    let task = tokio::spawn(driver.run(received));
-    let handle = ControllerHandle {
-        commands,
-        publisher,
-        node_id,
-        cluster_id,
-        kraft_version,
-    };
-    Ok(Quorum { handle, task })
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(NodeError::Thread)?;
+    {
+        let _inside = runtime.enter();
+        driver.flush();
+    }
+    if !handle.options.endpoints.is_empty() {
+        runtime.spawn(broker_watch::run(handle.clone()));
+        runtime.spawn(registration::run(handle.clone()));
+    }
+    let ((stop, stopped), (end, ended)) = (oneshot::channel(), oneshot::channel());
+    let thread = std::thread::Builder::new().name("quorum".to_owned()).spawn(move || {
+        let _gone = end.send(runtime.block_on(driver.run(stopped)));
+    });
+    thread.map_err(NodeError::Thread)?;
+    Ok(Quorum { handle, stop, ended })
 }
 
 impl Quorum {
@@ -86,22 +103,21 @@ impl Quorum {
         self.handle.clone()
     }
 
-    /// Resolves when the node has ended by itself, which is always an error.
+    /// Resolves when the node has ended by itself, which is always an error. The quorum must then be dropped.
     pub async fn ended(&mut self) -> NodeError {
-        match (&mut self.task).await {
+        match (&mut self.ended).await {
             Ok(Err(error)) => error,
             Ok(Ok(())) | Err(_) => NodeError::Panicked,
         }
     }
 
-    /// Stops the node cleanly. Operations that are still queued fail.
+    /// Hands over the lead and stops the node cleanly. Operations that are not committed yet fail.
     ///
     /// # Errors
     /// If the log could not be closed.
     pub async fn stop(self) -> Result<(), NodeError> {
-        // If the task has ended already, its result says why.
-        let _ended = self.handle.commands.send(Command::Stop).await;
-        self.task.await.map_err(|_| NodeError::Panicked)?
+        drop(self.stop);
+        self.ended.await.map_err(|_| NodeError::Panicked)?
     }
 }
 
@@ -126,32 +142,38 @@ impl Entropy for SystemEntropy {
     }
 }
 
-/// A response that waits for its commit.
-struct Waiting {
-    after: Offset,
-    response: Response,
-    /// The response to send instead if the write fails.
-    refused_by_disk: Option<Response>,
-    answer: oneshot::Sender<Result<Response, ControllerError>>,
-}
-
 type Running<T> = Option<JoinHandle<T>>;
 
 struct Driver<D: Disk> {
     clock: Clock,
     node: Node<D>,
+    commands: mpsc::Receiver<Command>,
+    status: watch::Sender<Status>,
     publisher: Publisher,
-    waiting: VecDeque<Waiting>,
+    pool: Arc<Pool>,
+    request_timeout: Duration,
+    /// The callers that wait for a response. The node bounds them.
+    callers: BTreeMap<CallId, oneshot::Sender<Result<Response, ControllerError>>>,
+    calls: u64,
+    requests: JoinSet<(RequestId, Result<Response, SendError>)>,
     snapshot_answers: Vec<oneshot::Sender<Option<SnapshotId>>>,
     sync: Running<SyncDone>,
     snapshot: Running<Result<WrittenSnapshot, SnapshotError>>,
+    /// When to log that there is no leader.
+    report_at: Monotonic,
 }
 
 impl<D: Disk> Driver<D> {
-    async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> Result<(), NodeError> {
-        let ended = self.serve(&mut commands).await;
+    async fn run(mut self, stopped: oneshot::Receiver<()>) -> Result<(), NodeError> {
+        tokio::select! {
+            served = self.serve_while(|_| true) => served?,
+            _ = stopped => {}
+        }
+        self.node.begin_shutdown(self.clock.now())?;
+        self.flush();
+        let handover = self.serve_while(|node| node.raft().is_handing_over());
+        timeout(HANDOVER_WAIT_MAX, handover).await.unwrap_or(Ok(()))?;
         self.publisher.end();
-        ended?;
         // A running sync or snapshot still writes to the log's directory.
         if let Some(sync) = self.sync.take() {
             let done = sync.await.map_err(|_| NodeError::Panicked)?;
@@ -161,25 +183,19 @@ impl<D: Disk> Driver<D> {
             let done = snapshot.await.map_err(|_| NodeError::Panicked)?;
             self.node.snapshot_done(done, self.clock.now());
         }
-        self.node.settle(self.clock.now())?;
-        self.answer_committed();
         self.node.stop(self.clock.now())
     }
 
-    async fn serve(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result<(), NodeError> {
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
+    /// Cancel safe.
+    async fn serve_while(&mut self, condition: impl Fn(&Node<D>) -> bool) -> Result<(), NodeError> {
+        while condition(&self.node) {
             self.begin_work();
+            let idle = self.node.wake_at().since(self.clock.now().monotonic);
             tokio::select! {
-                command = commands.recv(), if self.waiting.len() < WAITING_MAX => {
-                    let Some(first) = command else { return Ok(()) };
-                    let queued = std::iter::from_fn(|| commands.try_recv().ok());
-                    for command in std::iter::once(first).chain(queued).take(COMMANDS_PER_ROUND) {
-                        if !self.take_on(command)? {
-                            return Ok(());
-                        }
-                    }
+                Some(command) = self.commands.recv() => self.take_on(command)?,
+                Some(done) = self.requests.join_next() => {
+                    let (id, outcome) = done.map_err(|_| NodeError::Panicked)?;
+                    self.node.on_response(id, outcome, self.clock.now())?;
                 }
                 done = ended(&mut self.sync) => {
                     self.sync = None;
@@ -193,10 +209,16 @@ impl<D: Disk> Driver<D> {
                         let _gone = answer.send(written);
                     }
                 }
-                _ = tick.tick() => self.node.tick(self.clock.now())?,
+                () = sleep(idle) => {}
             }
-            self.answer_committed();
+            let now = self.clock.now();
+            if self.node.wake_at() <= now.monotonic {
+                self.node.tick(now, &mut SystemEntropy)?;
+            }
+            self.flush();
+            self.report_waiting(now.monotonic);
         }
+        Ok(())
     }
 
     /// Starts the sync and the snapshot that are due.
@@ -219,10 +241,8 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    /// Handles a command. Returns false if the node must stop.
-    fn take_on(&mut self, command: Command) -> Result<bool, NodeError> {
+    fn take_on(&mut self, command: Command) -> Result<(), NodeError> {
         match command {
-            Command::Stop => return Ok(false),
             Command::Snapshot { answer } => {
                 self.node.request_snapshot();
                 self.snapshot_answers.push(answer);
@@ -231,52 +251,70 @@ impl<D: Disk> Driver<D> {
                 request,
                 version,
                 answer,
-            } => match self
-                .node
-                .call(&request, version, self.clock.now(), &mut SystemEntropy)?
-            {
-                Ok(called) => self.waiting.push_back(Waiting {
-                    refused_by_disk: refused(&request, &disk_refused()),
-                    after: called.after,
-                    response: called.response,
-                    answer,
-                }),
-                Err(refusal) => {
-                    let response = refused(&request, &refusal).ok_or(ControllerError::NotServed);
-                    // The caller may have stopped waiting.
-                    let _gone = answer.send(response);
-                }
-            },
+            } => {
+                self.calls += 1;
+                let call = Call {
+                    id: CallId(self.calls),
+                    request: *request,
+                    version,
+                };
+                self.callers.insert(call.id, answer);
+                self.node.on_request(call, self.clock.now(), &mut SystemEntropy)?;
+            }
+            Command::BrokerDead(id, epoch) => self.node.on_broker_dead(id, epoch, self.clock.now())?,
+            Command::BrokerReachable(id) => self.node.on_broker_reachable(id),
         }
-        Ok(true)
+        Ok(())
     }
 
-    /// Publishes the committed images, then sends the responses. In this order, a caller sees its change once it has
-    /// the response.
-    fn answer_committed(&mut self) {
-        for (delta, image) in self.node.take_committed() {
-            self.publisher.publish(&delta, image);
-        }
-        if let Some(end) = self.node.take_refused_after() {
-            let (kept, refused): (VecDeque<_>, VecDeque<_>) =
-                self.waiting.drain(..).partition(|waiting| waiting.after <= end);
-            self.waiting = kept;
-            for waiting in refused {
-                let _gone = waiting
-                    .answer
-                    .send(waiting.refused_by_disk.ok_or(ControllerError::NotServed));
+    /// Publishes the node's status and carries out its outputs.
+    fn flush(&mut self) {
+        let status = Status::of(&self.node);
+        if status != *self.status.borrow() {
+            let before = self.status.send_replace(status.clone());
+            if let Some((leader, address)) = &status.leader
+                && !status.is_leader
+                && before.leader != status.leader
+            {
+                info!(%leader, %address, epoch = %status.epoch, "following the leader of the controller quorum");
             }
         }
-        let high_watermark = self.node.high_watermark();
-        while self
-            .waiting
-            .front()
-            .is_some_and(|waiting| waiting.after <= high_watermark)
-            && let Some(waiting) = self.waiting.pop_front()
-        {
-            let _gone = waiting.answer.send(Ok(waiting.response));
+        for output in self.node.take_outputs() {
+            match output {
+                Output::Committed(delta, image) => self.publisher.publish(&delta, image),
+                Output::Respond { call, response } => {
+                    if let Some(caller) = self.callers.remove(&call) {
+                        let _gone = caller.send(response.map(|it| *it).ok_or(ControllerError::NotServed));
+                    }
+                }
+                Output::Send { id, to, request } => {
+                    let sent = send(self.pool.clone(), to, *request, self.request_timeout);
+                    self.requests.spawn(async move { (id, sent.await) });
+                }
+            }
         }
     }
+
+    fn report_waiting(&mut self, now: Monotonic) {
+        let controllers = self.node.raft().awaited(self.node.log()).join(",");
+        if controllers.is_empty() {
+            self.report_at = now.plus(FIRST_REPORT_AFTER);
+        } else if now >= self.report_at {
+            self.report_at = now.plus(REPORT_INTERVAL);
+            warn!(%controllers, "waiting for other controllers: no leader of the quorum is reachable");
+        }
+    }
+}
+
+async fn send(pool: Arc<Pool>, to: Address, request: Request, wait: Duration) -> Result<Response, SendError> {
+    pool.call(&to.to_string(), request, wait).await.map_err(|error| {
+        debug!(%error, "a request to another controller failed");
+        if error.is_connection_refused() {
+            SendError::Refused
+        } else {
+            SendError::Lost
+        }
+    })
 }
 
 /// Waits for the result of a running job. Never resolves if there is none.

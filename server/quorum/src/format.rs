@@ -6,15 +6,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use metadata::controller::bootstrap_records;
-use metadata::{Entropy, MetadataVersion};
+use metadata::Entropy;
 use model::{BrokerId, DirectoryId, Timestamp};
-use raft::{KRaftVersion, ReplicaKey, SnapshotId, Voter, VoterEndpoint, VoterSet};
+use raft::{ReplicaKey, Voter, VoterEndpoint, VoterSet};
 use storage::Disk;
 use storage::log_directory::{self, DirectoryError, MetaProperties};
 
 use crate::metadata_log::metadata_directory;
-use crate::snapshot_file::{self, Frame, SnapshotError};
+use crate::snapshot_file::{self, SnapshotError};
 
 /// The directories to format and the identity to give them.
 #[derive(Clone, Debug)]
@@ -24,7 +23,8 @@ pub struct FormatRequest<'a> {
     /// All log directories, including the metadata directory.
     pub log_directories: &'a [PathBuf],
     pub metadata_directory: &'a Path,
-    /// The controller's endpoints by listener name. This node becomes the only voter. `None` for a broker-only node.
+    /// The controller's endpoints by listener name. This node becomes the only voter. `None` for a node that
+    /// joins a quorum or founds one with others.
     pub controller_endpoints: Option<Vec<VoterEndpoint>>,
     pub now: Timestamp,
 }
@@ -124,22 +124,11 @@ fn write_checkpoint<D: Disk>(
         path: directory.clone(),
         error,
     })?;
-    let voters = VoterSet::new([Voter {
-        key: ReplicaKey {
-            id: request.node_id,
-            directory: directory_id,
-        },
-        endpoints: endpoints.to_vec(),
-        kraft_versions: (KRaftVersion::Static.level(), KRaftVersion::Dynamic.level()),
-    }]);
-    let frame = Frame {
-        id: SnapshotId::BOOTSTRAP,
-        last_timestamp: request.now,
-        kraft_version: KRaftVersion::Dynamic,
-        voters: &voters,
-        now: request.now,
+    let key = ReplicaKey {
+        id: request.node_id,
+        directory: directory_id,
     };
-    let records = bootstrap_records().into_iter();
-    snapshot_file::write(disk, &directory, &frame, records, MetadataVersion::LATEST)?;
+    let voters = VoterSet::new([Voter::new(key, endpoints.to_vec())]);
+    snapshot_file::write_bootstrap(disk, &directory, &voters, request.now)?;
     Ok(())
 }

@@ -1,15 +1,43 @@
-//! The in-process handle to the controller, used by the controller listener and by the broker of a combined node.
+//! The in-process handle to a quorum node, used by the controller listener and by the node's broker.
 
 use std::sync::Arc;
 
 use metadata::Image;
-use model::BrokerId;
+use metadata::image::BrokerEpoch;
+use model::{BrokerId, ControllerEpoch};
 use protocol::{Request, Response};
-use raft::SnapshotId;
-use tokio::sync::{mpsc, oneshot};
+use raft::{Address, KRaftVersion, RoleName, SnapshotId};
+use storage::Disk;
+use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::errors::stopping;
 use crate::image_publisher::{ImageStream, Publisher};
+use crate::node::Node;
+use crate::options::NodeOptions;
+
+/// What a node knows about its quorum.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Status {
+    pub epoch: ControllerEpoch,
+    pub leader: Option<(BrokerId, Address)>,
+    pub is_leader: bool,
+    pub is_voter: bool,
+    pub voter_count: usize,
+    pub kraft_version: KRaftVersion,
+}
+
+impl Status {
+    pub(crate) fn of<D: Disk>(node: &Node<D>) -> Self {
+        let (raft, log) = (node.raft(), node.log());
+        Status {
+            epoch: raft.epoch(),
+            leader: raft.leader(),
+            is_leader: raft.role() == RoleName::Leader,
+            is_voter: log.voters().is_voter(raft.node()),
+            voter_count: log.voters().len(),
+            kraft_version: log.history().kraft_version(),
+        }
+    }
+}
 
 /// Why there is no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -30,17 +58,17 @@ pub(crate) enum Command {
     Snapshot {
         answer: oneshot::Sender<Option<SnapshotId>>,
     },
-    Stop,
+    BrokerDead(BrokerId, BrokerEpoch),
+    BrokerReachable(BrokerId),
 }
 
-/// A controller in this process. Cheap to clone; calls from all clones are committed together.
+/// The quorum node in this process. Cheap to clone; calls from all clones are committed together.
 #[derive(Clone)]
 pub struct ControllerHandle {
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) publisher: Publisher,
-    pub(crate) node_id: BrokerId,
-    pub(crate) cluster_id: Arc<str>,
-    pub(crate) kraft_version: i16,
+    pub(crate) status: watch::Receiver<Status>,
+    pub(crate) options: Arc<NodeOptions>,
 }
 
 impl ControllerHandle {
@@ -89,22 +117,16 @@ impl ControllerHandle {
 
     #[must_use]
     pub fn node_id(&self) -> BrokerId {
-        self.node_id
+        self.options.controller.node_id
     }
 
-    /// The finalized level of `kraft.version`, which is not part of the image.
     #[must_use]
-    pub fn kraft_version(&self) -> i16 {
-        self.kraft_version
+    pub fn status(&self) -> Status {
+        self.status.borrow().clone()
     }
 
     #[must_use]
     pub fn cluster_id(&self) -> &str {
-        &self.cluster_id
-    }
-
-    /// Returns the error response for a request to a stopping controller.
-    pub(crate) fn refused_by_stopping(request: &Request) -> Option<Response> {
-        crate::errors::refused(request, &stopping())
+        &self.options.controller.cluster_id
     }
 }

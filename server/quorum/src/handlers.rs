@@ -1,35 +1,23 @@
 //! The APIs of the controller listener and their handlers.
 //!
-//! Controller operations are passed to the controller unchanged. Each other API has its own file. The Raft APIs between
-//! voters are not supported, because there is only one voter.
+//! Raft requests and controller operations are passed to the node unchanged. Each other API has its own file.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
-use protocol::{ApiKey, Request};
+use metadata::Refusal;
+use model::ErrorCode;
+use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext, authorize_cluster_action};
+use protocol::messages::envelope_request::EnvelopeRequest;
+use protocol::messages::envelope_response::EnvelopeResponse;
+use protocol::{ApiKey, Request, Response};
 
-use crate::handle::{ControllerError, ControllerHandle};
+use crate::handle::ControllerHandle;
+use crate::operations::{self, OPERATIONS, is_not_controller, refused};
+use crate::{describe_quorum, envelope};
 
-pub(crate) mod api_versions;
-pub(crate) mod describe_cluster;
-pub(crate) mod describe_quorum;
-
-/// The controller operations, with the same versions as in Kafka.
-const DECIDED: [(ApiKey, RangeInclusive<i16>); 12] = [
-    (ApiKey::CreateTopics, 2..=7),
-    (ApiKey::DeleteTopics, 1..=6),
-    (ApiKey::CreatePartitions, 0..=3),
-    (ApiKey::IncrementalAlterConfigs, 0..=1),
-    (ApiKey::AlterPartition, 2..=3),
-    (ApiKey::AlterPartitionReassignments, 0..=1),
-    (ApiKey::ListPartitionReassignments, 0..=0),
-    (ApiKey::BrokerRegistration, 0..=4),
-    (ApiKey::BrokerHeartbeat, 0..=2),
-    (ApiKey::AllocateProducerIds, 0..=0),
-    (ApiKey::ControllerRegistration, 0..=0),
-    (ApiKey::AssignReplicasToDirs, 0..=0),
-];
+mod api_versions;
+mod describe_cluster;
+mod describe_configs;
 
 /// Dispatches the requests of the controller listener.
 pub struct ControllerDispatch {
@@ -44,8 +32,11 @@ impl ControllerDispatch {
             (ApiKey::ApiVersions, api_versions::VERSIONS),
             (ApiKey::DescribeQuorum, describe_quorum::VERSIONS),
             (ApiKey::DescribeCluster, describe_cluster::VERSIONS),
+            (ApiKey::DescribeConfigs, describe_configs::VERSIONS),
+            (ApiKey::Envelope, envelope::VERSIONS),
         ];
-        let all = DECIDED.into_iter().chain(own);
+        let decided = OPERATIONS.iter().map(|it| (it.api_key, it.versions.clone()));
+        let all = decided.chain(raft::APIS).chain(own);
         let mut versions: Vec<ApiVersionRange> = all
             .map(|(api_key, versions)| ApiVersionRange::plain(api_key, versions))
             .collect();
@@ -53,31 +44,68 @@ impl ControllerDispatch {
         ControllerDispatch { handle, versions }
     }
 
-    async fn answer(&self, context: RequestContext, request: Request) -> Answer {
-        match &request {
+    /// `None` if the node has stopped.
+    async fn answer(&self, context: &RequestContext, request: Request) -> Option<Response> {
+        let handle = &self.handle;
+        Some(match &request {
             Request::ApiVersions(request) => {
-                let image = self.handle.image();
-                Answer::now(api_versions::answer(
+                let kraft_version = handle.status().kraft_version.level();
+                api_versions::answer(
                     request,
                     context.api_version,
                     &self.versions,
-                    &image,
-                    self.handle.kraft_version(),
-                ))
+                    &handle.image(),
+                    kraft_version,
+                )
+                .into()
             }
             Request::DescribeCluster(request) => {
-                let (image, listener) = (self.handle.image(), &context.listener);
-                let (cluster_id, leader) = (self.handle.cluster_id(), self.handle.node_id());
-                Answer::now(describe_cluster::answer(request, &image, listener, cluster_id, leader))
+                let leader = handle.status().leader.map(|(id, _)| id);
+                describe_cluster::answer(request, &handle.image(), &context.listener, handle.cluster_id(), leader)
+                    .into()
             }
-            _ => match self.handle.call(request.clone(), context.api_version).await {
-                Ok(response) => Answer::now(response),
-                Err(ControllerError::Stopped) => {
-                    ControllerHandle::refused_by_stopping(&request).map_or(Answer::Close, Answer::now)
-                }
-                Err(ControllerError::NotServed) => Answer::Close,
-            },
+            Request::DescribeConfigs(request) => {
+                describe_configs::answer(request, &handle.image(), &handle.options.controller).into()
+            }
+            Request::Envelope(request) => {
+                let response = self.answer_envelope(context, request).await;
+                response
+                    .unwrap_or_else(|code| EnvelopeResponse {
+                        error_code: code.code(),
+                        ..Default::default()
+                    })
+                    .into()
+            }
+            _ => return self.ask_node(context, request).await,
+        })
+    }
+
+    async fn answer_envelope(
+        &self,
+        context: &RequestContext,
+        request: &EnvelopeRequest,
+    ) -> Result<EnvelopeResponse, ErrorCode> {
+        authorize_cluster_action(context)?;
+        let (context, request) = envelope::open(request, context)?;
+        if !self.handle.status().is_leader {
+            return Err(ErrorCode::NotController);
         }
+        let response = self
+            .ask_node(&context, request)
+            .await
+            .filter(|response| !is_not_controller(response));
+        envelope::wrap_response(&response.ok_or(ErrorCode::NotController)?, &context)
+    }
+
+    async fn ask_node(&self, context: &RequestContext, request: Request) -> Option<Response> {
+        let is_between_nodes = match operations::find(request.api_key()) {
+            Some(operation) => operation.is_between_nodes,
+            None => request.api_key() != ApiKey::DescribeQuorum,
+        };
+        if is_between_nodes && let Err(code) = authorize_cluster_action(context) {
+            return refused(&request, context.api_version, &Refusal { code, message: None });
+        }
+        self.handle.call(request, context.api_version).await.ok()
     }
 }
 
@@ -87,6 +115,6 @@ impl Dispatch for ControllerDispatch {
     }
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
-        Box::pin(async move { self.answer(context, request).await })
+        Box::pin(async move { self.answer(&context, request).await.map_or(Answer::Close, Answer::now) })
     }
 }

@@ -1,29 +1,43 @@
 //! Runs a node of the controller quorum: the metadata log, the Raft core and the controller, behind one handle.
 //!
 //! ```text
-//!  handlers/ ──▶ ControllerHandle ──▶ driver (one task) ──▶ node: raft + controller + metadata log
-//!  broker    ──▶        │                                          │ committed images
-//!            ◀── ImageStream ◀───────────── image_publisher ◀──────┘
+//!  handlers/ ─────────▶ ControllerHandle ──▶ driver (one thread) ──▶ node: raft + controller + metadata log
+//!  broker ──▶ channel ──┤                                              │ committed images
+//!     ▲                 └─▶ the active controller on another node      │
+//!     └──────────────── ImageStream ◀────── image_publisher ◀──────────┘
 //! ```
 //!
-//! [`Node`](node::Node) is synchronous and deterministic and reads no clock, so the same code runs on a simulated disk.
-//! The driver supplies time, entropy and a thread for syncs. Every acknowledged change is on disk.
+//! Every node of a cluster runs one, a node without the controller role as an observer. [`Node`] is synchronous and
+//! deterministic and reads no clock, so the same code runs in the simulator. Every acknowledged change is on the disks
+//! of a majority of the voters.
 
+mod broker_watch;
+mod channel;
+mod describe_quorum;
 mod driver;
-mod errors;
+mod envelope;
 pub mod exchange;
 mod format;
 mod handle;
 mod handlers;
 mod image_publisher;
 mod metadata_log;
+mod moment;
 mod node;
+mod operations;
+mod options;
+mod registration;
 mod snapshot_file;
 
+pub use channel::{Channel, ChannelError};
 pub use driver::{Quorum, start};
 pub use format::{FormatError, FormatRequest, Formatted, format};
-pub use handle::{ControllerError, ControllerHandle};
+pub use handle::{ControllerError, ControllerHandle, Status};
 pub use handlers::ControllerDispatch;
 pub use image_publisher::{ImageStream, Published};
-pub use metadata_log::{METADATA_TOPIC, MetadataLogError, MetadataLogOptions};
-pub use node::{NodeError, NodeOptions};
+pub use metadata_log::{METADATA_TOPIC, MetadataLogError, MetadataLogOptions, SnapshotJob, WrittenSnapshot};
+pub use moment::Moment;
+pub use node::{Call, Node, NodeError, Output};
+pub use operations::is_not_controller;
+pub use options::NodeOptions;
+pub use snapshot_file::SnapshotError;

@@ -9,104 +9,39 @@
 //! At startup, the state is the newest snapshot plus the log after it. The recovery point has its own checkpoint file
 //! in this directory, because the log directory's checkpoint belongs to the broker.
 
+mod batches;
+mod error;
+mod snapshots;
+mod view;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use metadata::{Image, MetadataVersion, Replay, ReplayError, SealedRecord};
-use model::record_batch::{BatchBuilder, BatchError, BatchOptions, Batches, DecompressionLimit, records};
+use metadata::controller::bootstrap_records;
+use metadata::{Replay, SealedRecord};
+use model::record_batch::{Batch, BatchBuilder, BatchError, BatchOptions, Batches};
 use model::{ControllerEpoch, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition, Uuid};
-use protocol::DecodeError;
 use protocol::internal_records::control::ControlRecord;
 use protocol::internal_records::metadata::MetadataRecord;
-use raft::{ControlRecordError, KRaftVersion, QuorumRecords, QuorumState, QuorumStateError, ReplicaKey, SnapshotId};
+pub use raft::METADATA_TOPIC;
+use raft::{Log, QuorumState, QuorumStateError, ReplicaKey, SnapshotId, VoterHistory, VoterSet};
 use storage::disk::{Disk, read_small_file, replace_file};
 use storage::{
-    AppendAs, AppendError, CheckpointError, LogOptions, Offsets, OpenError, Origin, PartitionLog,
-    RECOVERY_POINT_CHECKPOINT, ReadError, ReadRequest, Start, SyncDone, SyncHandle, Wait, read_checkpoint,
-    write_checkpoint,
+    AppendAs, LogOptions, Offsets, Origin, PartitionLog, RECOVERY_POINT_CHECKPOINT, Read, ReadError, ReadRequest,
+    Start, SyncDone, SyncHandle, Wait, read_checkpoint, write_checkpoint,
 };
 
-use crate::snapshot_file::{self, Contents, SnapshotError, append_control, leader_epoch};
+use crate::snapshot_file::{self, append_control, leader_epoch};
+pub(crate) use batches::{BATCH_BYTES_MAX, note_voters, replay_batch, replay_snapshot};
+pub use error::MetadataLogError;
+pub use snapshots::{SnapshotJob, WrittenSnapshot};
 
-/// The topic's name, which no client can use.
-pub const METADATA_TOPIC: &str = "__cluster_metadata";
 pub(crate) const QUORUM_STATE: &str = "quorum-state";
 pub(crate) const QUORUM_STATE_BYTES_MAX: usize = 64 << 10;
 const PARTITION_METADATA: &str = "partition.metadata";
 /// The read size during replay.
 const REPLAY_BYTES: usize = 4 << 20;
-/// The maximum batch size, as in Kafka.
-const BATCH_BYTES_MAX: usize = 8 << 20;
-
-/// Why the metadata log cannot be read or written. The node stops.
-#[derive(Debug, thiserror::Error)]
-pub enum MetadataLogError {
-    #[error("{what}")]
-    Io {
-        what: &'static str,
-        #[source]
-        error: io::Error,
-    },
-    #[error("cannot open the metadata log")]
-    Open(#[from] OpenError),
-    #[error("cannot read the metadata log")]
-    Read(#[from] ReadError),
-    #[error("cannot append to the metadata log")]
-    Append(#[from] AppendError),
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotError),
-    #[error(transparent)]
-    QuorumState(#[from] QuorumStateError),
-    #[error("cannot read the recovery point of the metadata log")]
-    Checkpoint(#[from] CheckpointError),
-    #[error("the batch at offset {offset} is corrupt")]
-    Batch {
-        offset: Offset,
-        #[source]
-        error: BatchError,
-    },
-    #[error("cannot decode the record at offset {offset}")]
-    Decode {
-        offset: Offset,
-        #[source]
-        error: DecodeError,
-    },
-    #[error("the control record at offset {offset} is invalid")]
-    Control {
-        offset: Offset,
-        #[source]
-        error: ControlRecordError,
-    },
-    #[error("the record at offset {offset} is inconsistent with earlier records")]
-    Replay {
-        offset: Offset,
-        #[source]
-        error: ReplayError,
-    },
-    #[error("snapshot {id} has a record that is inconsistent with earlier records")]
-    SnapshotReplay {
-        id: SnapshotId,
-        #[source]
-        error: ReplayError,
-    },
-    #[error(
-        "records are missing: the log starts at offset {log_start}, but the newest snapshot ends at {snapshot_end}"
-    )]
-    Gap { log_start: Offset, snapshot_end: Offset },
-    #[error(
-        "the log is corrupt between offsets {from} and {to}: restore the directory from another controller or a backup"
-    )]
-    Damaged { from: Offset, to: Offset },
-    #[error("no metadata checkpoint or log found: format the metadata directory first")]
-    NotFormatted,
-}
-
-impl MetadataLogError {
-    pub(crate) fn io(what: &'static str) -> impl FnOnce(io::Error) -> Self {
-        move |error| MetadataLogError::Io { what, error }
-    }
-}
 
 /// The segment and retention settings of the metadata log.
 #[derive(Clone, Copy, Debug)]
@@ -135,10 +70,10 @@ impl Default for MetadataLogOptions {
 
 /// The state loaded when the log was opened.
 pub(crate) struct Loaded {
+    /// The newest snapshot. The log after it is replayed once it is known to be committed.
     pub(crate) replay: Replay,
-    pub(crate) quorum: QuorumRecords,
     pub(crate) quorum_state: QuorumState,
-    /// The data records of the bootstrap checkpoint. Empty if a later snapshot has replaced it.
+    /// The records with which the first active controller of a cluster begins.
     pub(crate) bootstrap: Vec<MetadataRecord>,
 }
 
@@ -158,6 +93,11 @@ pub(crate) struct MetadataLog<D: Disk> {
     options: MetadataLogOptions,
     log: PartitionLog<D>,
     snapshots: Vec<Snapshot>,
+    /// The leader's snapshot of which a part has been written.
+    receiving: Option<SnapshotId>,
+    history: VoterHistory,
+    /// `controller.quorum.voters`
+    listed_voters: VoterSet,
 }
 
 /// Returns the path of the metadata log within a log directory.
@@ -173,11 +113,12 @@ fn metadata_partition() -> TopicPartition {
 }
 
 impl<D: Disk> MetadataLog<D> {
-    /// Opens the metadata log and replays it.
+    /// Opens the metadata log and reads its newest snapshot and its voters.
     pub(crate) fn open(
         disk: D,
         log_directory: &Path,
         options: MetadataLogOptions,
+        listed_voters: VoterSet,
         now: Timestamp,
     ) -> Result<(Self, Loaded), MetadataLogError> {
         let directory = metadata_directory(log_directory);
@@ -186,14 +127,20 @@ impl<D: Disk> MetadataLog<D> {
             .map_err(io("cannot create the metadata log directory"))?;
         write_partition_metadata(&disk, &directory).map_err(io("cannot write partition.metadata"))?;
         let ids = snapshot_file::list(&disk, &directory).map_err(io("cannot list the metadata snapshots"))?;
+        if ids.is_empty() {
+            // The directory may be new, and a vote can be saved in it before the log is first synced.
+            disk.sync_directory(log_directory)
+                .map_err(io("cannot create the metadata log directory"))?;
+        }
         let recovery_point = recovery_point(&disk, &directory)?;
         let start = Start {
             clean: false,
             recovery_point,
             log_start_offset: ids.last().map_or(Offset::ZERO, |id| id.end_offset.min(recovery_point)),
         };
-        let (mut log, recovery) = PartitionLog::open(disk.clone(), &directory, log_options(options), start, now)?;
-        if let Some(damage) = recovery.damage.first() {
+        let (log, recovery) = PartitionLog::open(disk.clone(), &directory, log_options(options), start, now)?;
+        let snapshot_end = ids.last().map_or(Offset::ZERO, |id| id.end_offset);
+        if let Some(damage) = recovery.damage.iter().find(|damage| damage.to > snapshot_end) {
             return Err(MetadataLogError::Damaged {
                 from: damage.from,
                 to: damage.to,
@@ -206,11 +153,6 @@ impl<D: Disk> MetadataLog<D> {
             );
         }
         let newest = ids.last().copied();
-        if let Some(id) = newest.filter(|id| log.log_end_offset() < id.end_offset) {
-            // The snapshot is ahead of the log. It was synced first, and a crash may have lost the end of the log.
-            let restarted = log.restart_at(id.end_offset, now, |point| record_point(&disk, &directory, point));
-            restarted.map_err(io("cannot restart the metadata log at the snapshot's end offset"))?;
-        }
         let mut this = MetadataLog {
             snapshots: ids
                 .iter()
@@ -224,7 +166,28 @@ impl<D: Disk> MetadataLog<D> {
             directory,
             options,
             log,
+            receiving: None,
+            history: VoterHistory::default(),
+            listed_voters,
         };
+        // A crash may have lost the end of the log, or come before the leader's snapshot had replaced the log.
+        let is_ahead = |id: &SnapshotId| {
+            this.log.log_end_offset() < id.end_offset
+                || this
+                    .log
+                    .latest_epoch()
+                    .is_some_and(|epoch| epoch < leader_epoch(id.epoch))
+        };
+        if let Some(id) = newest.filter(is_ahead) {
+            this.restart_at(id.end_offset, now)?;
+        }
+        if !recovery.damage.is_empty() {
+            // The snapshot covers the damage. Other nodes must be sent the snapshot instead of these records.
+            let skipped = this.log.delete_records_before(snapshot_end, snapshot_end);
+            skipped
+                .map_err(io::Error::other)
+                .map_err(io("cannot advance the start offset of the metadata log"))?;
+        }
         let loaded = this.load(newest)?;
         if this.log.synced_offset() < this.log.log_end_offset() {
             this.log
@@ -239,90 +202,88 @@ impl<D: Disk> MetadataLog<D> {
         self.disk.accepts_new_data()
     }
 
-    fn load(&mut self, newest: Option<SnapshotId>) -> Result<Loaded, MetadataLogError> {
-        if newest.is_none() && self.log.log_end_offset() == Offset::ZERO {
-            return Err(MetadataLogError::NotFormatted);
-        }
-        let contents = match newest {
-            Some(id) => snapshot_file::read(&self.disk, &self.directory, id)?,
-            None => Contents::default(),
-        };
-        let mut loaded = Loaded {
-            replay: Replay::default(),
-            quorum: contents.quorum,
-            quorum_state: self.read_quorum_state()?,
-            bootstrap: Vec::new(),
-        };
-        let mut from = self.log.log_start_offset();
-        match newest {
-            // The bootstrap records take effect when the first leader appends them to the log.
-            Some(SnapshotId::BOOTSTRAP) => loaded.bootstrap = contents.records,
-            Some(id) => {
-                for record in &contents.records {
-                    let replayed = loaded.replay.record(record);
-                    replayed.map_err(|error| MetadataLogError::SnapshotReplay { id, error })?;
-                }
-                loaded
-                    .replay
-                    .batch_ended(id.end_offset, id.epoch, contents.last_timestamp);
-                from = id.end_offset;
-            }
-            None => {}
-        }
-        let log_start = self.log.log_start_offset();
-        if from < log_start || (newest.is_none() && log_start > Offset::ZERO) {
-            return Err(MetadataLogError::Gap {
-                log_start,
-                snapshot_end: from,
-            });
-        }
-        self.replay_log(from, &mut loaded)?;
-        Ok(loaded)
+    /// Whether a disk error has left the log in an unknown state.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.log.is_offline()
     }
 
-    fn replay_log(&self, from: Offset, loaded: &mut Loaded) -> Result<(), MetadataLogError> {
-        let reader = self.log.reader();
-        let mut at = from;
-        while at < self.log.log_end_offset() {
-            let read = reader.read(ReadRequest {
-                from: at,
-                max_bytes: REPLAY_BYTES,
-                up_to: Offset::MAX,
-                min_one: true,
-                wait: Wait::Allowed,
-            })?;
-            if read.next_offset <= at {
-                return Err(MetadataLogError::Damaged {
-                    from: at,
-                    to: self.log.log_end_offset(),
-                });
+    fn load(&mut self, newest: Option<SnapshotId>) -> Result<Loaded, MetadataLogError> {
+        let (mut replay, mut history, mut bootstrap) =
+            (Replay::default(), VoterHistory::default(), bootstrap_records());
+        if let Some(id) = newest {
+            let contents = snapshot_file::read(&self.disk, &self.directory, id)?;
+            replay = replay_snapshot(id, &contents)?;
+            history = VoterHistory::new(contents.quorum);
+            if id == SnapshotId::BOOTSTRAP {
+                bootstrap = contents.records;
+            }
+        }
+        let (log_start, snapshot_end) = (self.log.log_start_offset(), replay.image().end_offset);
+        if snapshot_end < log_start {
+            return Err(MetadataLogError::Gap {
+                log_start,
+                snapshot_end,
+            });
+        }
+        self.visit(snapshot_end, Offset::MAX, |bytes, batch| {
+            note_voters(bytes, batch, &mut history)
+        })?;
+        self.history = history;
+        Ok(Loaded {
+            replay,
+            quorum_state: self.read_quorum_state()?,
+            bootstrap,
+        })
+    }
+
+    /// Continues `replay` with the batches that end at or before `end`.
+    pub(crate) fn replay(&self, replay: &mut Replay, end: Offset) -> Result<(), MetadataLogError> {
+        self.visit(replay.image().end_offset, end, |bytes, batch| {
+            replay_batch(bytes, batch, replay)
+        })
+    }
+
+    fn visit(
+        &self,
+        mut from: Offset,
+        end: Offset,
+        mut visitor: impl FnMut(&Bytes, &Batch<'_>) -> Result<(), MetadataLogError>,
+    ) -> Result<(), MetadataLogError> {
+        let end = end.min(self.log.log_end_offset());
+        while from < end {
+            let read = self.read_batches(from, REPLAY_BYTES)?;
+            if read.next_offset <= from {
+                return Err(MetadataLogError::Damaged { from, to: end });
             }
             for batch in Batches::new(&read.bytes) {
-                let batch = batch.map_err(|error| MetadataLogError::Batch { offset: at, error })?;
-                replay_batch(&read.bytes.slice_ref(batch.bytes()), &batch, from, loaded)?;
+                let batch = batch.map_err(|error| MetadataLogError::Batch { offset: from, error })?;
+                if batch.header.next_offset() <= end {
+                    visitor(&read.bytes, &batch)?;
+                }
             }
-            at = read.next_offset;
+            from = read.next_offset;
         }
         Ok(())
     }
 
-    pub(crate) fn log_end_offset(&self) -> Offset {
-        self.log.log_end_offset()
+    fn read_batches(&self, from: Offset, max_bytes: usize) -> Result<Read, ReadError> {
+        self.log.reader().read(ReadRequest {
+            from,
+            max_bytes,
+            up_to: Offset::MAX,
+            min_one: true,
+            wait: Wait::Allowed,
+        })
     }
 
-    /// The epoch of the last record, in the log or in the snapshot that it begins with.
-    pub(crate) fn last_epoch(&self) -> ControllerEpoch {
-        let in_log = self.log.latest_epoch().map_or(0, model::LeaderEpoch::get);
-        let in_snapshot = self.snapshots.last().map_or(0, |snapshot| snapshot.id.epoch.get());
-        ControllerEpoch::new(in_log.max(in_snapshot))
-    }
-
-    /// Reads `quorum-state`. A missing or corrupt file is rebuilt from the log's epochs.
+    /// Reads `quorum-state`. With a single voter, a corrupt file is rebuilt from the log's epochs. With more, the file
+    /// may have held a vote for another node.
     fn read_quorum_state(&self) -> Result<QuorumState, MetadataLogError> {
         let path = self.directory.join(QUORUM_STATE);
         match read_small_file(&self.disk, &path, QUORUM_STATE_BYTES_MAX) {
             Ok(bytes) => match QuorumState::parse(&String::from_utf8_lossy(&bytes)) {
                 Err(error @ QuorumStateError::Version(_)) => Err(error.into()),
+                Err(error) if self.voters().len() > 1 => Err(error.into()),
                 Err(error) => {
                     tracing::warn!(path = %path.display(), %error, "quorum-state is corrupt; rebuilding it");
                     Ok(QuorumState::default())
@@ -334,13 +295,9 @@ impl<D: Disk> MetadataLog<D> {
         }
     }
 
-    pub(crate) fn save_quorum_state(
-        &self,
-        state: &QuorumState,
-        version: KRaftVersion,
-        voters: &[ReplicaKey],
-    ) -> Result<(), MetadataLogError> {
-        let text = state.render(version, voters);
+    pub(crate) fn save_quorum_state(&self, state: &QuorumState) -> Result<(), MetadataLogError> {
+        let voters: Vec<ReplicaKey> = self.voters().iter().map(|voter| voter.key).collect();
+        let text = state.render(self.history.kraft_version(), &voters);
         let saved = replace_file(&self.disk, &self.directory.join(QUORUM_STATE), text.as_bytes());
         saved.map_err(MetadataLogError::io("cannot write quorum-state"))
     }
@@ -358,11 +315,15 @@ impl<D: Disk> MetadataLog<D> {
             ..BatchOptions::default()
         });
         let bytes = append_control(&mut batch, records, now).and_then(|()| batch.build());
-        self.append(
-            bytes.map_err(|error| MetadataLogError::Batch { offset, error })?,
-            epoch,
-            now,
-        )
+        let bytes = bytes.map_err(|error| MetadataLogError::Batch { offset, error })?;
+        let mut history = self.history.clone();
+        for (index, record) in (0..).zip(records) {
+            let seen = history.see(offset.plus(index), record);
+            seen.map_err(|error| MetadataLogError::Control { offset, error })?;
+        }
+        let end = self.append(bytes, epoch, now)?;
+        self.history = history;
+        Ok(end)
     }
 
     /// Appends data records as one batch. All have the same timestamp, as Kafka requires. Returns the log end offset.
@@ -397,9 +358,52 @@ impl<D: Disk> MetadataLog<D> {
         Ok(self.log.log_end_offset())
     }
 
-    /// Whether everything appended is on the disk.
-    pub(crate) fn is_synced(&self) -> bool {
-        self.log.synced_offset() >= self.log.log_end_offset()
+    /// Appends batches from the leader of `epoch`. An incomplete last batch is ignored.
+    pub(crate) fn append_fetched(
+        &mut self,
+        bytes: &Bytes,
+        epoch: ControllerEpoch,
+        now: Timestamp,
+    ) -> Result<(), MetadataLogError> {
+        let (mut end, mut history) = (self.end(), self.history.clone());
+        for batch in Batches::new(bytes) {
+            let batch = match batch {
+                Err(BatchError::Truncated { .. }) => break,
+                batch => batch.map_err(|error| MetadataLogError::Batch {
+                    offset: end.offset,
+                    error,
+                })?,
+            };
+            let offset = batch.header.first_offset();
+            end.epoch = ControllerEpoch::from_wire(batch.header.partition_leader_epoch)
+                .filter(|it| offset == end.offset && (end.epoch..=epoch).contains(it))
+                .ok_or(MetadataLogError::OutOfOrder { offset })?;
+            end.offset = batch.header.next_offset();
+            note_voters(bytes, &batch, &mut history)?;
+        }
+        self.log.append(bytes, AppendAs::Follower, now)?;
+        self.history = history;
+        Ok(())
+    }
+
+    /// Removes the records from `end` on, with any voter sets among them.
+    pub(crate) fn truncate(&mut self, end: Offset, now: Timestamp) -> Result<(), MetadataLogError> {
+        let end = self
+            .log
+            .truncate_to(end, now, |point| record_point(&self.disk, &self.directory, point));
+        let end = end.map_err(MetadataLogError::io("cannot truncate the metadata log"))?;
+        self.history.truncate(end);
+        Ok(())
+    }
+
+    fn restart_at(&mut self, start: Offset, now: Timestamp) -> Result<(), MetadataLogError> {
+        let record = |point| record_point(&self.disk, &self.directory, point);
+        let restarted = self.log.restart_at(start, now, record).and_then(record);
+        restarted.map_err(MetadataLogError::io(
+            "cannot restart the metadata log at the snapshot's end offset",
+        ))?;
+        self.log.recovery_point_recorded(start);
+        Ok(())
     }
 
     pub(crate) fn begin_sync(&mut self) -> Option<SyncHandle<D>> {
@@ -418,65 +422,8 @@ impl<D: Disk> MetadataLog<D> {
         Ok(synced)
     }
 
-    /// Returns a job that writes a snapshot of `image`. Run it on a thread that may block.
-    pub(crate) fn snapshot_job(&self, image: Image, quorum: QuorumRecords, now: Timestamp) -> SnapshotJob<D> {
-        SnapshotJob {
-            disk: self.disk.clone(),
-            directory: self.directory.clone(),
-            image,
-            quorum,
-            now,
-        }
-    }
-
-    /// Returns the newest snapshot, excluding the bootstrap checkpoint.
-    pub(crate) fn newest_snapshot(&self) -> Option<SnapshotId> {
-        let newest = self.snapshots.last().map(|snapshot| snapshot.id);
-        newest.filter(|id| *id != SnapshotId::BOOTSTRAP)
-    }
-
-    /// Registers a snapshot that a job has written.
-    pub(crate) fn snapshot_written(&mut self, written: WrittenSnapshot, now: Timestamp) {
-        self.snapshots.push(Snapshot {
-            id: written.id,
-            size_bytes: written.size_bytes,
-            since: now,
-        });
-        self.snapshots.sort_by_key(|snapshot| snapshot.id);
-    }
-
     pub(crate) fn log_size_bytes(&self) -> u64 {
         self.log.size_bytes()
-    }
-
-    /// Deletes the oldest snapshot and the log up to the next snapshot while the size or age limit is exceeded. The
-    /// newest snapshot is always kept.
-    pub(crate) fn clean(&mut self, committed: Offset, now: Timestamp) -> Result<(), MetadataLogError> {
-        let io = MetadataLogError::io;
-        while let [oldest, next, ..] = self.snapshots.as_slice() {
-            let (oldest, next) = (*oldest, *next);
-            let size = self.log.size_bytes() + self.snapshots.iter().map(|snapshot| snapshot.size_bytes).sum::<u64>();
-            let age_ms = now.millis().saturating_sub(next.since.millis());
-            if size <= self.options.retention_bytes && age_ms <= self.options.retention_ms {
-                break;
-            }
-            if next.id.end_offset > committed {
-                break;
-            }
-            self.log
-                .delete_records_before(next.id.end_offset, committed)
-                .map_err(|_| io::Error::other("the log start offset cannot exceed the high watermark"))
-                .map_err(io("cannot advance the start offset of the metadata log"))?;
-            self.log
-                .enforce_retention(now, committed)
-                .map_err(io("cannot delete old metadata log segments"))?;
-            let path = snapshot_file::path(&self.directory, oldest.id);
-            self.disk
-                .remove_file(&path)
-                .map_err(io("cannot delete an old metadata snapshot"))?;
-            self.snapshots.remove(0);
-        }
-        Ok(())
     }
 
     /// Closes the log cleanly.
@@ -489,82 +436,6 @@ impl<D: Disk> MetadataLog<D> {
             "cannot write the recovery point of the metadata log",
         ))
     }
-}
-
-/// A snapshot to be written.
-pub(crate) struct SnapshotJob<D: Disk> {
-    disk: D,
-    directory: PathBuf,
-    image: Image,
-    quorum: QuorumRecords,
-    now: Timestamp,
-}
-
-/// A snapshot that is on the disk.
-pub(crate) struct WrittenSnapshot {
-    pub(crate) id: SnapshotId,
-    size_bytes: u64,
-}
-
-impl<D: Disk> SnapshotJob<D> {
-    /// Writes the snapshot. Blocks on the disk.
-    pub(crate) fn run(self) -> Result<WrittenSnapshot, SnapshotError> {
-        let id = SnapshotId {
-            end_offset: self.image.end_offset,
-            epoch: self.image.epoch,
-        };
-        let voters = self.quorum.voters.map(|(voters, _)| voters).unwrap_or_default();
-        let frame = snapshot_file::Frame {
-            id,
-            last_timestamp: self.image.last_timestamp,
-            kraft_version: self.quorum.kraft_version.unwrap_or(KRaftVersion::Static),
-            voters: &voters,
-            now: self.now,
-        };
-        let version = self
-            .image
-            .features
-            .metadata_version()
-            .unwrap_or(MetadataVersion::LATEST);
-        let size_bytes = snapshot_file::write(&self.disk, &self.directory, &frame, self.image.records(), version)?;
-        Ok(WrittenSnapshot { id, size_bytes })
-    }
-}
-
-pub(crate) fn replay_batch(
-    bytes: &Bytes,
-    batch: &model::record_batch::Batch<'_>,
-    from: Offset,
-    loaded: &mut Loaded,
-) -> Result<(), MetadataLogError> {
-    let header = batch.header;
-    let damaged = |error| MetadataLogError::Batch {
-        offset: header.first_offset(),
-        error,
-    };
-    batch.check_crc().map_err(damaged)?;
-    if header.next_offset() <= from {
-        return Ok(());
-    }
-    for record in records(bytes, DecompressionLimit::bytes(BATCH_BYTES_MAX)).map_err(damaged)? {
-        let record = record.map_err(damaged)?;
-        let offset = record.offset;
-        let decode = |error| MetadataLogError::Decode { offset, error };
-        let value = record.value.unwrap_or_default();
-        if header.attributes.is_control() {
-            let control = ControlRecord::from_bytes(record.key.unwrap_or_default(), value).map_err(decode)?;
-            let seen = loaded.quorum.see(Some(offset), &control);
-            seen.map_err(|error| MetadataLogError::Control { offset, error })?;
-        } else {
-            let (record, _) = MetadataRecord::from_bytes(value).map_err(decode)?;
-            let replayed = loaded.replay.record(&record);
-            replayed.map_err(|error| MetadataLogError::Replay { offset, error })?;
-        }
-    }
-    let epoch = ControllerEpoch::new(header.partition_leader_epoch.max(0));
-    let timestamp = Timestamp::from_millis(header.max_timestamp);
-    loaded.replay.batch_ended(header.next_offset(), epoch, timestamp);
-    Ok(())
 }
 
 fn log_options(options: MetadataLogOptions) -> LogOptions {

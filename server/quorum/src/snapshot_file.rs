@@ -13,6 +13,7 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use metadata::controller::bootstrap_records;
 use metadata::{MetadataVersion, RecordError, seal};
 use model::record_batch::{BatchBuilder, BatchError, BatchOptions, Batches, DecompressionLimit, records};
 use model::{ControllerEpoch, LeaderEpoch, Offset, Timestamp};
@@ -27,7 +28,7 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The maximum number of records per snapshot batch, as in Kafka.
 const BATCH_RECORDS: i32 = 10_000;
 /// The maximum snapshot size. A million partitions take about 100 MiB.
-const SNAPSHOT_BYTES_MAX: usize = 2 << 30;
+pub(crate) const SNAPSHOT_BYTES_MAX: usize = 2 << 30;
 
 /// Why a snapshot cannot be written or read.
 #[derive(Debug, thiserror::Error)]
@@ -88,6 +89,34 @@ pub(crate) fn path(directory: &Path, id: SnapshotId) -> PathBuf {
     directory.join(format!("{id}{}", SnapshotId::EXTENSION))
 }
 
+/// The path of a snapshot that is not complete yet.
+pub(crate) fn part_path(directory: &Path, id: SnapshotId) -> PathBuf {
+    directory.join(format!("{id}{}{}", SnapshotId::EXTENSION, SnapshotId::PART_EXTENSION))
+}
+
+/// Writes the checkpoint from which the first leader of a new cluster starts.
+pub(crate) fn write_bootstrap<D: Disk>(
+    disk: &D,
+    directory: &Path,
+    voters: &VoterSet,
+    now: Timestamp,
+) -> Result<u64, SnapshotError> {
+    let frame = Frame {
+        id: SnapshotId::BOOTSTRAP,
+        last_timestamp: now,
+        kraft_version: KRaftVersion::Dynamic,
+        voters,
+        now,
+    };
+    write(
+        disk,
+        directory,
+        &frame,
+        bootstrap_records().into_iter(),
+        MetadataVersion::LATEST,
+    )
+}
+
 /// Writes a snapshot atomically. Returns its size in bytes.
 pub(crate) fn write<D: Disk>(
     disk: &D,
@@ -99,7 +128,7 @@ pub(crate) fn write<D: Disk>(
     let id = frame.id;
     let io = |error| SnapshotError::Io { id, error };
     let target = path(directory, id);
-    let part = directory.join(format!("{id}{}{}", SnapshotId::EXTENSION, SnapshotId::PART_EXTENSION));
+    let part = part_path(directory, id);
     let mut output = Output {
         id,
         epoch: LeaderEpoch::new(id.epoch.get()),
@@ -188,7 +217,11 @@ pub(crate) fn append_control(
 
 /// Reads a whole snapshot.
 pub(crate) fn read<D: Disk>(disk: &D, directory: &Path, id: SnapshotId) -> Result<Contents, SnapshotError> {
-    let bytes = read_small_file(disk, &path(directory, id), SNAPSHOT_BYTES_MAX);
+    read_file(disk, &path(directory, id), id)
+}
+
+pub(crate) fn read_file<D: Disk>(disk: &D, path: &Path, id: SnapshotId) -> Result<Contents, SnapshotError> {
+    let bytes = read_small_file(disk, path, SNAPSHOT_BYTES_MAX);
     let bytes = Bytes::from(bytes.map_err(|error| SnapshotError::Io { id, error })?);
     let mut contents = Contents::default();
     let (mut has_header, mut has_footer) = (false, false);

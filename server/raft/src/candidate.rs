@@ -1,30 +1,35 @@
-//! The candidate role: the node has incremented the epoch and votes for itself.
-//!
-//! Its own vote counts once it is on disk. It becomes leader with a majority of votes. With one voter, its own vote is
-//! the majority.
+//! The candidate role: the node has raised the epoch and voted for itself. It leads once a majority has voted for it.
 
-use model::ControllerEpoch;
+use model::Monotonic;
 
-use crate::leader::Leader;
-use crate::{QuorumState, ReplicaKey};
+use crate::ballot::Ballot;
+use crate::local::{Local, Step, Transition};
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Candidate {
-    pub(crate) epoch: ControllerEpoch,
+    pub(crate) ballot: Ballot,
+    pub(crate) deadline: Monotonic,
 }
 
 impl Candidate {
-    /// Returns the state that must be on disk before the vote counts.
-    pub(crate) fn vote(&self, node: ReplicaKey) -> QuorumState {
-        QuorumState {
-            epoch: self.epoch,
-            leader: None,
-            voted: Some((node.id, Some(node.directory))),
+    pub(crate) fn new(local: &mut Local, now: Monotonic) -> Self {
+        Candidate {
+            ballot: Ballot::new(local.key().id, false),
+            deadline: local.election_deadline(now),
         }
     }
 
-    /// Becomes leader after receiving all votes.
-    pub(crate) fn win(&self) -> Leader {
-        Leader::new(self.epoch)
+    pub(crate) fn poll(&self, local: &mut Local, step: &mut Step<'_>) -> Option<Transition> {
+        if self.ballot.is_won(step.log.voters()) {
+            // The first batch of the epoch must not follow a write that a power failure could still lose.
+            return step.log.is_synced().then(|| Transition::Leader {
+                granting: self.ballot.granting(),
+            });
+        }
+        if local.is_due(self.deadline, step.now) {
+            return Some(Transition::Prospective);
+        }
+        self.ballot.request_votes(local, step);
+        None
     }
 }

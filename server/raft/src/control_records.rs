@@ -21,7 +21,12 @@ pub enum ControlRecordError {
 
 /// Returns the first records of an epoch: the leader change, followed by the voter set if it is not in the log yet.
 #[must_use]
-pub fn epoch_start(leader: BrokerId, voters: &VoterSet, bootstrap: Option<KRaftVersion>) -> Vec<ControlRecord> {
+pub(crate) fn epoch_start(
+    leader: BrokerId,
+    granting: &[BrokerId],
+    voters: &VoterSet,
+    bootstrap: Option<KRaftVersion>,
+) -> Vec<ControlRecord> {
     let id_of = |voter_id: i32| leader_change_message::Voter {
         voter_id,
         ..Default::default()
@@ -29,7 +34,7 @@ pub fn epoch_start(leader: BrokerId, voters: &VoterSet, bootstrap: Option<KRaftV
     let mut records = vec![ControlRecord::LeaderChange(LeaderChangeMessage {
         leader_id: leader.get(),
         voters: voters.iter().map(|voter| id_of(voter.key.id.get())).collect(),
-        granting_voters: vec![id_of(leader.get())],
+        granting_voters: granting.iter().map(|id| id_of(id.get())).collect(),
         ..Default::default()
     })];
     if let Some(version) = bootstrap {
@@ -71,7 +76,7 @@ fn kraft_version_record(version: KRaftVersion) -> ControlRecord {
     })
 }
 
-fn voters_record(voters: &VoterSet) -> ControlRecord {
+pub(crate) fn voters_record(voters: &VoterSet) -> ControlRecord {
     let voters = voters.iter().map(|voter| voters_record::Voter {
         voter_id: voter.key.id.get(),
         voter_directory_id: voter.key.directory,
@@ -180,7 +185,7 @@ mod tests {
     #[test]
     fn voters_written_at_the_start_of_an_epoch_are_read_back() {
         let mut seen = QuorumRecords::default();
-        for (at, record) in epoch_start(BrokerId::new(1), &set(), Some(KRaftVersion::Dynamic))
+        for (at, record) in epoch_start(BrokerId::new(1), &[], &set(), Some(KRaftVersion::Dynamic))
             .iter()
             .enumerate()
         {
@@ -194,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_log_that_holds_the_voters_gets_only_a_leader_change() {
-        let records = epoch_start(BrokerId::new(1), &set(), None);
+        let records = epoch_start(BrokerId::new(1), &[], &set(), None);
         assert!(matches!(records.as_slice(), [ControlRecord::LeaderChange(_)]));
     }
 

@@ -1,27 +1,69 @@
 //! The effects that the Raft core asks its caller to execute.
 
+use bytes::Bytes;
 use model::{ControllerEpoch, Offset};
 use protocol::internal_records::control::ControlRecord;
+use protocol::{Request, Response};
 
-use crate::QuorumState;
+use crate::{Address, QuorumState, SnapshotId, VoterSet};
 
-/// An action for the caller. The caller executes effects in order and reports completion as each variant describes.
+/// Identifies a request that this node received. The caller chooses it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct CallId(pub u64);
+
+/// Identifies a request that this node sent.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct RequestId(pub(crate) u64);
+
+/// The reason why a request has no response.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SendError {
+    /// The host refused the connection, so no process listens there.
+    Refused,
+    /// The request timed out or its connection broke. It may have been handled.
+    Lost,
+}
+
+/// An action for the caller. Each must be complete before the next begins.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Write, sync and rename the file, then call [`crate::Raft::on_quorum_state_saved`] with its epoch. A failure is
-    /// fatal, because the vote may or may not be on disk.
+    /// Write, sync and rename the file. A failure is fatal, because the vote may or may not be on disk.
     SaveQuorumState(QuorumState),
-    /// Append the records as one control batch of this epoch, then call [`crate::Raft::on_appended`].
-    AppendControl {
-        epoch: ControllerEpoch,
-        records: Vec<ControlRecord>,
+    /// Send a request and report its outcome to [`crate::Raft::on_response`].
+    Send {
+        id: RequestId,
+        to: Address,
+        request: Box<Request>,
     },
-    /// Sync the whole log, then call [`crate::Raft::on_synced`]. One sync may cover several of these effects.
-    Sync,
+    Respond {
+        call: CallId,
+        response: Box<Response>,
+    },
+    /// Append the records as one control batch of the current epoch, after any batches that wait to be written.
+    AppendControl(Vec<ControlRecord>),
+    /// Append the leader's batches unchanged.
+    AppendFetched(Bytes),
+    /// Remove the records from this offset on.
+    Truncate(Offset),
+    /// Write part of the leader's snapshot. After the last part, replace the log with the snapshot.
+    WriteSnapshot {
+        id: SnapshotId,
+        position: u64,
+        bytes: Bytes,
+        is_last: bool,
+    },
+    /// Write the bootstrap checkpoint of a new cluster with these voters.
+    Found(VoterSet),
     /// Everything below this offset is committed.
     AdvanceHighWatermark(Offset),
-    /// Activate the controller. The first batch of this node's epoch is committed.
-    Lead { epoch: ControllerEpoch },
+    /// Activate the controller. The whole log is committed.
+    Lead {
+        epoch: ControllerEpoch,
+    },
     /// The controller stops: nothing more may be appended in this epoch.
-    Resign { epoch: ControllerEpoch },
+    Resign {
+        epoch: ControllerEpoch,
+    },
+    /// Stop the node: most controllers that it knows belong to another cluster. This is one of them.
+    WrongCluster(Address),
 }

@@ -1,36 +1,55 @@
-//! Controller election and consensus on the metadata log: KRaft (KIP-595, KIP-630, KIP-853) without I/O.
+//! Controller election and consensus on the metadata log: KRaft (KIP-595, KIP-630, KIP-853, KIP-996) without I/O.
 //!
-//! [`Raft`] takes inputs (`on_…`) and returns [`Effect`]s, which the caller executes in order. Each role has one file
-//! with its actions and transitions:
+//! [`Raft`] takes requests, responses and the time, reads the log through [`Log`], and returns [`Effect`]s. The caller
+//! executes them in order and then calls [`Raft::poll`] until it has no more effects. Each role has one file:
 //!
 //! ```text
-//!                  no other votes needed                 vote on disk
-//!  unattached ─────────────────────────────▶ candidate ───────────────▶ leader ──shutdown──▶ resigned
+//!              timeout               pre-votes              votes            no majority, shutdown
+//!  unattached ────────▶ prospective ──────────▶ candidate ───────▶ leader ───────────────────────▶ resigned
+//!      │                   ▲     │
+//!      │ leader found      │     │ rejected          A higher epoch ends every role: the node follows that
+//!      └──────▶ follower ──┘ ◀───┘                   epoch's leader, or is unattached until it finds one.
 //! ```
 //!
-//! Only a single-voter quorum is implemented. A voter set with other voters is rejected at startup
-//! ([`StartError::OtherVoters`]), so the node can never win an election without their votes.
+//! An observer is a node outside the voter set. It is only ever unattached or a follower.
 //!
 //! Invariants:
-//! - Each startup increments the epoch. The epoch and the vote are on disk before the vote counts.
-//! - The high watermark covers only synced records, and advances only once they include a record of the leader's epoch.
-//! - An epoch starts with a LeaderChange record, followed by the voter set if it is not in the log yet.
+//! - An epoch and a vote are on disk before any message that depends on them is sent.
+//! - The high watermark covers only records that a majority has synced, and advances only once they include a record of
+//!   the leader's epoch. It never moves back.
+//! - A voter set takes effect when it is appended. At most one change is uncommitted, and it concerns one voter.
 
+mod ballot;
 mod candidate;
 mod control_records;
+mod discovery;
 mod effect;
+mod follower;
 mod leader;
+mod local;
+mod log;
+mod message;
+mod options;
+mod prospective;
 mod quorum_state;
 mod raft;
 mod resigned;
 mod snapshot;
 mod unattached;
+mod voter_history;
 mod voter_set;
+mod wire;
 
-pub use control_records::{ControlRecordError, QuorumRecords, epoch_start, snapshot_footer, snapshot_header};
-pub use effect::Effect;
-pub use leader::QuorumDescription;
+pub use control_records::{ControlRecordError, QuorumRecords, snapshot_footer, snapshot_header};
+pub use effect::{CallId, Effect, RequestId, SendError};
+pub use leader::{QuorumDescription, ReplicaProgress};
+pub use local::Step;
+pub use log::{Log, LogEnd};
+pub use message::METADATA_TOPIC;
+pub use options::{Options, Tuning};
 pub use quorum_state::{QuorumState, QuorumStateError};
-pub use raft::{NotLeader, Raft, RoleName, Start, StartError};
+pub use raft::{Raft, RoleName, StartError};
 pub use snapshot::{SnapshotId, SnapshotIdError};
-pub use voter_set::{KRaftVersion, ReplicaKey, Voter, VoterEndpoint, VoterSet, VoterSetSource};
+pub use voter_history::VoterHistory;
+pub use voter_set::{Address, KRaftVersion, ReplicaKey, Voter, VoterEndpoint, VoterSet};
+pub use wire::{APIS, refused};

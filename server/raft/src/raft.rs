@@ -1,248 +1,449 @@
-//! The Raft state machine: holds the node's current role and routes inputs to it.
+//! The Raft state machine: holds the node's current role and changes it.
 
-use model::{BrokerId, ControllerEpoch, Offset};
+mod requests;
+
+use std::time::Duration;
+
+use model::{BrokerId, ControllerEpoch, ErrorCode, Monotonic};
+use protocol::Response;
 
 use crate::candidate::Candidate;
-use crate::control_records::epoch_start;
-use crate::leader::{Advance, Leader};
+use crate::discovery::{self, Discovery};
+use crate::follower::{Contact, Follower};
+use crate::leader::Leader;
+use crate::local::{Local, PAUSE, Purpose, Step, Transition};
+use crate::message::{Body, LeaderHint, Reply};
+use crate::prospective::Prospective;
 use crate::resigned::Resigned;
 use crate::unattached::Unattached;
-use crate::{Effect, KRaftVersion, QuorumDescription, QuorumState, ReplicaKey, VoterSet, VoterSetSource};
+use crate::{Address, Effect, Log, Options, QuorumDescription, QuorumState, ReplicaKey, RequestId, SendError, wire};
 
-/// The state read from disk at startup.
-#[derive(Clone, Debug)]
-pub struct Start {
-    pub node: ReplicaKey,
-    /// The contents of `quorum-state`, or the default if the file is missing.
-    pub quorum_state: QuorumState,
-    pub kraft_version: KRaftVersion,
-    pub voters: VoterSet,
-    pub voters_source: VoterSetSource,
-    /// The log end offset and the epoch of the last batch. The whole log is synced.
-    pub log_end: Offset,
-    pub last_epoch: ControllerEpoch,
-}
+/// The least timeout. With none, roles would change forever without time passing.
+const TIMEOUT_MIN: Duration = Duration::from_millis(10);
 
 /// The reason why a node cannot join the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
-    #[error("the voter set is empty: format the metadata directory first")]
+    #[error("the metadata log names no voters, and the configuration names no other controller")]
     NoVoters,
     #[error("node {node} is not in the voter set, which is {voters}")]
     NotAVoter { node: ReplicaKey, voters: String },
-    #[error("the voter set is {voters}: only a quorum with the single voter {node} is supported")]
-    OtherVoters { node: ReplicaKey, voters: String },
+    #[error("node {0} is the only voter of its quorum, so process.roles must include controller")]
+    NotAController(BrokerId),
     #[error("the controller epoch has reached its maximum")]
     EpochsUsedUp,
 }
-
-/// An operation requires the leader, but this node is not the leader.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("this node does not lead the quorum")]
-pub struct NotLeader;
 
 /// The role, for logs and metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RoleName {
     Unattached,
+    Prospective,
     Candidate,
     Leader,
+    Follower,
     Resigned,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 enum Role {
     Unattached(Unattached),
+    Prospective(Prospective),
     Candidate(Candidate),
     Leader(Leader),
+    Follower(Follower),
     Resigned(Resigned),
 }
 
-/// One node of the quorum.
-#[derive(Clone, Debug)]
+/// One node of the quorum, a voter or an observer.
+#[derive(Debug)]
 pub struct Raft {
-    node: ReplicaKey,
-    kraft_version: KRaftVersion,
-    voters: VoterSet,
-    voters_source: VoterSetSource,
+    local: Local,
     role: Role,
-    log_end: Offset,
-    synced: Offset,
+    discovery: Discovery,
 }
 
 impl Raft {
-    /// Starts in the stored epoch and begins an election in the next one. If the log has a later epoch, `quorum-state`
-    /// was lost or replaced by an older copy. This is safe, because the only voter cannot have voted for another node.
+    /// Starts from the contents of `quorum-state`. `seed` determines the random election timeouts.
     ///
     /// # Errors
-    /// If the node is not the only voter.
-    pub fn start(start: Start, effects: &mut Vec<Effect>) -> Result<Self, StartError> {
-        check_voters(start.node, &start.voters)?;
-        let epoch = start.quorum_state.epoch.max(start.last_epoch);
-        let unattached = Unattached { epoch };
-        let candidate = unattached.stand().ok_or(StartError::EpochsUsedUp)?;
-        let mut raft = Raft {
-            node: start.node,
-            kraft_version: start.kraft_version,
-            voters: start.voters,
-            voters_source: start.voters_source,
-            role: Role::Unattached(unattached),
-            log_end: start.log_end,
-            synced: start.log_end,
+    /// If the node can neither lead nor ask another node for the leader.
+    pub fn start(
+        mut options: Options,
+        mut state: QuorumState,
+        seed: u64,
+        log: &dyn Log,
+        now: Monotonic,
+    ) -> Result<Self, StartError> {
+        let (key, tuning) = (options.node.key, &mut options.tuning);
+        tuning.election_timeout = tuning.election_timeout.max(TIMEOUT_MIN);
+        tuning.fetch_timeout = tuning.fetch_timeout.max(TIMEOUT_MIN);
+        if state.epoch < log.end().epoch {
+            // The file was lost or is an old copy. The log's last epoch had a leader, so no vote may be granted in it.
+            state = QuorumState {
+                epoch: log.end().epoch,
+                leader: None,
+                voted: Some((key.id, Some(key.directory))),
+            };
+        }
+        let mut local = Local::new(options, state, seed);
+        check_start(&local, log)?;
+        let peers = local.peers(log);
+        let leader = peers.iter().find(|(voter, _)| Some(voter.id) == local.state.leader);
+        let role = if let Some((_, address)) = leader {
+            local.leader_address = Some(address.clone());
+            Role::Follower(Follower::new(address.clone(), &local, now))
+        } else if local.state.leader == Some(key.id) && local.may_stand(log) && !peers.is_empty() {
+            Role::Resigned(Resigned::new(
+                peers.iter().map(|(voter, _)| *voter).collect(),
+                &mut local,
+                now,
+            ))
+        } else {
+            Role::Unattached(Unattached {
+                deadline: local.election_deadline(now),
+            })
         };
-        effects.push(Effect::SaveQuorumState(candidate.vote(raft.node)));
-        raft.role = Role::Candidate(candidate);
-        Ok(raft)
+        Ok(Raft {
+            local,
+            role,
+            discovery: Discovery::default(),
+        })
     }
 
     #[must_use]
     pub fn role(&self) -> RoleName {
         match self.role {
             Role::Unattached(_) => RoleName::Unattached,
+            Role::Prospective(_) => RoleName::Prospective,
             Role::Candidate(_) => RoleName::Candidate,
             Role::Leader(_) => RoleName::Leader,
+            Role::Follower(_) => RoleName::Follower,
             Role::Resigned(_) => RoleName::Resigned,
         }
     }
 
     #[must_use]
     pub fn epoch(&self) -> ControllerEpoch {
-        match &self.role {
-            Role::Unattached(role) => role.epoch,
-            Role::Candidate(role) => role.epoch,
-            Role::Leader(role) => role.epoch,
-            Role::Resigned(role) => role.epoch,
-        }
+        self.local.state.epoch
     }
 
     #[must_use]
     pub fn node(&self) -> ReplicaKey {
-        self.node
+        self.local.key()
     }
 
+    /// The leader of the current epoch and its address, if known.
     #[must_use]
-    pub fn kraft_version(&self) -> KRaftVersion {
-        self.kraft_version
+    pub fn leader(&self) -> Option<(BrokerId, Address)> {
+        self.local.state.leader.zip(self.local.leader_address.clone())
     }
 
+    /// The time at which [`Raft::poll`] must be called if there is no other input.
     #[must_use]
-    pub fn voters(&self) -> &VoterSet {
-        &self.voters
+    pub fn wake_at(&self) -> Option<Monotonic> {
+        self.local.wake_at
     }
 
-    /// Returns the leader of the current epoch, if known.
+    /// `None` if this node does not lead.
     #[must_use]
-    pub fn leader(&self) -> Option<BrokerId> {
-        matches!(self.role, Role::Leader(_)).then_some(self.node.id)
-    }
-
-    #[must_use]
-    pub fn high_watermark(&self) -> Option<Offset> {
+    pub fn describe(&self, log: &dyn Log, now: Monotonic) -> Option<QuorumDescription> {
         match &self.role {
-            Role::Leader(leader) => leader.high_watermark(),
+            Role::Leader(leader) => Some(leader.describe(&self.local, log, now)),
             _ => None,
         }
     }
 
-    /// The epoch to stamp on a batch that is about to be appended.
-    ///
-    /// # Errors
-    /// If this node does not lead.
-    pub fn append_epoch(&self) -> Result<ControllerEpoch, NotLeader> {
-        match &self.role {
-            Role::Leader(leader) => Ok(leader.epoch),
-            _ => Err(NotLeader),
+    /// The controllers that this node waits for, as `id@host:port` or `host:port`. Empty if it has a working leader.
+    #[must_use]
+    pub fn awaited(&self, log: &dyn Log) -> Vec<String> {
+        if self.has_working_leader() {
+            return Vec::new();
+        }
+        let listed = self.discovery.awaited(&self.local);
+        if listed.is_empty() || !discovery::is_empty(log) {
+            return discovery::contacts(&self.local, log)
+                .iter()
+                .map(Address::to_string)
+                .collect();
+        }
+        let listener = &self.local.options.listener;
+        listed
+            .iter()
+            .filter_map(|voter| Some(format!("{}@{}", voter.key.id, voter.address(listener)?)))
+            .collect()
+    }
+
+    fn has_working_leader(&self) -> bool {
+        matches!(
+            self.role,
+            Role::Leader(_)
+                | Role::Follower(Follower {
+                    contact: Contact::Working,
+                    ..
+                })
+        )
+    }
+
+    /// Acts on expired timers and on changes of the log.
+    pub fn poll(&mut self, step: &mut Step<'_>) {
+        self.local.wake_at = None;
+        while let Some(transition) = self.poll_role(step) {
+            self.change_role(transition, step);
+            // The new role relies on the effects of the change.
+            if !step.effects.is_empty() {
+                return;
+            }
+        }
+        if let Role::Unattached(role) = &mut self.role
+            && let Some(voters) = self.discovery.founders(&self.local, step.log)
+        {
+            role.deadline = step.now;
+            step.effects.push(Effect::Found(voters));
+        } else if !self.local.is_stopping
+            && matches!(
+                self.role,
+                Role::Unattached(_)
+                    | Role::Resigned(_)
+                    | Role::Follower(Follower {
+                        contact: Contact::Failed,
+                        ..
+                    })
+            )
+        {
+            discovery::ask(&mut self.local, step);
         }
     }
 
-    /// # Errors
-    /// If this node does not lead.
-    pub fn describe(&self) -> Result<QuorumDescription, NotLeader> {
-        match &self.role {
-            Role::Leader(leader) => Ok(QuorumDescription {
-                leader: self.node.id,
-                epoch: leader.epoch,
-                high_watermark: leader.high_watermark(),
-                voters: self.voters.clone(),
-                log_end: self.log_end,
-            }),
-            _ => Err(NotLeader),
+    fn poll_role(&mut self, step: &mut Step<'_>) -> Option<Transition> {
+        let local = &mut self.local;
+        match &mut self.role {
+            Role::Unattached(role) => role.poll(local, step),
+            Role::Prospective(role) => role.poll(local, step),
+            Role::Candidate(role) => role.poll(local, step),
+            Role::Leader(role) => role.poll(local, step),
+            Role::Follower(role) => role.poll(local, step),
+            Role::Resigned(role) => role.poll(local, step),
         }
     }
 
-    /// Reports that the `quorum-state` of `epoch` is on disk. A candidate then counts its own vote, which wins a
-    /// single-voter election.
-    pub fn on_quorum_state_saved(&mut self, epoch: ControllerEpoch, effects: &mut Vec<Effect>) {
-        if epoch != self.epoch() {
+    fn change_role(&mut self, transition: Transition, step: &mut Step<'_>) {
+        let (local, now) = (&mut self.local, step.now);
+        let (key, epoch) = (local.key(), local.state.epoch);
+        let next_epoch = || epoch.next().expect("a node in the last epoch does not stand");
+        let role = match transition {
+            Transition::Prospective if local.may_stand(step.log) => Role::Prospective(Prospective::new(local, now)),
+            Transition::Prospective | Transition::Withdraw => match local.leader_address.clone() {
+                Some(address) => Role::Follower(Follower::new(address, local, now)),
+                None => {
+                    let backoff = local.jitter(local.options.tuning.election_backoff_max).max(TIMEOUT_MIN);
+                    Role::Unattached(Unattached {
+                        deadline: now.plus(backoff),
+                    })
+                }
+            },
+            Transition::Candidate => {
+                local.leader_address = None;
+                local.save(
+                    QuorumState {
+                        epoch: next_epoch(),
+                        leader: None,
+                        voted: Some((key.id, Some(key.directory))),
+                    },
+                    step,
+                );
+                Role::Candidate(Candidate::new(local, now))
+            }
+            Transition::Leader { granting } => {
+                local.leader_address = local.address();
+                // No vote is recorded, because a node that knows the leader of its epoch grants none.
+                local.save(
+                    QuorumState {
+                        epoch,
+                        leader: Some(key.id),
+                        voted: None,
+                    },
+                    step,
+                );
+                Role::Leader(Leader::new(&granting, local, step))
+            }
+            Transition::Resigned => {
+                let Role::Leader(leader) = &self.role else { return };
+                local.leader_address = None;
+                Role::Resigned(Resigned::new(leader.successors(local, step), local, now))
+            }
+            Transition::NextEpoch => return self.observe(LeaderHint::leaderless(next_epoch()), step),
+        };
+        self.enter(role, epoch, step);
+    }
+
+    /// Replaces the role that the node had in `epoch`. Responses to that role's requests are ignored from now on.
+    fn enter(&mut self, role: Role, epoch: ControllerEpoch, step: &mut Step<'_>) {
+        self.local.forget_requests();
+        if let Role::Leader(leader) = std::mem::replace(&mut self.role, role) {
+            step.effects.push(Effect::Resign { epoch });
+            leader.close(&self.local, step);
+        }
+    }
+
+    /// Adopts a higher epoch, or a leader of the current epoch that this node did not know.
+    fn observe(&mut self, hint: LeaderHint, step: &mut Step<'_>) {
+        let local = &mut self.local;
+        let known = local.state.clone();
+        let in_log = || step.log.voters().get(hint.id?)?.address(&local.options.listener);
+        // The others may still name this node, or the one whose disk it has replaced.
+        let is_own = |(id, address): &(BrokerId, Address)| {
+            Some(address) == local.address().as_ref() || *id == local.key().id && local.may_stand(step.log)
+        };
+        let leader = hint
+            .id
+            .zip(hint.address.or_else(in_log))
+            .filter(|leader| !is_own(leader));
+        let is_news = leader.as_ref().is_some_and(|(id, address)| {
+            let may_have_moved = matches!(
+                self.role,
+                Role::Unattached(_)
+                    | Role::Follower(Follower {
+                        contact: Contact::Failed,
+                        ..
+                    })
+            );
+            known.leader.is_none()
+                || known.leader == Some(*id) && may_have_moved && local.leader_address.as_ref() != Some(address)
+        });
+        if hint.epoch < known.epoch || hint.epoch == known.epoch && !is_news {
             return;
         }
-        let Role::Candidate(candidate) = &self.role else { return };
-        let leader = candidate.win();
-        effects.push(Effect::SaveQuorumState(leader.state(self.node)));
-        let bootstrap = (self.voters_source == VoterSetSource::Bootstrap).then_some(self.kraft_version);
-        effects.push(Effect::AppendControl {
-            epoch: leader.epoch,
-            records: epoch_start(self.node.id, &self.voters, bootstrap),
-        });
-        self.role = Role::Leader(leader);
+        let (leader, address) = leader.unzip();
+        let voted = known.voted.filter(|_| hint.epoch == known.epoch);
+        local.save(
+            QuorumState {
+                epoch: hint.epoch,
+                leader,
+                voted,
+            },
+            step,
+        );
+        local.leader_address.clone_from(&address);
+        let role = match (address, &self.role) {
+            (Some(address), _) => Role::Follower(Follower::new(address, local, step.now)),
+            (None, Role::Leader(_)) => Role::Unattached(Unattached {
+                deadline: local.election_deadline(step.now),
+            }),
+            // The timer keeps running. Otherwise a candidate that cannot win could keep this node from standing.
+            (
+                None,
+                Role::Unattached(Unattached { deadline })
+                | Role::Prospective(Prospective { deadline, .. })
+                | Role::Candidate(Candidate { deadline, .. })
+                | Role::Follower(Follower { deadline, .. })
+                | Role::Resigned(Resigned { deadline, .. }),
+            ) => Role::Unattached(Unattached { deadline: *deadline }),
+        };
+        self.enter(role, known.epoch, step);
     }
 
-    /// A batch of this node's epoch is in the log, which now ends at `end`.
-    ///
-    /// # Panics
-    /// If the log would shrink: a leader never truncates.
-    pub fn on_appended(&mut self, end: Offset, effects: &mut Vec<Effect>) {
-        assert!(end > self.log_end, "an append moves the log's end forward");
-        let start = self.log_end;
-        self.log_end = end;
-        if let Role::Leader(leader) = &mut self.role {
-            if self.voters_source == VoterSetSource::Bootstrap {
-                // The batch is LeaderChange, KRaftVersion, KRaftVoters. A voter set takes effect when it is appended.
-                self.voters_source = VoterSetSource::Log(start.plus(2));
+    /// Handles the outcome of an [`Effect::Send`].
+    pub fn on_response(&mut self, id: RequestId, outcome: Result<Response, SendError>, step: &mut Step<'_>) {
+        let Some((purpose, from)) = self.local.complete(id) else {
+            return;
+        };
+        let outcome = outcome.and_then(|response| wire::read_response(response).ok_or(SendError::Lost));
+        let before = (self.role(), self.local.hint());
+        // An election may come to nothing while the old leader goes on. An observer that had adopted the election's
+        // epoch could not fetch from that leader any more.
+        if let Ok(Reply { leader: Some(hint), .. }) = &outcome
+            && (hint.id.is_some() || self.local.may_stand(step.log))
+        {
+            self.observe(hint.clone(), step);
+        }
+        let tuning = self.local.options.tuning;
+        let pause = match purpose {
+            Purpose::Vote(_) | Purpose::EndEpoch(_) | Purpose::Discover => Some(tuning.retry_backoff.max(PAUSE)),
+            Purpose::BeginEpoch | Purpose::Probe | Purpose::ChangeVoters => Some(tuning.fetch_timeout / 4),
+            Purpose::Replicate => None,
+        };
+        if let Some(pause) = pause {
+            self.local.pause(purpose, &from, step.now.plus(pause));
+        }
+        if before == (self.role(), self.local.hint()) {
+            self.deliver(purpose, &from, outcome, step);
+        }
+    }
+
+    /// Passes an outcome to the role that sent the request.
+    fn deliver(&mut self, purpose: Purpose, from: &Address, outcome: Result<Reply, SendError>, step: &mut Step<'_>) {
+        let local = &mut self.local;
+        match (purpose, &mut self.role) {
+            (
+                Purpose::Vote(voter),
+                Role::Prospective(Prospective { ballot, .. }) | Role::Candidate(Candidate { ballot, .. }),
+            ) => {
+                let Ok(reply) = outcome else { return };
+                let is_granted = reply.code == ErrorCode::None && reply.body == Body::Granted;
+                ballot.record(voter, is_granted);
+                let says_it_leads = reply.leader.is_some_and(|hint| hint.id == Some(voter));
+                if !is_granted && says_it_leads && local.state.leader == Some(voter) {
+                    self.change_role(Transition::Withdraw, step);
+                }
             }
-            leader.on_appended(end);
-            effects.push(Effect::Sync);
+            (Purpose::EndEpoch(voter), Role::Resigned(role)) if outcome != Err(SendError::Lost) => {
+                role.untold.remove(&voter);
+            }
+            (Purpose::Replicate, Role::Follower(role)) => role.on_response(outcome, local, step),
+            (Purpose::Probe, Role::Follower(role)) => role.membership.is_predecessor_gone = outcome.is_err(),
+            (Purpose::Probe, Role::Leader(role)) => role.on_probed(from, outcome.ok(), local, step),
+            (Purpose::Discover, _) => self.discovery.on_response(from, outcome.as_ref().ok(), local, step),
+            _ => {}
         }
     }
 
-    /// Everything below `synced` is on this node's disk.
-    pub fn on_synced(&mut self, synced: Offset, effects: &mut Vec<Effect>) {
-        assert!(synced <= self.log_end, "no more is synced than was appended");
-        self.synced = self.synced.max(synced);
-        let Role::Leader(leader) = &mut self.role else { return };
-        let epoch = leader.epoch;
-        match leader.on_synced(self.synced) {
-            Advance::None => {}
-            Advance::First(offset) => effects.extend([Effect::AdvanceHighWatermark(offset), Effect::Lead { epoch }]),
-            Advance::Further(offset) => effects.push(Effect::AdvanceHighWatermark(offset)),
+    /// Reports that records or a part of a snapshot could not be written. A leader makes way for another voter.
+    pub fn on_write_failed(&mut self, step: &mut Step<'_>) {
+        match &mut self.role {
+            Role::Follower(role) => role.on_write_failed(&mut self.local, step.now),
+            Role::Leader(role) if step.log.voters().is_only(self.local.key()) => {
+                role.on_write_failed(&self.local, step)
+            }
+            _ => self.resign(step),
         }
     }
 
-    /// The node is about to stop.
-    pub fn on_shutdown(&mut self, effects: &mut Vec<Effect>) {
-        let epoch = self.epoch();
-        if matches!(self.role, Role::Leader(_)) {
-            effects.push(Effect::Resign { epoch });
+    /// Ends this node's epoch, if it leads.
+    pub fn resign(&mut self, step: &mut Step<'_>) {
+        self.change_role(Transition::Resigned, step);
+    }
+
+    /// The node is about to stop. It still votes, but no longer leads or stands.
+    pub fn on_shutdown(&mut self, step: &mut Step<'_>) {
+        self.local.is_stopping = true;
+        match self.role {
+            Role::Prospective(_) | Role::Candidate(_) => self.change_role(Transition::Withdraw, step),
+            _ => self.resign(step),
         }
-        self.role = Role::Resigned(Resigned { epoch });
+    }
+
+    /// Whether some voter has not yet been told that this node has resigned.
+    #[must_use]
+    pub fn is_handing_over(&self) -> bool {
+        matches!(&self.role, Role::Resigned(role) if !role.untold.is_empty())
     }
 }
 
-fn check_voters(node: ReplicaKey, voters: &VoterSet) -> Result<(), StartError> {
-    let text = || {
-        let keys: Vec<String> = voters.iter().map(|voter| voter.key.to_string()).collect();
-        keys.join(", ")
-    };
-    if voters.is_empty() {
-        Err(StartError::NoVoters)
-    } else if !voters.is_voter(node) {
-        Err(StartError::NotAVoter { node, voters: text() })
-    } else if voters.len() > 1 {
-        Err(StartError::OtherVoters { node, voters: text() })
-    } else {
+fn check_start(local: &Local, log: &dyn Log) -> Result<(), StartError> {
+    let (node, voters) = (local.key(), log.voters());
+    local.state.epoch.next().ok_or(StartError::EpochsUsedUp)?;
+    if voters.is_only(node) && local.options.node.endpoints.is_empty() {
+        Err(StartError::NotAController(node.id))
+    } else if voters.is_voter(node) || !discovery::contacts(local, log).is_empty() {
         Ok(())
+    } else if voters.is_empty() {
+        Err(StartError::NoVoters)
+    } else {
+        let keys: Vec<String> = voters.iter().map(|voter| voter.key.to_string()).collect();
+        Err(StartError::NotAVoter {
+            node,
+            voters: keys.join(", "),
+        })
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,20 +1,20 @@
-//! The unattached role, in which a node starts. The node knows no leader for its epoch and is not a candidate.
+//! The unattached role: the node knows no leader for its epoch. It may have voted.
 //!
-//! It becomes a candidate when the election timer expires. A single voter does so immediately.
+//! A voter becomes prospective when its election timer expires. The only voter does not wait.
 
-use model::ControllerEpoch;
+use model::Monotonic;
 
-use crate::candidate::Candidate;
+use crate::local::{Local, Step, Transition};
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Unattached {
-    pub(crate) epoch: ControllerEpoch,
+    pub(crate) deadline: Monotonic,
 }
 
 impl Unattached {
-    /// Becomes a candidate in the next epoch. Returns `None` if the epoch would overflow.
-    pub(crate) fn stand(&self) -> Option<Candidate> {
-        let epoch = self.epoch.next()?;
-        Some(Candidate { epoch })
+    pub(crate) fn poll(&self, local: &mut Local, step: &Step<'_>) -> Option<Transition> {
+        let is_alone = step.log.voters().is_only(local.key());
+        let stands = local.may_stand(step.log) && (is_alone || local.is_due(self.deadline, step.now));
+        stands.then_some(Transition::Prospective)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use model::{BrokerId, DirectoryId, Offset};
+use model::{BrokerId, DirectoryId};
 use protocol::Text;
 
 /// Identifies a replica of the metadata log. A node that restarts with an empty disk is a different replica.
@@ -46,6 +46,23 @@ impl KRaftVersion {
     }
 }
 
+/// The host and port of a controller listener.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Address {
+    pub host: Text,
+    pub port: u16,
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
+        }
+    }
+}
+
 /// A voter's endpoint for one listener name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VoterEndpoint {
@@ -67,17 +84,33 @@ pub struct Voter {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct VoterSet(BTreeMap<BrokerId, Voter>);
 
-/// The location of the current voter set.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum VoterSetSource {
-    /// The bootstrap checkpoint (offset 0, epoch 0). It is never sent to other nodes, so the first leader copies the
-    /// set to the log.
-    Bootstrap,
-    /// In a later snapshot, or in the log at this offset.
-    Log(Offset),
+impl Voter {
+    /// Creates a voter that supports the same levels of kraft.version as this node.
+    #[must_use]
+    pub fn new(key: ReplicaKey, endpoints: Vec<VoterEndpoint>) -> Self {
+        Voter {
+            key,
+            endpoints,
+            kraft_versions: (KRaftVersion::Static.level(), KRaftVersion::Dynamic.level()),
+        }
+    }
+
+    #[must_use]
+    pub fn address(&self, listener: &str) -> Option<Address> {
+        let endpoint = self
+            .endpoints
+            .iter()
+            .find(|endpoint| endpoint.name.eq_ignore_ascii_case(listener))?;
+        Some(Address {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        })
+    }
 }
 
 impl VoterSet {
+    pub const EMPTY: VoterSet = VoterSet(BTreeMap::new());
+
     #[must_use]
     pub fn new(voters: impl IntoIterator<Item = Voter>) -> Self {
         VoterSet(voters.into_iter().map(|voter| (voter.key.id, voter)).collect())
@@ -100,6 +133,17 @@ impl VoterSet {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Whether more than half of the voters satisfy `condition`.
+    pub(crate) fn has_majority(&self, condition: impl Fn(&Voter) -> bool) -> bool {
+        self.iter().filter(|voter| condition(voter)).count() > self.len() / 2
+    }
+
+    /// Whether `replica` is the only voter.
+    #[must_use]
+    pub fn is_only(&self, replica: ReplicaKey) -> bool {
+        self.len() == 1 && self.is_voter(replica)
     }
 
     /// Whether `replica` is a voter. The node id must match, and so must the directory id if the set has one.

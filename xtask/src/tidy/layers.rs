@@ -77,6 +77,11 @@ const LAYERS: &[Layer] = &[
         may_use: MayUse::Everything,
     },
     Layer {
+        name: "simulator",
+        deterministic: false,
+        may_use: MayUse::Everything,
+    },
+    Layer {
         name: "xtask",
         deterministic: false,
         may_use: MayUse::Everything,
@@ -108,7 +113,10 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let crates = crates(root)?;
     let mut findings = compare(&crates);
     let described = std::fs::read_to_string(root.join("server/README.md")).context("read server/README.md")?;
-    for name in crates.keys().filter(|name| *name != "xtask") {
+    for name in crates
+        .keys()
+        .filter(|name| !["simulator", "xtask"].contains(&name.as_str()))
+    {
         if !described.contains(&format!("\n- **{name}**")) {
             findings.push(format!("server/README.md: no line for the crate {name}"));
         }

@@ -3,7 +3,7 @@
 use model::{BrokerId, Uuid};
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
-use protocol::messages::fetch_request::FetchRequest;
+use protocol::messages::metadata_request::MetadataRequest;
 use storage::SimDisk;
 
 use super::*;
@@ -101,18 +101,18 @@ async fn the_leader_describes_the_quorum_and_refuses_what_it_does_not_serve() {
     assert_eq!((partition.leader_id, partition.leader_epoch), (1, 1));
     assert_eq!(partition.current_voters[0].replica_directory_id, directory_id);
     assert_eq!(
-        handle.call(FetchRequest::default(), 18).await,
+        handle.call(MetadataRequest::default(), 12).await,
         Err(ControllerError::NotServed)
     );
     quorum.stop().await.unwrap();
 }
 
 #[tokio::test]
-async fn no_request_is_dropped_when_more_are_queued_than_one_round_takes() {
+async fn no_request_is_dropped_when_more_arrive_than_the_queue_holds() {
     let disk = SimDisk::new(4);
     let quorum = running(&disk, formatted(&disk), 1).await;
     let mut calls = tokio::task::JoinSet::new();
-    for number in 0..2 * COMMANDS_PER_ROUND {
+    for number in 0..COMMANDS_MAX + 100 {
         let handle = quorum.handle();
         calls.spawn(async move { handle.call(create(&format!("t{number}"), 1), 7).await });
     }

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use metadata::{Image, Replay};
 use model::record_batch::Batches;
 use model::{ControllerEpoch, Offset, Uuid};
-use raft::{KRaftVersion, QuorumRecords, QuorumState, ReplicaKey, SnapshotId, Voter, VoterSet};
+use raft::{KRaftVersion, QuorumState, ReplicaKey, SnapshotId, Voter, VoterHistory, VoterSet};
 use storage::disk::{Disk, read_small_file};
 use storage::inspect::{BatchFile, ReadBatchError, Step};
 
 use crate::metadata_log::{
-    Loaded, MetadataLogError, QUORUM_STATE, QUORUM_STATE_BYTES_MAX, metadata_directory, replay_batch,
+    MetadataLogError, QUORUM_STATE, QUORUM_STATE_BYTES_MAX, metadata_directory, note_voters, replay_batch,
+    replay_snapshot,
 };
 use crate::snapshot_file;
 
@@ -47,13 +48,8 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
         Err(error) => return Err(io("cannot read quorum-state")(error)),
     };
     let quorum_state = text.as_deref().map(QuorumState::parse).transpose()?.unwrap_or_default();
-    let mut loaded = Loaded {
-        replay: Replay::default(),
-        quorum: QuorumRecords::default(),
-        quorum_state,
-        bootstrap: Vec::new(),
-    };
-    let from = take_snapshot(disk, &directory, newest, &mut loaded)?;
+    let mut loaded = take_snapshot(disk, &directory, newest)?;
+    let from = loaded.replay.image().end_offset;
     let mut logs: Vec<&str> = entries
         .iter()
         .map(|entry| entry.name.as_str())
@@ -71,8 +67,8 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
         .map(QuorumState::static_voters)
         .transpose()?
         .unwrap_or_default();
-    let voters = match loaded.quorum.voters {
-        Some((voters, _)) => voters,
+    let voters = match loaded.history.voters_at(Offset::MAX) {
+        Some(voters) => voters.clone(),
         None => VoterSet::new(static_voters.into_iter().map(|id| Voter {
             key: ReplicaKey {
                 id,
@@ -83,35 +79,27 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
         })),
     };
     Ok(SourceMetadata {
-        epoch: loaded.quorum_state.epoch.max(image.epoch),
-        kraft_version: loaded.quorum.kraft_version.unwrap_or(KRaftVersion::Static),
+        epoch: quorum_state.epoch.max(image.epoch),
+        kraft_version: loaded.history.kraft_version(),
         voters,
         image,
     })
 }
 
-/// Loads the newest snapshot. Returns the offset from which to replay the log.
-fn take_snapshot<D: Disk>(
-    disk: &D,
-    directory: &Path,
-    newest: Option<SnapshotId>,
-    loaded: &mut Loaded,
-) -> Result<Offset, MetadataLogError> {
-    let Some(id) = newest else { return Ok(Offset::ZERO) };
+/// The state after the records read so far.
+#[derive(Default)]
+struct Loaded {
+    replay: Replay,
+    history: VoterHistory,
+}
+
+fn take_snapshot<D: Disk>(disk: &D, directory: &Path, newest: Option<SnapshotId>) -> Result<Loaded, MetadataLogError> {
+    let Some(id) = newest else { return Ok(Loaded::default()) };
     let contents = snapshot_file::read(disk, directory, id)?;
-    loaded.quorum = contents.quorum;
-    // The records of the bootstrap snapshot are also in the log.
-    if id == SnapshotId::BOOTSTRAP {
-        return Ok(Offset::ZERO);
-    }
-    for record in &contents.records {
-        let replayed = loaded.replay.record(record);
-        replayed.map_err(|error| MetadataLogError::SnapshotReplay { id, error })?;
-    }
-    loaded
-        .replay
-        .batch_ended(id.end_offset, id.epoch, contents.last_timestamp);
-    Ok(id.end_offset)
+    Ok(Loaded {
+        replay: replay_snapshot(id, &contents)?,
+        history: VoterHistory::new(contents.quorum),
+    })
 }
 
 /// How far the log has been read.
@@ -163,7 +151,10 @@ fn read_log<D: Disk>(
         })?;
         for one in Batches::new(&bytes) {
             let one = one.map_err(|error| Walk(MetadataLogError::Batch { offset: next, error }))?;
-            replay_batch(&bytes, &one, position.from, loaded).map_err(Walk)?;
+            if one.header.next_offset() > position.from {
+                note_voters(&bytes, &one, &mut loaded.history).map_err(Walk)?;
+                replay_batch(&bytes, &one, &mut loaded.replay).map_err(Walk)?;
+            }
         }
         position.next = Some(batch.header.next_offset());
         Ok(true)

@@ -18,7 +18,7 @@ pub(crate) fn answer(
     image: &Image,
     listener: &str,
     cluster_id: &str,
-    leader: BrokerId,
+    leader: Option<BrokerId>,
 ) -> DescribeClusterResponse {
     if request.endpoint_type != ENDPOINT_TYPE_CONTROLLER {
         let message =
@@ -45,7 +45,7 @@ pub(crate) fn answer(
     DescribeClusterResponse {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         cluster_id: cluster_id.into(),
-        controller_id: leader.get(),
+        controller_id: leader.map_or(-1, BrokerId::get),
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
             CLUSTER_OPERATIONS
         } else {

@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use model::{BrokerId, PartitionIndex, TopicName};
+use metadata::ControllerOptions;
+use metadata::image::Endpoint;
+use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, Timestamp, TopicName, Uuid};
+use protocol::internal_records::control::ControlRecord;
 use protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_registration_request::{self, BrokerRegistrationRequest};
 use protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
 use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use raft::VoterEndpoint;
+use raft::{CallId, KRaftVersion, VoterEndpoint};
 use storage::SimDisk;
 
 use super::*;
@@ -130,20 +133,41 @@ pub(crate) fn call<D: Disk>(
     now: Moment,
 ) -> Result<Response, NodeError> {
     let request = request.into();
-    let version = match request {
-        Request::DeleteTopics(_) => 6,
-        _ => 0,
-    };
-    let called = node.call(
-        &request,
-        version,
-        now,
-        &mut Seeded(now.monotonic.since_start().as_nanos() as u64),
-    )?;
+    let disk_failed = operations::refused(&request, *request.versions().end(), &disk_refused());
+    submit(node, request, now)?;
     node.settle(now)?;
-    let called = called.map_err(|_| NodeError::NoMetadataVersion)?;
-    assert!(called.after <= node.high_watermark());
-    Ok(called.response)
+    let response = responses(node).pop().expect("a single voter responds after the sync");
+    if Some(&response) == disk_failed.as_ref() {
+        return Err(crate::MetadataLogError::Append(storage::AppendError::Offline).into());
+    }
+    Ok(response)
+}
+
+fn submit<D: Disk>(node: &mut Node<D>, request: impl Into<Request>, now: Moment) -> Result<(), NodeError> {
+    let request = request.into();
+    let call = Call {
+        id: CallId(0),
+        version: *request.versions().end(),
+        request,
+    };
+    node.on_request(call, now, &mut Seeded(now.monotonic.since_start().as_nanos() as u64))
+}
+
+fn responses<D: Disk>(node: &mut Node<D>) -> Vec<Response> {
+    let response = |output| match output {
+        Output::Respond { response, .. } => response.map(|it| *it),
+        _ => None,
+    };
+    node.take_outputs().into_iter().filter_map(response).collect()
+}
+
+/// The error codes of the responses to topic creations.
+fn codes<D: Disk>(node: &mut Node<D>) -> Vec<ErrorCode> {
+    let code = |response| match response {
+        Response::CreateTopics(it) => ErrorCode::from_code(it.topics[0].error_code),
+        _ => None,
+    };
+    responses(node).into_iter().filter_map(code).collect()
 }
 
 /// Registers the broker and lets it catch up.

@@ -9,10 +9,24 @@ use std::collections::VecDeque;
 use metadata::controller::RECORDS_PER_OPERATION_MAX;
 use metadata::{Replay, SealedRecord};
 use model::Timestamp;
+use protocol::internal_records::control::ControlRecord;
+
+use crate::metadata_log::BATCH_BYTES_MAX;
+
+/// The maximum size of the records in a batch. The rest is room for their framing.
+const RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX / 2;
+
+pub(super) enum Records {
+    /// Whole operations, and their size in bytes.
+    Operations(Vec<SealedRecord>, usize),
+    /// A part of an operation that is too large for one batch.
+    Part(Vec<SealedRecord>),
+    Control(Vec<ControlRecord>),
+}
 
 /// A batch that is not written yet.
 pub(super) struct Batch {
-    pub(super) records: Vec<SealedRecord>,
+    pub(super) records: Records,
     /// The time of the batch's last operation, used as the timestamp of all its records.
     pub(super) at: Timestamp,
     /// The state to roll back to if the batch cannot be written.
@@ -24,22 +38,19 @@ pub(super) struct Batch {
 pub(super) struct Unwritten(VecDeque<Batch>);
 
 impl Unwritten {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(super) fn record_count(&self) -> usize {
-        self.0.iter().map(|batch| batch.records.len()).sum()
-    }
-
-    /// Adds the records of one decision, which stay together.
-    pub(super) fn push(&mut self, records: Vec<SealedRecord>, at: Timestamp, before: Replay) {
-        match self.0.back_mut() {
-            Some(last) if last.records.len() + records.len() <= RECORDS_PER_OPERATION_MAX => {
-                last.records.extend(records);
-                last.at = at;
-            }
-            _ => self.0.push_back(Batch { records, at, before }),
+    /// Adds records, which stay together.
+    pub(super) fn push(&mut self, mut batch: Batch) {
+        if let Some(last) = self.0.back_mut()
+            && let Records::Operations(records, size) = &mut last.records
+            && let Records::Operations(more, more_size) = &mut batch.records
+            && records.len() + more.len() <= RECORDS_PER_OPERATION_MAX
+            && *size + *more_size <= RECORD_BYTES_MAX
+        {
+            records.append(more);
+            *size += *more_size;
+            last.at = batch.at;
+        } else {
+            self.0.push_back(batch);
         }
     }
 
@@ -50,4 +61,21 @@ impl Unwritten {
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }
+}
+
+/// Splits the records of an operation into as few batches as their size allows.
+pub(super) fn split(records: Vec<SealedRecord>) -> Vec<Vec<SealedRecord>> {
+    let mut parts: Vec<Vec<SealedRecord>> = Vec::new();
+    let mut size = 0;
+    for record in records {
+        size += record.bytes.len();
+        match parts.last_mut() {
+            Some(part) if size <= RECORD_BYTES_MAX => part.push(record),
+            _ => {
+                size = record.bytes.len();
+                parts.push(vec![record]);
+            }
+        }
+    }
+    parts
 }

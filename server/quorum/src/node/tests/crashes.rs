@@ -102,7 +102,7 @@ fn operate(
             }
             node.log.clean(node.high_watermark, now.wall)?;
         }
-        _ => node.tick(now).and_then(|()| node.settle(now))?,
+        _ => node.tick(now, random).and_then(|()| node.settle(now))?,
     }
     Ok(())
 }
@@ -171,6 +171,7 @@ fn run(seed: u64) -> usize {
         crashes += usize::from(disk.has_crashed());
         disk.restart();
     }
+    options.incarnation_id = Uuid::from_bytes([200; 16]);
     let mut node = open(&disk, options, at(millis + 1)).unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
     check(&node, &mut known, seed);
     // The node must still work.
@@ -193,14 +194,12 @@ fn an_operation_whose_sync_fails_is_not_answered_and_stops_the_node() {
     let directory_id = formatted(&disk);
     let mut node = open(&disk, options(directory_id, 1), at(1)).unwrap();
     join(&mut node, 1, at(2)).unwrap();
-    let request = Request::from(create("t", 1));
-    let called = node.call(&request, 7, at(3), &mut Seeded(1)).unwrap().unwrap();
-    assert!(called.after > node.high_watermark());
+    submit(&mut node, create("t", 1), at(3)).unwrap();
     let handle = node.begin_sync().unwrap();
     disk.crash_at_call(disk.calls() + 1);
     let done = handle.run();
     assert!(node.synced(done, at(3)).is_err());
-    assert!(called.after > node.high_watermark());
+    assert_eq!(codes(&mut node), []);
 }
 
 #[test]
@@ -216,9 +215,8 @@ fn a_full_disk_refuses_the_operation_and_the_node_goes_on() {
         error: std::io::ErrorKind::StorageFull,
         lasting: false,
     });
-    let request = Request::from(create("t", 1));
-    let refusal = node.call(&request, 7, at(3), &mut Seeded(1)).unwrap().unwrap_err();
-    assert_eq!(refusal.code, ErrorCode::KafkaStorageError);
+    submit(&mut node, create("t", 1), at(3)).unwrap();
+    assert_eq!(codes(&mut node), [ErrorCode::KafkaStorageError]);
     disk.clear_faults();
     call(&mut node, create("t", 1), at(4)).unwrap();
     assert_eq!(node.latest.end_offset, end.plus(2));
@@ -246,11 +244,8 @@ fn a_full_disk_takes_no_new_topics_but_lets_others_be_deleted() {
     stuffing.allocate(room - 10).unwrap();
     // The first request on the full disk succeeds. The remaining space is then kept for other operations.
     call(&mut node, create("u", 1), at(4)).unwrap();
-    let refusal = node
-        .call(&Request::from(create("v", 1)), 7, at(5), &mut Seeded(1))
-        .unwrap()
-        .unwrap_err();
-    assert_eq!(refusal.code, ErrorCode::KafkaStorageError);
+    submit(&mut node, create("v", 1), at(5)).unwrap();
+    assert_eq!(codes(&mut node), [ErrorCode::KafkaStorageError]);
     let gone = DeleteTopicsRequest {
         topics: vec![DeleteTopicState {
             name: Some("t".into()),
@@ -270,18 +265,12 @@ fn decisions_behind_a_sync_are_one_batch_and_are_taken_back_if_it_cannot_be_writ
     let directory_id = formatted(&disk);
     let mut node = open(&disk, options(directory_id, 1), at(1)).unwrap();
     join(&mut node, 1, at(2)).unwrap();
-    let decide = |node: &mut Node<SimDisk>, name: &str| {
-        let request = Request::from(create(name, 1));
-        node.call(&request, 7, at(3), &mut Seeded(1 + name.len() as u64))
-            .unwrap()
-            .unwrap()
-            .after
-    };
-    let first = decide(&mut node, "a");
-    let second = decide(&mut node, "bb");
-    let third = decide(&mut node, "ccc");
-    assert_eq!((second, third), (first.plus(2), first.plus(4)));
-    assert_eq!(node.log.log_end_offset(), first);
+    let decide = |node: &mut Node<SimDisk>, name: &str| submit(node, create(name, 1), at(name.len() as u64)).unwrap();
+    let first = node.high_watermark().plus(2);
+    for name in ["a", "bb", "ccc"] {
+        decide(&mut node, name);
+    }
+    assert_eq!(node.log.end().offset, first);
     disk.inject(storage::disk::Fault {
         operation: storage::disk::Operation::Write,
         skip: 0,
@@ -290,19 +279,55 @@ fn decisions_behind_a_sync_are_one_batch_and_are_taken_back_if_it_cannot_be_writ
     });
     let handle = node.begin_sync().unwrap();
     node.synced(handle.run(), at(4)).unwrap();
-    assert_eq!(node.take_refused_after(), Some(first));
+    let refused = ErrorCode::KafkaStorageError;
+    assert_eq!(codes(&mut node), [refused, refused, ErrorCode::None]);
     assert_eq!(node.high_watermark(), first);
     let names = |node: &Node<SimDisk>| -> Vec<String> {
         node.latest.topics.iter().map(|topic| topic.name.to_string()).collect()
     };
     assert_eq!(names(&node), ["a"]);
     disk.clear_faults();
-    let (one, two) = (decide(&mut node, "bb"), decide(&mut node, "ccc"));
-    assert_eq!((one, two), (second, third));
+    decide(&mut node, "bb");
+    decide(&mut node, "ccc");
     node.settle(at(5)).unwrap();
     assert_eq!(names(&node), ["a", "bb", "ccc"]);
     drop(node);
     disk.restart();
     let node = open(&disk, options(directory_id, 2), at(6)).unwrap();
     assert_eq!(names(&node), ["a", "bb", "ccc"]);
+}
+
+#[test]
+fn an_operation_of_several_batches_takes_effect_whole_or_not_at_all() {
+    use protocol::internal_records::metadata::ConfigRecord;
+
+    const RECORDS: usize = 300;
+    let record = |number| {
+        MetadataRecord::from(ConfigRecord {
+            resource_type: 32,
+            resource_name: format!("g{number}").into(),
+            name: "key".into(),
+            value: Some("x".repeat(30_000).into()),
+            ..Default::default()
+        })
+    };
+    for (syncs, expected) in [(1, 0), (3, RECORDS)] {
+        let disk = SimDisk::new(1);
+        let directory_id = formatted(&disk);
+        let mut node = open(&disk, options(directory_id, 1), at(1)).unwrap();
+        let expected = expected + node.latest.configs.iter().count();
+        let Role::Active(active) = &mut node.role else {
+            panic!("the only voter leads")
+        };
+        active.append((0..RECORDS).map(record).collect(), at(2)).unwrap();
+        node.proceed(at(2)).unwrap();
+        for _ in 0..syncs {
+            let done = node.begin_sync().unwrap().run();
+            node.synced(done, at(2)).unwrap();
+        }
+        assert_eq!(node.latest.configs.iter().count(), expected);
+        drop(node);
+        let node = open(&disk, options(directory_id, 2), at(3)).unwrap();
+        assert_eq!(node.latest.configs.iter().count(), expected);
+    }
 }

@@ -43,13 +43,12 @@ fn a_fresh_cluster_begins_as_kafkas_does() {
     let disk = SimDisk::new(1);
     let directory_id = formatted(&disk);
     let mut node = open(&disk, options(directory_id, 1), at(1)).unwrap();
-    node.tick(at(501)).unwrap();
+    node.tick(at(501), &mut Seeded(1)).unwrap();
     join(&mut node, 1, at(600)).unwrap();
     call(&mut node, create("first", 2), at(700)).unwrap();
     let expected = "\
 0 epoch 1: control 2, control 5, control 6
-3 epoch 1: BeginTransaction v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, Config v0, EndTransaction v0
-12 epoch 1: RegisterController v0
+3 epoch 1: BeginTransaction v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, FeatureLevel v0, Config v0, EndTransaction v0, RegisterController v0
 13 epoch 1: NoOp v0
 14 epoch 1: RegisterBroker v4
 15 epoch 1: BrokerRegistrationChange v0
@@ -158,7 +157,7 @@ fn a_folder_that_was_not_formatted_is_refused() {
     let disk = SimDisk::new(1);
     let error = open(&disk, options(Uuid::from_bytes([9; 16]), 1), at(1)).err().unwrap();
     assert!(
-        matches!(error, NodeError::Log(MetadataLogError::NotFormatted)),
+        matches!(error, NodeError::Raft(raft::StartError::NoVoters)),
         "{error:?}"
     );
 }

@@ -3,21 +3,25 @@
 
 use std::ops::RangeInclusive;
 
-use model::{ErrorCode, Offset, Timestamp};
+use model::{ErrorCode, Monotonic, Offset};
 use protocol::messages::describe_quorum_request::{self, DescribeQuorumRequest};
 use protocol::messages::describe_quorum_response::{
     DescribeQuorumResponse, Listener, Node, PartitionData, ReplicaState, TopicData,
 };
-use raft::{NotLeader, QuorumDescription, Voter};
+use raft::{QuorumDescription, ReplicaKey, ReplicaProgress, Voter};
 
 use crate::metadata_log::METADATA_TOPIC;
+use crate::moment::Moment;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=2;
+/// The first version with directory ids and the voters' listeners.
+const FIRST_WITH_NODES: i16 = 2;
 
 pub(crate) fn answer(
     request: &DescribeQuorumRequest,
-    description: Result<QuorumDescription, NotLeader>,
-    now: Timestamp,
+    version: i16,
+    description: Option<QuorumDescription>,
+    now: Moment,
 ) -> DescribeQuorumResponse {
     let is_metadata = |topic: &describe_quorum_request::TopicData| {
         &*topic.topic_name == METADATA_TOPIC
@@ -32,11 +36,14 @@ pub(crate) fn answer(
         };
     }
     let (partition, nodes) = match description {
-        Ok(description) => (
-            described(&description, now),
-            description.voters.iter().map(node).collect(),
-        ),
-        Err(NotLeader) => (refused(0, ErrorCode::NotLeaderOrFollower), Vec::new()),
+        Some(description) => {
+            let voters = description.voters.iter().filter(|_| version >= FIRST_WITH_NODES);
+            (
+                described(&description, version, now),
+                voters.map(|(voter, _)| node(voter)).collect(),
+            )
+        }
+        None => (refused(0, ErrorCode::NotLeaderOrFollower), Vec::new()),
     };
     DescribeQuorumResponse {
         error_message: None,
@@ -50,13 +57,31 @@ pub(crate) fn answer(
     }
 }
 
-fn described(description: &QuorumDescription, now: Timestamp) -> PartitionData {
-    let voter = |voter: &Voter| ReplicaState {
-        replica_id: voter.key.id.get(),
-        replica_directory_id: voter.key.directory,
-        log_end_offset: description.log_end.get(),
-        last_fetch_timestamp: now.millis(),
-        last_caught_up_timestamp: now.millis(),
+/// The request that asks about the metadata log.
+pub(crate) fn request() -> DescribeQuorumRequest {
+    let topic = describe_quorum_request::TopicData {
+        topic_name: METADATA_TOPIC.into(),
+        partitions: vec![Default::default()],
+        ..Default::default()
+    };
+    DescribeQuorumRequest {
+        topics: vec![topic],
+        ..Default::default()
+    }
+}
+
+fn described(description: &QuorumDescription, version: i16, now: Moment) -> PartitionData {
+    let millis = |at: Option<Monotonic>| at.map_or(-1, |at| now.wall_time_of(at).millis());
+    let state = |key: ReplicaKey, progress: &ReplicaProgress| ReplicaState {
+        replica_id: key.id.get(),
+        replica_directory_id: if version >= FIRST_WITH_NODES {
+            key.directory
+        } else {
+            model::Uuid::ZERO
+        },
+        log_end_offset: progress.log_end.map_or(-1, Offset::get),
+        last_fetch_timestamp: millis(progress.last_fetch),
+        last_caught_up_timestamp: millis(progress.last_caught_up),
         ..ReplicaState::default()
     };
     PartitionData {
@@ -64,7 +89,12 @@ fn described(description: &QuorumDescription, now: Timestamp) -> PartitionData {
         leader_id: description.leader.get(),
         leader_epoch: description.epoch.get(),
         high_watermark: description.high_watermark.map_or(-1, Offset::get),
-        current_voters: description.voters.iter().map(voter).collect(),
+        current_voters: description
+            .voters
+            .iter()
+            .map(|(voter, it)| state(voter.key, it))
+            .collect(),
+        observers: description.observers.iter().map(|(key, it)| state(*key, it)).collect(),
         ..PartitionData::default()
     }
 }

@@ -1,0 +1,83 @@
+//! The errors of the metadata log.
+
+use std::io;
+
+use metadata::ReplayError;
+use model::Offset;
+use model::record_batch::BatchError;
+use protocol::DecodeError;
+use raft::{ControlRecordError, QuorumStateError, SnapshotId};
+use storage::{AppendError, CheckpointError, OpenError, ReadError};
+
+use crate::snapshot_file::SnapshotError;
+
+/// Why the metadata log cannot be read or written. The node stops.
+#[derive(Debug, thiserror::Error)]
+pub enum MetadataLogError {
+    #[error("{what}")]
+    Io {
+        what: &'static str,
+        #[source]
+        error: io::Error,
+    },
+    #[error("cannot open the metadata log")]
+    Open(#[from] OpenError),
+    #[error("cannot read the metadata log")]
+    Read(#[from] ReadError),
+    #[error("cannot append to the metadata log")]
+    Append(#[from] AppendError),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    QuorumState(#[from] QuorumStateError),
+    #[error("cannot read the recovery point of the metadata log")]
+    Checkpoint(#[from] CheckpointError),
+    #[error("the batch at offset {offset} is corrupt")]
+    Batch {
+        offset: Offset,
+        #[source]
+        error: BatchError,
+    },
+    #[error("cannot decode the record at offset {offset}")]
+    Decode {
+        offset: Offset,
+        #[source]
+        error: DecodeError,
+    },
+    #[error("the control record at offset {offset} is invalid")]
+    Control {
+        offset: Offset,
+        #[source]
+        error: ControlRecordError,
+    },
+    #[error("the record at offset {offset} is inconsistent with earlier records")]
+    Replay {
+        offset: Offset,
+        #[source]
+        error: ReplayError,
+    },
+    #[error("snapshot {id} has a record that is inconsistent with earlier records")]
+    SnapshotReplay {
+        id: SnapshotId,
+        #[source]
+        error: ReplayError,
+    },
+    #[error(
+        "records are missing: the log starts at offset {log_start}, but the newest snapshot ends at {snapshot_end}"
+    )]
+    Gap { log_start: Offset, snapshot_end: Offset },
+    #[error(
+        "the log is corrupt between offsets {from} and {to}: restore the directory from another controller or a backup"
+    )]
+    Damaged { from: Offset, to: Offset },
+    #[error("no metadata checkpoint or log found: format the metadata directory first")]
+    NotFormatted,
+    #[error("the leader sent a batch at offset {offset} that does not continue the log")]
+    OutOfOrder { offset: Offset },
+}
+
+impl MetadataLogError {
+    pub(crate) fn io(what: &'static str) -> impl FnOnce(io::Error) -> Self {
+        move |error| MetadataLogError::Io { what, error }
+    }
+}

@@ -1,0 +1,51 @@
+//! What a node returns to its caller.
+
+use std::sync::Arc;
+
+use metadata::{Delta, Image};
+use model::Offset;
+use protocol::{Request, Response};
+use raft::{Address, CallId, RequestId};
+
+use crate::metadata_log::MetadataLogError;
+
+/// An action for the caller. An image comes before the responses that depend on it.
+#[derive(Debug)]
+pub enum Output {
+    /// Metadata was committed. The first delta of a node covers the whole image.
+    Committed(Delta, Arc<Image>),
+    /// `response` is `None` if the node does not handle the request's API.
+    Respond {
+        call: CallId,
+        response: Option<Box<Response>>,
+    },
+    /// Send a request in the highest common version. Report its response, failure or timeout to
+    /// [`crate::Node::on_response`].
+    Send {
+        id: RequestId,
+        to: Address,
+        request: Box<Request>,
+    },
+}
+
+/// A fatal error of a quorum node.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeError {
+    #[error(transparent)]
+    Log(#[from] MetadataLogError),
+    #[error(transparent)]
+    Raft(#[from] raft::StartError),
+    #[error("the metadata log has no metadata.version that this node supports")]
+    NoMetadataVersion,
+    #[error("this node belongs to cluster {cluster_id}, but the controller at {address} has another cluster id")]
+    WrongCluster { cluster_id: String, address: Address },
+    #[error(
+        "the leader's metadata log differs from offset {offset} on, but this node has committed records up to \
+         {committed}: the quorum has lost data, or was founded again with the same cluster id"
+    )]
+    Diverged { offset: Offset, committed: Offset },
+    #[error("cannot start the quorum's thread")]
+    Thread(#[source] std::io::Error),
+    #[error("the controller task ended unexpectedly")]
+    Panicked,
+}

@@ -1,0 +1,152 @@
+//! One run: builds the cluster and routes events to its parts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::BrokerId;
+use raft::SendError;
+
+use crate::admin::{self, Admin};
+use crate::checkers::{Checkers, liveness};
+use crate::event::{Event, Input, Sender};
+use crate::faults::Faults;
+use crate::network::Network;
+use crate::node::Node;
+use crate::quorum_half::Surroundings;
+use crate::scenario::Scenario;
+use crate::world::{Trace, World};
+
+const FAULT_PERIOD: Duration = Duration::from_secs(30);
+/// The time in which the cluster must recover. It includes the end of pauses and of delayed messages.
+const RECOVERY_MAX: Duration = Duration::from_secs(30);
+const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+struct Cluster {
+    scenario: Scenario,
+    nodes: BTreeMap<BrokerId, Node>,
+    around: Surroundings,
+    faults: Faults,
+    admin: Admin,
+}
+
+/// Runs one seed and returns the hash of its trace.
+pub(crate) fn run(seed: u64, trace: Trace) -> u64 {
+    let mut cluster = Cluster::new(World::new(seed, trace));
+    cluster.run_for(FAULT_PERIOD);
+    cluster.heal();
+    cluster.recover();
+    cluster.around.world.trace_hash()
+}
+
+impl Cluster {
+    fn new(mut world: World) -> Self {
+        let scenario = Scenario::draw(&mut world.random);
+        world.note(format_args!("{scenario:?}"));
+        let nodes = scenario
+            .ids()
+            .into_iter()
+            .map(|id| (id, Node::new(id, &scenario, &mut world)))
+            .collect();
+        // The first fault may come before the cluster is founded.
+        for event in scenario
+            .ids()
+            .into_iter()
+            .map(Event::Start)
+            .chain([Event::Fault, Event::Admin])
+        {
+            let delay = world
+                .random
+                .millis(0..if matches!(event, Event::Fault) { 1500 } else { 300 });
+            world.schedule(delay, event);
+        }
+        let around = Surroundings {
+            network: Network::new(&mut world.random),
+            checkers: Checkers::default(),
+            world,
+        };
+        Cluster {
+            scenario,
+            nodes,
+            around,
+            faults: Faults::default(),
+            admin: Admin::default(),
+        }
+    }
+
+    fn run_for(&mut self, duration: Duration) {
+        let end = self.around.world.now.plus(duration);
+        while let Some(event) = self.around.world.next_until(end) {
+            self.handle(event);
+        }
+    }
+
+    fn handle(&mut self, event: Event) {
+        let Cluster {
+            scenario,
+            nodes,
+            around,
+            ..
+        } = self;
+        match event {
+            Event::Request { to, call, request } => {
+                let node = node(nodes, to);
+                match &node.process {
+                    Some(process) => node.handle(process.id, Input::Request(call, request), around),
+                    None if node.has_power => around.network.respond(&mut around.world, call, Err(SendError::Refused)),
+                    None => {}
+                }
+            }
+            Event::Outcome { call, outcome } => {
+                let Some(sender) = around.network.close(call) else {
+                    return;
+                };
+                around.world.note(format_args!(
+                    "{call:?} ends: {:?}",
+                    outcome.as_ref().map(|it| it.api_key())
+                ));
+                match sender {
+                    Sender::Process(id, part) => {
+                        node(nodes, id.node).handle(id, Input::Response(part, outcome), around)
+                    }
+                    Sender::Admin(write) => admin::on_outcome(write, &outcome, around),
+                }
+            }
+            Event::Input(id, input) => node(nodes, id.node).handle(id, input, around),
+            Event::Start(id) => node(nodes, id).start(scenario, around),
+            Event::Exit(id) => node(nodes, id.node).exit(id, around),
+            Event::Reconnect => around.network.cuts.clear(),
+            Event::Fault if around.world.is_healed => {}
+            Event::Fault => self.faults.inject(nodes, scenario, around),
+            Event::Admin => self.admin.act(nodes, scenario, around),
+        }
+    }
+
+    fn heal(&mut self) {
+        self.around.world.note(format_args!("healing"));
+        self.around.world.is_healed = true;
+        self.around.network.cuts.clear();
+        for node in self.nodes.values_mut() {
+            node.disk.crash_at_call(u64::MAX);
+            node.start(&self.scenario, &mut self.around);
+        }
+    }
+
+    fn recover(&mut self) {
+        let deadline = self.around.world.now.plus(RECOVERY_MAX);
+        let committed = self.around.checkers.committed_prefix.end();
+        let acknowledged = self.around.checkers.acknowledged_metadata.clone();
+        loop {
+            self.run_for(RECOVERY_CHECK_INTERVAL);
+            let nodes: Vec<_> = self.nodes.values().filter_map(Node::quorum).collect();
+            let has_new_write = self.around.checkers.acknowledged_metadata != acknowledged;
+            match liveness::check(&nodes, &self.scenario, committed, has_new_write) {
+                Ok(()) => return nodes.iter().for_each(|node| acknowledged.check(node)),
+                Err(problem) => assert!(self.around.world.now < deadline, "no recovery: {problem}"),
+            }
+        }
+    }
+}
+
+fn node(nodes: &mut BTreeMap<BrokerId, Node>, id: BrokerId) -> &mut Node {
+    nodes.get_mut(&id).expect("every id has a node")
+}

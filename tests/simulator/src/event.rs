@@ -1,0 +1,66 @@
+//! Everything that can be scheduled.
+
+use model::BrokerId;
+use protocol::{Request, Response};
+use raft::{CallId, RequestId, SendError};
+
+pub(crate) type Outcome = Result<Box<Response>, SendError>;
+
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// A request reaches a machine, whichever process runs there.
+    Request {
+        to: BrokerId,
+        call: CallId,
+        request: Box<Request>,
+    },
+    /// A response, a connection error or a timeout reaches the sender. The first one counts.
+    Outcome {
+        call: CallId,
+        outcome: Outcome,
+    },
+    /// An input for one process. It is dropped if that process has ended.
+    Input(ProcessId, Input),
+    Start(BrokerId),
+    /// The end of a clean shutdown.
+    Exit(ProcessId),
+    Reconnect,
+    Fault,
+    Admin,
+}
+
+#[derive(Debug)]
+pub(crate) enum Input {
+    Request(CallId, Box<Request>),
+    Response(Part, Outcome),
+    Quorum(QuorumInput),
+}
+
+#[derive(Debug)]
+pub(crate) enum QuorumInput {
+    Tick,
+    Synced,
+    SnapshotWritten,
+    Shutdown,
+}
+
+/// One run of a node's program.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct ProcessId {
+    pub(crate) node: BrokerId,
+    pub(crate) run: u32,
+}
+
+/// The part of a process that waits for a response.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Part {
+    Quorum(RequestId),
+}
+
+/// The sender of a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Sender {
+    Process(ProcessId, Part),
+    /// The operator, with the number of the write if the request is one. No partition cuts the operator off.
+    Admin(Option<i32>),
+}

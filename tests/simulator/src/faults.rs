@@ -1,0 +1,115 @@
+//! Chooses and injects faults. Half of them hit the active controller.
+
+use std::collections::BTreeMap;
+
+use metadata::Entropy;
+use model::BrokerId;
+
+use crate::event::{Event, Input, QuorumInput};
+use crate::node::Node;
+use crate::quorum_half::Surroundings;
+use crate::scenario::{Membership, Scenario};
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Kill,
+    Shutdown,
+    Pause,
+    PowerLoss,
+    /// The power fails in the middle of whatever the node next does on its disk.
+    PowerLossAtDiskCall,
+    PowerLossEverywhere,
+    ReplaceDisk,
+    Isolate,
+    CutOneWay,
+    Split,
+}
+
+const FAULTS: [Fault; 12] = [
+    Fault::Kill,
+    Fault::Shutdown,
+    Fault::Pause,
+    Fault::PowerLoss,
+    Fault::PowerLossAtDiskCall,
+    Fault::PowerLossAtDiskCall,
+    Fault::PowerLossEverywhere,
+    Fault::ReplaceDisk,
+    Fault::Isolate,
+    Fault::Isolate,
+    Fault::CutOneWay,
+    Fault::Split,
+];
+
+#[derive(Default)]
+pub(crate) struct Faults {
+    has_replaced_disk: bool,
+}
+
+impl Faults {
+    /// Injects one fault and schedules the next.
+    pub(crate) fn inject(
+        &mut self,
+        nodes: &mut BTreeMap<BrokerId, Node>,
+        scenario: &Scenario,
+        around: &mut Surroundings,
+    ) {
+        let (world, ids) = (&mut around.world, scenario.ids());
+        // A fault soon after another one meets an election or a recovery.
+        let range = if world.random.percent(35) { 1..150 } else { 150..4000 };
+        let delay = world.random.millis(range);
+        world.schedule(delay, Event::Fault);
+        let active = nodes
+            .values()
+            .find(|node| node.quorum().is_some_and(quorum::Node::is_active));
+        let active = active.map(|node| node.key.id).filter(|_| world.random.percent(50));
+        let (id, fault) = (
+            active.unwrap_or_else(|| world.random.pick(&ids)),
+            world.random.pick(&FAULTS),
+        );
+        world.note(format_args!("fault: {fault:?} at node {id}"));
+        let node = nodes.get_mut(&id).expect("every id has a node");
+        match (fault, &mut node.process) {
+            (Fault::Kill, Some(_)) => node.kill(around),
+            (Fault::Shutdown, Some(process)) => {
+                let (process, delay) = (process.id, world.random.millis(0..50));
+                world.schedule(delay, Event::Exit(process));
+                node.handle(process, Input::Quorum(QuorumInput::Shutdown), around);
+            }
+            (Fault::Pause, Some(process)) => process.paused_until = world.now.plus(world.random.millis(50..6000)),
+            (Fault::PowerLoss, _) => node.lose_power(world),
+            (Fault::PowerLossAtDiskCall, _) => node
+                .disk
+                .crash_at_call(node.disk.calls() + 1 + world.random.next_u64() % 150),
+            (Fault::PowerLossEverywhere, _) => nodes.values_mut().for_each(|node| node.lose_power(world)),
+            (Fault::ReplaceDisk, _) if self.may_replace_disk(scenario) => {
+                self.has_replaced_disk = true;
+                node.replace_disk(scenario, around);
+            }
+            (Fault::Isolate, _) => cut(&ids, around, |from, to| (from == id) != (to == id)),
+            (Fault::CutOneWay, _) => {
+                let (other, kind) = (world.random.pick(&ids), world.random.below(3));
+                cut(&ids, around, |from, to| {
+                    [from == id, to == id, from == id && to == other][kind]
+                });
+            }
+            (Fault::Split, _) => {
+                let side = [id, world.random.pick(&ids)];
+                cut(&ids, around, |from, to| side.contains(&from) != side.contains(&to));
+            }
+            (Fault::Kill | Fault::Shutdown | Fault::Pause | Fault::ReplaceDisk, _) => {}
+        }
+    }
+
+    /// A quorum survives the loss of a minority of its disks only.
+    fn may_replace_disk(&self, scenario: &Scenario) -> bool {
+        !self.has_replaced_disk && scenario.membership == Membership::AutoJoin && scenario.founders >= 3
+    }
+}
+
+/// Replaces the current partition for a while.
+fn cut(ids: &[BrokerId], around: &mut Surroundings, is_cut: impl Fn(BrokerId, BrokerId) -> bool) {
+    let pairs = ids.iter().flat_map(|from| ids.iter().map(|to| (*from, *to)));
+    around.network.cuts = pairs.filter(|(from, to)| from != to && is_cut(*from, *to)).collect();
+    let delay = around.world.random.millis(200..8000);
+    around.world.schedule(delay, Event::Reconnect);
+}

@@ -1,0 +1,86 @@
+//! Runs whole clusters over a simulated clock, network and disks. One seed determines a run completely.
+//!
+//! A run has a period of faults and a period without. The checkers watch every step, and at the end the cluster must
+//! work again. A violated rule is a panic.
+
+mod admin;
+mod checkers;
+mod cluster;
+mod event;
+mod faults;
+mod network;
+mod node;
+mod quorum_half;
+mod random;
+mod scenario;
+mod world;
+
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use clap::Parser;
+
+use world::Trace;
+
+/// Deterministic simulation of Millstream clusters.
+#[derive(Parser)]
+struct Args {
+    /// Run one seed and print its trace.
+    #[arg(long, conflicts_with_all = ["from", "seeds"])]
+    seed: Option<u64>,
+    /// The first seed.
+    #[arg(long, default_value_t = 0)]
+    from: u64,
+    /// The number of seeds to run, on all cores.
+    #[arg(long, default_value_t = 500)]
+    seeds: u64,
+}
+
+fn main() -> ExitCode {
+    let args = Args::parse();
+    let (from, count, trace) = args
+        .seed
+        .map_or((args.from, args.seeds, Trace::Off), |seed| (seed, 1, Trace::Print));
+    match first_failure(from, from.saturating_add(count), trace) {
+        Some(seed) => {
+            eprintln!("seed {seed} failed; replay: cargo run -p simulator -- --seed {seed}");
+            ExitCode::FAILURE
+        }
+        None => {
+            eprintln!("{count} seeds from {from} passed");
+            ExitCode::SUCCESS
+        }
+    }
+}
+
+/// Returns the lowest seed in `from..end` that fails.
+fn first_failure(from: u64, end: u64, trace: Trace) -> Option<u64> {
+    let (next, limit) = (AtomicU64::new(from), AtomicU64::new(end));
+    let work = || loop {
+        let seed = next.fetch_add(1, Ordering::Relaxed);
+        if seed >= limit.load(Ordering::Relaxed) {
+            return;
+        }
+        if std::panic::catch_unwind(|| cluster::run(seed, trace)).is_err() {
+            limit.fetch_min(seed, Ordering::Relaxed);
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
+    Some(limit.into_inner()).filter(|seed| *seed < end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_seed_determines_its_run() {
+        let [first, again, other] = [1, 1, 2].map(|seed| cluster::run(seed, Trace::Hash));
+        assert_eq!(first, again);
+        assert_ne!(first, other);
+    }
+}
