@@ -26,6 +26,7 @@ mod batch_filter;
 mod cleaner;
 mod key_map;
 mod plan;
+mod repair;
 mod swap;
 mod transactions;
 
@@ -36,6 +37,7 @@ use model::Offset;
 
 pub use cleaner::{CleanedSegment, Cleaning, Tally};
 pub use plan::{Backlog, View};
+pub use repair::{PeerCopies, Repair, RepairedSegment};
 pub use swap::SwapError;
 pub(crate) use swap::complete_swaps;
 

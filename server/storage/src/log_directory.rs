@@ -240,6 +240,44 @@ impl<D: Disk> LogDirectory<D> {
         self.high_watermarks.insert(partition.clone(), offset);
     }
 
+    /// Durably lowers each checkpoint of a partition that is above `end`, before its log is truncated there.
+    ///
+    /// # Errors
+    /// Returns any I/O error. The log must then not be truncated.
+    pub fn lower_checkpoints(&mut self, partition: &TopicPartition, end: Offset) -> io::Result<()> {
+        self.lower(
+            partition,
+            end,
+            |it| &mut it.recovery_points,
+            Self::write_recovery_points,
+        )?;
+        self.lower(
+            partition,
+            end,
+            |it| &mut it.high_watermarks,
+            Self::write_high_watermarks,
+        )?;
+        self.lower(partition, end, |it| &mut it.log_starts, Self::write_log_starts)?;
+        self.lower(partition, end, |it| &mut it.cleaned_to, Self::write_cleaned_to)
+    }
+
+    fn lower(
+        &mut self,
+        partition: &TopicPartition,
+        end: Offset,
+        offsets: fn(&mut Self) -> &mut Offsets,
+        write: fn(&Self) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let Some(recorded) = offsets(self).get(partition).copied().filter(|recorded| *recorded > end) else {
+            return Ok(());
+        };
+        offsets(self).insert(partition.clone(), end);
+        // After a failure the file may still have the old value, so the next attempt must write again.
+        write(self).inspect_err(|_| {
+            offsets(self).insert(partition.clone(), recorded);
+        })
+    }
+
     /// Removes partitions that are being deleted from the checkpoints, so stale entries do not apply to later logs of
     /// the same name. On a full disk, the checkpoints are written once space is available.
     ///

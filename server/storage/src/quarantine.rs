@@ -6,7 +6,7 @@
 //! 0 4096 4200 100 120    segment, start byte, end byte, start offset, end offset (ends are exclusive)
 //! 0 8000 8000 180 190    empty byte range: the records are missing
 //! ```
-//! - Readers skip quarantined bytes, and reads of their offsets fail. Quarantined data is never truncated.
+//! - Readers skip quarantined bytes, and reads of their offsets fail. Recovery never truncates them.
 //! - At startup, the segments listed in the file are checked even if they need no recovery. An entry is removed, with a
 //!   log message, when its segment is deleted or found to be valid.
 //! - The file is replaced atomically and can be derived from the log, so a corrupt file only costs one full scan.
@@ -133,6 +133,21 @@ impl<D: Disk> Shared<D> {
         }
         report_lost(&self.quarantine.directory, from, to);
         state.lost.push(DamagedRange { from, to });
+        drop(state);
+        self.refresh_damage();
+    }
+
+    /// Stops treating the offsets in `from..to` as missing, because they were repaired or truncated.
+    pub(crate) fn forget_lost(&self, from: Offset, to: Offset) {
+        let mut state = self.quarantine.lock();
+        let outside = state
+            .lost
+            .iter()
+            .flat_map(|lost| [(lost.from, lost.to.min(from)), (lost.from.max(to), lost.to)]);
+        state.lost = outside
+            .filter(|(from, to)| from < to)
+            .map(|(from, to)| DamagedRange { from, to })
+            .collect();
         drop(state);
         self.refresh_damage();
     }

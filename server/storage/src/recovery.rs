@@ -323,8 +323,10 @@ impl<D: Disk> Opening<'_, D> {
             return Ok(None);
         };
         // A clean shutdown records the exact log end offset. A mismatch means that the log or the checkpoint is
-        // corrupt.
-        if loaded.end != self.start.recovery_point {
+        // corrupt. The recovery point is capped by the high watermark, so the last producer snapshot must confirm the end
+        // of a replica with uncommitted records.
+        let is_confirmed = loaded.end > self.start.recovery_point && self.snapshots.last() == Some(&loaded.end);
+        if loaded.end != self.start.recovery_point && !is_confirmed {
             return Ok(None);
         }
         segments.push(loaded.active.segment.clone());

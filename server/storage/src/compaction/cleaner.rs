@@ -396,7 +396,7 @@ pub(super) fn remove_cleaned<D: Disk>(disk: &D, directory: &std::path::Path, bas
 }
 
 /// The segment that is being written.
-struct Output<F> {
+pub(super) struct Output<F> {
     active: Active<F>,
     buffer: Vec<u8>,
     buffer_bytes: usize,
@@ -406,7 +406,7 @@ struct Output<F> {
 }
 
 impl<F: File> Output<F> {
-    fn create<D: Disk<File = F>>(
+    pub(super) fn create<D: Disk<File = F>>(
         disk: &D,
         directory: &std::path::Path,
         base: Offset,
@@ -430,7 +430,7 @@ impl<F: File> Output<F> {
         })
     }
 
-    fn append(
+    pub(super) fn append(
         &mut self,
         header: &BatchHeader,
         bytes: &[u8],
@@ -455,7 +455,7 @@ impl<F: File> Output<F> {
         }
     }
 
-    fn flush(&mut self, pace: &mut Pace<'_>) -> Result<(), CleanError> {
+    pub(super) fn flush(&mut self, pace: &mut Pace<'_>) -> Result<(), CleanError> {
         let buffer = std::mem::take(&mut self.buffer);
         self.write(&buffer, pace)?;
         self.buffer = buffer;
@@ -475,7 +475,11 @@ impl<F: File> Output<F> {
     }
 
     /// Syncs all files and the directory.
-    fn finish<D: Disk<File = F>>(mut self, disk: &D, directory: &std::path::Path) -> io::Result<Arc<Segment<F>>> {
+    pub(super) fn finish<D: Disk<File = F>>(
+        mut self,
+        disk: &D,
+        directory: &std::path::Path,
+    ) -> io::Result<Arc<Segment<F>>> {
         let [offsets, times] = self.active.finish_indexes(disk, directory)?;
         let segment = self.active.segment;
         let list = disk.open(

@@ -42,11 +42,24 @@ impl<D: Disk> PartitionLog<D> {
             return self.restart_at(target, now, record);
         };
         let segment = segments[kept].clone();
-        let found = segment.find(target, Wait::Allowed)?;
-        let (position, end) = match found {
+        let found = match segment.find(target, Wait::Allowed) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                self.shared.examine(&segment)?;
+                segment.find(target, Wait::Allowed)?
+            }
+            found => found?,
+        };
+        let hole = segment
+            .holes()
+            .iter()
+            .find(|hole| (hole.from..hole.to).contains(&target))
+            .cloned();
+        let (position, end) = match (hole, found) {
+            // The batch boundaries within a corrupt range are unknown, so all of it goes.
+            (Some(hole), _) => (hole.bytes.start, hole.from),
             // The target is in a gap after the segment's last batch, so the whole segment is kept.
-            None => (segment.size(), target),
-            Some(found) => (found.position, found.header.first_offset().min(target)),
+            (None, None) => (segment.size(), target),
+            (None, Some(found)) => (found.position, found.header.first_offset().min(target)),
         };
         self.lower_recovery_point(end, record)?;
         let cut = self.cut(&segments, kept, &segment, position, end, now);
@@ -120,7 +133,7 @@ impl<D: Disk> PartitionLog<D> {
         let mut list = segments[..kept].to_vec();
         list.push(self.active.segment.clone());
         self.publish_segments(list);
-        self.shared.refresh_damage();
+        self.shared.forget_lost(end, Offset::MAX);
         self.shared.truncations.fetch_add(1, Ordering::AcqRel);
         self.reload_producers(end)
     }
@@ -143,7 +156,7 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.log_end.store(start.get(), Ordering::Release);
         self.shared.synced.store(start.get(), Ordering::Release);
         self.sync.note_truncation(start);
-        self.shared.refresh_damage();
+        self.shared.forget_lost(Offset::ZERO, Offset::MAX);
         self.producers = crate::ProducerStates::default();
         Ok(())
     }

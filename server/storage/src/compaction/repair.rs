@@ -1,0 +1,200 @@
+//! Repairs a corrupt segment with batches from another replica.
+//!
+//! The segment is rewritten from its own valid batches and the peer's copies of the others, and swapped in like a
+//! cleaned segment. Nothing is truncated, and the old file stays until the new one is durable. A peer's batch is used
+//! only if its leader epoch is the one that this log lists for its offsets, which proves that it is the same batch.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use model::record_batch::{Batch, Batches};
+use model::{Offset, Timestamp};
+
+use super::cleaner::{CleanedSegment, Output, remove_cleaned};
+use super::{CleanError, Pace, SwapError};
+use crate::disk::{Disk, remove_file_if_there};
+use crate::file_names::Kind;
+use crate::log_reader::{LogReader, ReadError, ReadRequest};
+use crate::options::LogOptions;
+use crate::partition_log::PartitionLog;
+use crate::retention::Removed;
+use crate::segment::{Segment, Wait};
+
+/// The size of each read and write.
+const BUFFER_BYTES: usize = 1 << 20;
+
+/// Returns, for each peer that answers, its batches from an offset on.
+pub type PeerCopies<'a> = dyn FnMut(Offset) -> Vec<Bytes> + 'a;
+
+/// The repair of one segment. It runs without the log's lock, and not at the same time as a cleaning round.
+pub struct Repair<D: Disk> {
+    disk: D,
+    directory: PathBuf,
+    options: LogOptions,
+    reader: LogReader<D>,
+    segment: Arc<Segment<D::File>>,
+    /// The first corrupt offset.
+    damaged: Offset,
+    end: Offset,
+    now: Timestamp,
+}
+
+/// A rewritten segment, ready to be swapped in.
+pub struct RepairedSegment<D: Disk> {
+    cleaned: CleanedSegment<D>,
+    end: Offset,
+    /// A list of base offsets vouches for gaps between batches, but a gap after the last one would count as a loss.
+    needs_bases: bool,
+}
+
+impl<D: Disk> PartitionLog<D> {
+    /// Starts the repair of the first segment with known corruption at or after `from`, if there is one. An active
+    /// segment is rolled first.
+    ///
+    /// # Errors
+    /// If the roll fails.
+    pub fn begin_repair(&mut self, from: Offset, now: Timestamp) -> io::Result<Option<Repair<D>>> {
+        self.shared().refresh_damage();
+        let from = from.max(self.log_start_offset());
+        let Some(damaged) = self.damage().iter().find(|it| it.to > from).map(|it| it.from.max(from)) else {
+            return Ok(None);
+        };
+        if self
+            .segments()
+            .last()
+            .is_some_and(|active| active.base_offset <= damaged)
+        {
+            self.roll(now)?;
+        }
+        let segments = self.segments();
+        let segment = segments.iter().rfind(|segment| segment.base_offset <= damaged);
+        Ok(segment.and_then(|segment| {
+            Some(Repair {
+                disk: self.disk().clone(),
+                directory: self.directory().to_owned(),
+                options: self.options().clone(),
+                reader: self.reader(),
+                segment: segment.clone(),
+                damaged,
+                end: segment.limit()?,
+                now,
+            })
+        }))
+    }
+
+    /// Durably swaps in a repaired segment and serves its records again.
+    ///
+    /// # Errors
+    /// See [`PartitionLog::swap_in`].
+    pub fn complete_repair(&mut self, repaired: RepairedSegment<D>) -> Result<Removed, SwapError> {
+        let segment = repaired.cleaned.segment.clone();
+        let removed = self.swap_in(repaired.cleaned)?;
+        if !repaired.needs_bases {
+            segment.set_bases(None);
+            remove_file_if_there(self.disk(), &Kind::Bases.path(self.directory(), segment.base_offset))?;
+        }
+        self.shared().forget_lost(segment.base_offset, repaired.end);
+        Ok(removed)
+    }
+}
+
+impl<D: Disk> Repair<D> {
+    /// The offset after the segment.
+    #[must_use]
+    pub fn end(&self) -> Offset {
+        self.end
+    }
+
+    /// Writes the repaired segment.
+    ///
+    /// # Errors
+    /// [`CleanError::Damaged`] if no peer has a corrupt batch. The log is unchanged after any error.
+    pub fn run(&self, peers: &mut PeerCopies<'_>, pace: &mut Pace<'_>) -> Result<RepairedSegment<D>, CleanError> {
+        // A repair that cannot succeed is tried again and again, so it must fail before it copies a gigabyte.
+        self.peer_batches(self.damaged, peers)?;
+        let written = self.write(peers, pace);
+        if written.is_err() {
+            remove_cleaned(&self.disk, &self.directory, self.segment.base_offset)?;
+        }
+        written
+    }
+
+    fn write(&self, peers: &mut PeerCopies<'_>, pace: &mut Pace<'_>) -> Result<RepairedSegment<D>, CleanError> {
+        let base = self.segment.base_offset;
+        let mut output = Output::create(&self.disk, &self.directory, base, BUFFER_BYTES, self.now)?;
+        let (mut next, mut written_end, mut has_gaps) = (base.max(self.reader.log_start_offset()), base, false);
+        while next < self.end {
+            let (batches, after) = self.batches(next, peers)?;
+            for batch in Batches::new(&batches).map_while(Result::ok) {
+                has_gaps |= batch.header.first_offset() != written_end;
+                written_end = batch.header.next_offset();
+                output.append(&batch.header, batch.bytes(), &self.options, pace)?;
+            }
+            next = after;
+        }
+        output.flush(pace)?;
+        Ok(RepairedSegment {
+            cleaned: CleanedSegment {
+                segment: output.finish(&self.disk, &self.directory)?,
+                replaced: vec![self.segment.clone()],
+            },
+            end: self.end,
+            needs_bases: has_gaps && written_end == self.end,
+        })
+    }
+
+    /// Returns the next batches, and a higher offset to continue from.
+    fn batches(&self, from: Offset, peers: &mut PeerCopies<'_>) -> Result<(Bytes, Offset), CleanError> {
+        let request = ReadRequest {
+            from,
+            max_bytes: BUFFER_BYTES,
+            up_to: self.end,
+            min_one: true,
+            wait: Wait::Allowed,
+        };
+        match self.reader.read(request) {
+            Ok(read) if read.bytes.is_empty() => {
+                let next_damage = self.reader.damage().iter().map(|it| it.from).find(|it| *it > from);
+                Ok((Bytes::new(), next_damage.unwrap_or(self.end)))
+            }
+            Ok(read) => Ok((read.bytes, read.next_offset)),
+            Err(ReadError::Corrupt(_)) => self.peer_batches(from, peers),
+            Err(ReadError::Io(error)) => Err(error.into()),
+            // Retention or truncation has removed the records.
+            Err(ReadError::OutOfRange { .. } | ReadError::WouldBlock) => Err(CleanError::Stopped),
+        }
+    }
+
+    /// Like [`Repair::batches`] within a corrupt range.
+    fn peer_batches(&self, from: Offset, peers: &mut PeerCopies<'_>) -> Result<(Bytes, Offset), CleanError> {
+        let range = self.reader.damage().iter().find(|range| range.to > from).copied();
+        let to = range.map_or(self.end, |range| range.to.min(self.end));
+        let usable = peers(from).into_iter().find_map(|copy| {
+            let (mut size, mut next) = (0, from);
+            for batch in Batches::new(&copy).map_while(Result::ok) {
+                if next >= to || !self.continues_at(next, &batch) {
+                    break;
+                }
+                if batch.header.first_offset() >= to {
+                    // The peer has compacted the rest of the range away.
+                    next = to;
+                } else if batch.header.next_offset() <= self.end {
+                    (size, next) = (size + batch.bytes().len(), batch.header.next_offset());
+                } else {
+                    break;
+                }
+            }
+            (next > from).then(|| (copy.slice(..size), next))
+        });
+        usable.ok_or(CleanError::Damaged(from))
+    }
+
+    fn continues_at(&self, next: Offset, batch: &Batch<'_>) -> bool {
+        let (first, last) = (batch.header.first_offset(), batch.header.last_offset());
+        let holds_log_start = next == self.reader.log_start_offset() && (first..=last).contains(&next);
+        let is_placed = first == next || holds_log_start || (first > next && self.options.compact);
+        is_placed && batch.header.leader_epoch() == self.reader.epoch_of(last) && batch.check_crc().is_ok()
+    }
+}
