@@ -12,6 +12,7 @@ use protocol::messages::assign_replicas_to_dirs_request::{
 };
 use protocol::messages::assign_replicas_to_dirs_response::AssignReplicasToDirsResponse;
 use protocol::{Request, Response};
+use replication::PartitionKey;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
@@ -22,8 +23,6 @@ use crate::node::Broker;
 const RETRY_WAIT: Duration = Duration::from_secs(1);
 /// The maximum number of partitions per request, as in Kafka.
 const PARTITIONS_MAX: usize = 2250;
-
-type PartitionKey = (TopicId, PartitionIndex);
 
 /// The assignments not yet reported. Bounded by the number of partitions on this broker.
 #[derive(Default)]
@@ -76,11 +75,11 @@ impl Assignments {
 }
 
 /// Reports assignments until the task is aborted, with one request in flight at a time.
-pub(crate) async fn report_to_controller(broker: Arc<Broker>) {
+pub(crate) async fn report_to_controller(broker: Arc<Broker>, assignments: Arc<Assignments>) {
     loop {
-        let assigned = broker.assignments().take();
+        let assigned = assignments.take();
         if assigned.is_empty() {
-            broker.assignments().something.notified().await;
+            assignments.something.notified().await;
             continue;
         }
         let image = broker.view().image;
@@ -96,7 +95,7 @@ pub(crate) async fn report_to_controller(broker: Arc<Broker>) {
             }
         };
         if !done {
-            broker.assignments().put(assigned, false);
+            assignments.put(assigned, false);
             sleep(RETRY_WAIT).await;
         }
     }

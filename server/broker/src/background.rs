@@ -1,14 +1,12 @@
-//! A background thread that can be woken and stopped. Corruption scans and log moves each use one.
+//! A background thread that can be woken and stopped. Corruption scans, repairs and log moves each use one.
 //!
 //! The worker calls [`Background::pause`] between units of work. The node joins the thread before it closes the logs.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tracing::error;
-
-use crate::node::Broker;
 
 /// A handle to the thread. It is valid before the thread starts and after it ends.
 pub(crate) struct Background {
@@ -36,11 +34,8 @@ impl Background {
     }
 
     /// Starts the thread. A failure is logged, and the node runs without the thread.
-    pub(crate) fn start(&self, broker: &Arc<Broker>, run: impl FnOnce(&Arc<Broker>) + Send + 'static) {
-        let broker = broker.clone();
-        let thread = std::thread::Builder::new()
-            .name(self.name.to_owned())
-            .spawn(move || run(&broker));
+    pub(crate) fn start(&self, run: impl FnOnce() + Send + 'static) {
+        let thread = std::thread::Builder::new().name(self.name.to_owned()).spawn(run);
         match thread {
             Ok(thread) => self.lock().thread = Some(thread),
             Err(error) => error!(thread = self.name, %error, "cannot start a background thread"),

@@ -6,7 +6,6 @@
 //!   progress. Each partition holds its own cleaning state.
 //! - The threads stop before the logs are closed. With `log.cleaner.enable=false` they do not start.
 
-mod cleaning_state;
 #[cfg(test)]
 mod tests;
 
@@ -23,11 +22,10 @@ use storage::compaction::{Backlog, CleanError, CleanedSegment, Cleaning, Cleanin
 use tracing::{debug, error, info, warn};
 
 use crate::budget::Budget;
+use crate::cleaning_state::{CompactionProgress, CompactionRound, CompactionState};
 use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDisk, Partition};
-pub(crate) use cleaning_state::CleaningState;
-pub use cleaning_state::{CompactionProgress, CompactionRound, CompactionState};
 
 /// The maximum number of threads, regardless of the configuration.
 const THREADS_MAX: usize = 64;
@@ -35,8 +33,8 @@ const THREADS_MAX: usize = 64;
 const PACE_BYTES: usize = 256 << 10;
 
 /// The cleaner threads and their shared state.
-#[derive(Default)]
 pub(crate) struct Cleaner {
+    broker: Arc<Broker>,
     state: Mutex<State>,
     /// Notified when the threads must stop.
     stopped: Condvar,
@@ -93,15 +91,25 @@ enum RoundError {
     Checkpoint(#[from] crate::partitions::LogDirectoriesError),
 }
 
-/// Starts the threads if the cleaner is enabled.
-pub(crate) fn start(broker: &Arc<Broker>) {
-    if broker.settings().log.cleaner_enabled {
-        broker.cleaner().grow(broker);
-    }
-}
-
 impl Cleaner {
-    pub(crate) fn figures(&self, broker: &Broker) -> CleanerFigures {
+    pub(crate) fn new(broker: Arc<Broker>) -> Arc<Self> {
+        Arc::new(Cleaner {
+            broker,
+            state: Mutex::default(),
+            stopped: Condvar::new(),
+            budget: Budget::default(),
+            totals: Totals::default(),
+        })
+    }
+
+    /// Starts the threads if the cleaner is enabled.
+    pub(crate) fn start(self: &Arc<Self>) {
+        if self.broker.settings().log.cleaner_enabled {
+            self.grow();
+        }
+    }
+
+    pub(crate) fn figures(&self) -> CleanerFigures {
         let total = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let mut figures = CleanerFigures {
             rounds: total(&self.totals.rounds),
@@ -113,7 +121,7 @@ impl Cleaner {
             uncleanable: 0,
             dirty_ratio_max: self.lock().dirty_ratio_max,
         };
-        for partition in broker.partitions().all() {
+        for partition in self.broker.partitions().all() {
             let cleaning_state = partition.cleaning_state();
             figures.cleaning += usize::from(cleaning_state.busy);
             let is_given_up = cleaning_state.uncleanable.is_some();
@@ -124,13 +132,13 @@ impl Cleaner {
         figures
     }
 
-    /// Returns the compaction progress of each partition of a topic that this node leads. Partitions without compaction
+    /// Returns the compaction progress of each local replica of a topic. Partitions without compaction
     /// are omitted. May block on the disk.
-    pub(crate) fn progress(&self, broker: &Broker, topic: &TopicName) -> BTreeMap<PartitionIndex, CompactionProgress> {
-        let partitions = broker.partitions().topic(topic);
+    pub(crate) fn progress(&self, topic: &TopicName) -> BTreeMap<PartitionIndex, CompactionProgress> {
+        let partitions = self.broker.partitions().topic(topic);
         let progress = partitions
             .iter()
-            .filter_map(|partition| Some((partition.index(), progress(broker, partition)?)));
+            .filter_map(|partition| Some((partition.index(), progress(&self.broker, partition)?)));
         progress.collect()
     }
 
@@ -150,16 +158,16 @@ impl Cleaner {
     }
 
     /// Starts threads up to the configured number. Surplus threads exit by themselves.
-    fn grow(&self, broker: &Arc<Broker>) {
+    fn grow(self: &Arc<Self>) {
         let mut state = self.lock();
         state.threads.retain(|thread| !thread.is_finished());
-        let wanted = threads(broker);
+        let wanted = threads(&self.broker);
         while state.threads.len() < wanted && !state.stopping {
-            let (number, cleaned) = (state.threads.len(), broker.clone());
+            let (number, cleaner) = (state.threads.len(), self.clone());
             let name = format!("cleaner-{number}");
             match std::thread::Builder::new()
                 .name(name)
-                .spawn(move || run(&cleaned, number))
+                .spawn(move || run(&cleaner, number))
             {
                 Ok(thread) => state.threads.push(thread),
                 Err(error) => {
@@ -171,7 +179,8 @@ impl Cleaner {
     }
 
     /// Claims the dirtiest unclaimed partition that is due for cleaning.
-    fn take(&self, broker: &Broker) -> Option<Job> {
+    fn take(&self) -> Option<Job> {
+        let broker = &self.broker;
         let now = broker.clock().for_ages();
         let mut best: Option<Job> = None;
         let mut dirty_ratio_max = 0f64;
@@ -291,15 +300,15 @@ fn threads(broker: &Broker) -> usize {
 }
 
 /// The loop of one thread. Thread 0 starts more threads when the configured number grows.
-fn run(broker: &Arc<Broker>, number: usize) {
-    let cleaner = broker.cleaner();
+fn run(cleaner: &Arc<Cleaner>, number: usize) {
+    let broker = &cleaner.broker;
     while number < threads(broker) {
         if number == 0 {
-            cleaner.grow(broker);
+            cleaner.grow();
         }
-        match cleaner.take(broker) {
+        match cleaner.take() {
             Some(job) => {
-                clean(broker, &job);
+                clean(cleaner, &job);
                 cleaner.give_back(&job.partition);
                 if cleaner.pause(Duration::ZERO) {
                     return;
@@ -312,12 +321,12 @@ fn run(broker: &Arc<Broker>, number: usize) {
 }
 
 /// Runs one cleaning round on a partition and handles its errors.
-fn clean(broker: &Arc<Broker>, job: &Job) {
+fn clean(cleaner: &Cleaner, job: &Job) {
     let partition = &job.partition;
-    let cleaner = broker.cleaner();
+    let broker = &cleaner.broker;
     let (topic, index) = (partition.topic(), partition.index());
     let began = Instant::now();
-    match round(broker, job) {
+    match round(cleaner, job) {
         Ok(tally) => {
             cleaner.totals.rounds.fetch_add(1, Ordering::Relaxed);
             let removed = tally.records_before.saturating_sub(tally.records_after);
@@ -364,8 +373,8 @@ fn is_retriable(error: &RoundError) -> bool {
     }
 }
 
-fn round(broker: &Arc<Broker>, job: &Job) -> Result<Tally, RoundError> {
-    let (partition, cleaner) = (&job.partition, broker.cleaner());
+fn round(cleaner: &Cleaner, job: &Job) -> Result<Tally, RoundError> {
+    let (partition, broker) = (&job.partition, &cleaner.broker);
     let now = broker.clock().for_ages();
     let limits = limits(broker);
     let mut cleaning = partition.with_replica(|replica| replica.log().begin_cleaning(&job.backlog, limits, now));

@@ -4,4 +4,4 @@ mod group_coordinator;
 mod groups;
 mod loading;
 
-pub(crate) use groups::{Caller, Groups, OFFSETS_TOPIC};
+pub(crate) use groups::{Caller, Groups};

@@ -11,17 +11,17 @@ use crate::handlers::{
     describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id, list_offsets, metadata,
     offset_for_leader_epoch, produce,
 };
-use crate::node::Broker;
+use crate::workers::Workers;
 
 /// Dispatches client requests to the broker's handlers.
 pub struct BrokerDispatch {
-    broker: Arc<Broker>,
+    workers: Arc<Workers>,
     versions: Vec<ApiVersionRange>,
 }
 
 impl BrokerDispatch {
     #[must_use]
-    pub fn new(broker: Arc<Broker>) -> Self {
+    pub fn new(workers: Arc<Workers>) -> Self {
         let plain = ApiVersionRange::plain;
         let mut versions = vec![
             ApiVersionRange {
@@ -58,7 +58,7 @@ impl BrokerDispatch {
         ];
         versions.extend(groups::VERSIONS.map(|(api_key, range)| plain(api_key, range)));
         versions.sort_by_key(|range| range.api_key.code());
-        BrokerDispatch { broker, versions }
+        BrokerDispatch { workers, versions }
     }
 }
 
@@ -70,7 +70,7 @@ impl Dispatch for BrokerDispatch {
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
         match request {
             Request::Produce(request) => Box::pin(async move {
-                let answer = produce::handle(&self.broker, vec![(context, request)]).await.pop();
+                let answer = produce::handle(&self.workers, vec![(context, request)]).await.pop();
                 answer.expect("each request has a response")
             }),
             request => Box::pin(async move { self.answer(&context, request).await }),
@@ -79,25 +79,25 @@ impl Dispatch for BrokerDispatch {
 
     fn produce_all(self: Arc<Self>, requests: Vec<(RequestContext, ProduceRequest)>) -> DispatchFuture<Vec<Answer>> {
         // Produce has its own future because it is frequent and the future of `answer` is large.
-        Box::pin(async move { produce::handle(&self.broker, requests).await })
+        Box::pin(async move { produce::handle(&self.workers, requests).await })
     }
 }
 
 impl BrokerDispatch {
     async fn answer(&self, context: &RequestContext, request: Request) -> Answer {
-        let broker = &self.broker;
+        let (workers, broker) = (&self.workers, &self.workers.broker);
         match request {
-            Request::Fetch(request) => fetch::handle(broker, context, request).await,
+            Request::Fetch(request) => fetch::handle(workers, context, request).await,
             Request::ListOffsets(request) => list_offsets::handle(broker, context, request).await,
             Request::Metadata(request) => metadata::handle(broker, context, request).await,
             Request::ApiVersions(request) => api_versions::handle(broker, context, &request, &self.versions),
             Request::FindCoordinator(request) => find_coordinator::handle(broker, context, request).await,
             Request::DeleteRecords(request) => delete_records::handle(broker, request).await,
-            Request::InitProducerId(request) => init_producer_id::handle(broker, &request).await,
+            Request::InitProducerId(request) => init_producer_id::handle(workers, &request).await,
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),
             Request::DescribeConfigs(request) => describe_configs::handle(broker, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
-            Request::AlterReplicaLogDirs(request) => alter_replica_log_dirs::handle(broker, request).await,
+            Request::AlterReplicaLogDirs(request) => alter_replica_log_dirs::handle(workers, request).await,
             Request::DescribeLogDirs(request) => describe_log_dirs::handle(broker, request).await,
             Request::DescribeTopicPartitions(request) => describe_topic_partitions::handle(broker, context, &request),
             Request::CreateTopics(_)
@@ -108,7 +108,7 @@ impl BrokerDispatch {
             | Request::ListPartitionReassignments(_)
             | Request::DescribeQuorum(_) => forwarded::handle(broker, context, request).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.
-            request => groups::handle(broker, context, request).await,
+            request => groups::handle(workers, context, request).await,
         }
     }
 }

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::config_keys::{BrokerSettings, ServerProperties, Setting};
-use model::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, Uuid};
+use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicId, TopicName, Uuid};
 use protocol::Request;
+use replication::{PartitionState, Replica};
 use storage::log_directory::{MetaProperties, format};
 use storage::{LogDirectory, LogOptions, PartitionLog, RealDisk};
 
 use crate::controller_client::{ControllerChannel, ControllerClient, ControllerError, ControllerFuture};
 use crate::node::{Broker, BrokerParts};
-use crate::partitions::{Flusher, LogDirectories, LogDisk, Partition, PartitionParts, Placement};
+use crate::partitions::{LogDirectories, LogDisk, Partition, PartitionParts, Placement, Queues};
 
 const DIRECTORY_ID: Uuid = Uuid::from_bytes([9; 16]);
 
@@ -71,7 +72,7 @@ pub(crate) fn lead(
         .open(&topic, topic_id, index, Placement::Anywhere, options, now)
         .unwrap();
     fill(&mut log);
-    let partition = leader((topic, topic_id, index), log, broker.flusher().clone());
+    let partition = leader((topic, topic_id, index), log, broker.partitions().queues().clone());
     broker.partitions().add(partition.clone());
     partition
 }
@@ -80,16 +81,23 @@ pub(crate) fn lead(
 pub(crate) fn leader(
     (topic, topic_id, index): (TopicName, TopicId, PartitionIndex),
     log: PartitionLog<LogDisk>,
-    flusher: Arc<Flusher>,
+    queues: Arc<Queues>,
 ) -> Arc<Partition> {
-    Partition::new(PartitionParts {
+    let broker = BrokerId::new(1);
+    let replica = Replica::open(broker, log, Offset::ZERO).unwrap();
+    let partition = Partition::new(PartitionParts {
         topic,
         topic_id,
         index,
-        replica: replication::Replica::lead(log, LeaderEpoch::new(0)).unwrap(),
-        replicas: 1,
-        in_sync_replicas: 1,
-        in_sync_replicas_min: 1,
-        flusher,
-    })
+        replica,
+        queues,
+    });
+    let alone = PartitionState {
+        leader: Some(broker),
+        replicas: vec![broker],
+        in_sync: vec![broker],
+        ..PartitionState::default()
+    };
+    partition.assign(alone, Monotonic::default());
+    partition
 }

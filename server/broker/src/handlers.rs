@@ -5,8 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use model::TopicName;
-
 pub(crate) mod alter_replica_log_dirs;
 pub(crate) mod api_versions;
 pub(crate) mod delete_records;
@@ -23,13 +21,6 @@ pub(crate) mod list_offsets;
 pub(crate) mod metadata;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
-
-const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
-
-/// Whether a topic is one of Kafka's internal topics.
-pub(crate) fn is_internal(topic: &TopicName) -> bool {
-    INTERNAL_TOPICS.contains(&topic.as_str())
-}
 
 /// Where a request names a partition more than once, Kafka's Fetch and DeleteRecords use the last entry. This removes the
 /// others. `topics` yields each topic's key and entries, and `index` returns an entry's partition.

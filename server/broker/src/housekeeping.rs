@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use metadata::config_keys::BrokerSettings;
@@ -15,6 +15,8 @@ use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::Partition;
 
+/// The maximum time that data without a waiter stays unsynced.
+const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval for checking `flush.ms`, `flush.messages` and recovery points that are due for a checkpoint.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval for recording the trusted time. The check at startup has a tolerance of one day.
@@ -29,15 +31,53 @@ const RETENTION_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(10);
 /// The number of segments retained because of future timestamps, for each partition that has any.
 type FutureSegments = BTreeMap<(TopicId, PartitionIndex), usize>;
 
-pub(crate) fn spawn(broker: &Arc<Broker>, tasks: &mut JoinSet<()>) {
-    tasks.spawn(keep_retention(broker.clone()));
+pub(crate) fn spawn(broker: &Arc<Broker>, future_segments: Arc<AtomicU64>, tasks: &mut JoinSet<()>) {
+    tasks.spawn(flush(broker.clone()));
+    tasks.spawn(keep_high_watermarks(broker.clone()));
+    tasks.spawn(keep_retention(broker.clone(), future_segments));
     tasks.spawn(keep_room(broker.clone()));
     tasks.spawn(keep_checkpoints(broker.clone()));
     tasks.spawn(keep_syncs(broker.clone()));
     tasks.spawn(keep_time(broker.clone()));
 }
 
-async fn keep_retention(broker: Arc<Broker>) {
+/// Syncs data that no request waits for, such as records produced with acks=1.
+pub(crate) async fn flush(broker: Arc<Broker>) {
+    let unsynced = &broker.partitions().queues().unsynced;
+    loop {
+        unsynced.added().await;
+        sleep(FLUSH_INTERVAL).await;
+        for (topic, index) in unsynced.take() {
+            if let Some(partition) = broker.partitions().get(topic, index) {
+                partition.start_sync();
+            }
+        }
+    }
+}
+
+/// A partition with one replica needs no checkpoint of its own: after a restart, its whole log is committed.
+async fn keep_high_watermarks(broker: Arc<Broker>) {
+    loop {
+        sleep(
+            broker
+                .settings()
+                .replication
+                .high_watermark_checkpoint_interval
+                .max(FLUSH_INTERVAL),
+        )
+        .await;
+        on_pool(&broker, |broker| {
+            let mut partitions = broker.partitions().all();
+            partitions.retain(|partition| partition.is_replicated());
+            if let Err(error) = broker.directories().write_high_watermarks(&partitions) {
+                error!(%error, "cannot write the high watermark checkpoint");
+            }
+        })
+        .await;
+    }
+}
+
+async fn keep_retention(broker: Arc<Broker>, future_segments: Arc<AtomicU64>) {
     let mut future = FutureSegments::new();
     let mut since = Instant::now();
     let mut is_first = true;
@@ -60,6 +100,7 @@ async fn keep_retention(broker: Arc<Broker>) {
             // The node is shutting down.
             None => return,
         };
+        future_segments.store(future.values().sum::<usize>() as u64, Ordering::Relaxed);
     }
 }
 
@@ -122,8 +163,6 @@ async fn retain_all(broker: &Arc<Broker>, known: FutureSegments) -> Option<Futur
                     "time-based retention cannot delete segments whose record timestamps are in the future");
             }
         }
-        let segments: usize = future.values().sum();
-        broker.future_segments().store(segments as u64, Ordering::Relaxed);
         future
     });
     work.await.ok()

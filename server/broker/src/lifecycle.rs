@@ -196,8 +196,14 @@ async fn beat(broker: &Arc<Broker>, want_fence: bool, want_shut_down: bool) -> O
         cordoned_log_dirs: (!want_fence).then(Vec::new),
         ..Default::default()
     };
+    let sent_at = broker.clock().monotonic();
     match broker.controller().call(Request::from(request)).await {
-        Ok(Response::BrokerHeartbeat(response)) if response.error_code == ErrorCode::None.code() => Some(response),
+        Ok(Response::BrokerHeartbeat(response)) if response.error_code == ErrorCode::None.code() => {
+            if !response.is_fenced {
+                broker.renew_lease(sent_at);
+            }
+            Some(response)
+        }
         Ok(Response::BrokerHeartbeat(response)) => {
             warn!(
                 broker_id = broker.id().get(),

@@ -1,31 +1,45 @@
-//! Applies metadata updates: opens and deletes partitions, updates leadership and settings, and then publishes the new
-//! image to the handlers.
+//! Applies metadata updates: deletes and opens replicas, sets their roles and settings, and then publishes the new image
+//! to the handlers.
+//!
+//! Replicas run only once the image has this process's registration. An earlier image may name this broker as the leader
+//! of a log that has since lost records, and the registration is what removes it from the in-sync replicas.
+
+mod opening;
+mod removal;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use metadata::Delta;
 use metadata::config_keys::{BrokerSettings, TopicSettings};
-use metadata::image::{ConfigResource, ConfigResourceType, Image, LeaderRecoveryState, PartitionImage, TopicImage};
-use metadata::{Delta, TopicDelta};
-use model::{DirectoryId, LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
-use replication::Replica;
-use storage::PartitionLog;
-use tracing::{debug, error, info, warn};
+use metadata::image::{ConfigResource, ConfigResourceType, Image, TopicImage};
+use model::{BrokerId, PartitionIndex, Uuid};
+use replication::{PartitionKey, PartitionState};
+use tracing::{error, info, warn};
 
-use crate::coordinators::OFFSETS_TOPIC;
 use crate::errors::describe;
-use crate::node::{Broker, View, texts};
-use crate::partitions::{LogDirectoriesError, LogDisk, Partition, PartitionParts, Placement};
-use crate::settings::log_options;
+use crate::internal_topics::OFFSETS_TOPIC;
+use crate::node::Broker;
+use crate::partitions::{LogDirectoriesError, Partition, Throttles};
+use crate::view::View;
+use crate::workers::Workers;
+use opening::Assigned;
+use removal::remove_replicas;
 
-/// The maximum number of recovery threads per directory, regardless of the configuration.
-const RECOVERY_THREADS_MAX: usize = 64;
-/// The maximum number of logs synced in parallel after a crash.
-const SYNC_THREADS_MAX: usize = 64;
-
-/// Applies one metadata update. May block on the disk, because it opens logs.
-pub(crate) fn apply(broker: &Arc<Broker>, delta: &Delta, image: Arc<Image>) {
-    let view = View { image: image.clone() };
+/// Applies one metadata update. May block on the disk, because it opens logs. Returns true for the first image that has
+/// the registration.
+pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: Arc<Image>) -> bool {
+    let broker = &workers.broker;
+    let (before, view) = (broker.view().image, View { image: image.clone() });
+    let epoch_in = |image: &Image| {
+        let registration = image.cluster.broker(broker.id());
+        registration
+            .filter(|it| it.incarnation_id == incarnation)
+            .map(|it| it.epoch.get())
+    };
+    let (was_registered, epoch) = (epoch_in(&before).is_some(), epoch_in(&image));
+    let fetchers = broker.settings().replication.fetchers;
     let broker_changed = delta
         .configs
         .iter()
@@ -33,30 +47,68 @@ pub(crate) fn apply(broker: &Arc<Broker>, delta: &Delta, image: Arc<Image>) {
     if broker_changed {
         refresh_settings(broker, &view);
     }
-    let mut gone = Vec::new();
     // Apply deletions first, because a topic may have been recreated with the same name.
-    for (id, topic) in delta.topics.iter().filter(|(_, topic)| topic.removed) {
-        remove_topic(broker, *id, topic, &mut gone);
-    }
-    let mut led = PartitionsToLead::default();
-    for (id, topic) in delta.topics.iter().filter(|(_, topic)| !topic.removed) {
-        if let Some(known) = image.topics.by_id(*id) {
-            lead_partitions(broker, &image, known, &topic.partitions, &mut led);
+    for old in delta.topics.keys().filter_map(|id| before.topics.by_id(*id)) {
+        match image.topics.by_id(old.id) {
+            None => {
+                remove_replicas(workers, old, |_| true);
+                broker.partitions().remove_topic(old.id);
+            }
+            Some(new) if was_registered => remove_replicas(workers, old, |index| {
+                new.partitions
+                    .get(&index)
+                    .is_some_and(|it| !it.replicas.contains(&broker.id()))
+            }),
+            Some(_) => {}
         }
     }
-    let recovered = led.open(broker, &image);
-    refresh_topics(broker, &image, &delta.configs, broker_changed);
-    broker.set_view(view);
-    broker.recovered().add(recovered);
-    broker.assignments().release();
-    // Until the broker has caught up, a topic that is missing from the image may still exist.
-    let has_caught_up = broker.epoch() >= 0 && broker.metadata_offset() >= broker.epoch();
-    if has_caught_up {
-        let now = broker.clock().monotonic();
-        broker.directories().release_move_sources(&image, broker.id(), now);
+    let mut update = Update::new(workers, &image);
+    if let Some(epoch) = epoch {
+        broker.set_epoch(epoch);
+        update.restarts_fetchers = fetchers != broker.settings().replication.fetchers;
+        update.visit_changes(delta, broker_changed || !was_registered);
+        for (assigned, error) in update.open() {
+            error!(topic = %assigned.topic.name, partition = %assigned.index, error = describe(&error), "cannot open the log");
+        }
     }
+    broker.set_view(view);
+    update.finish();
+    if epoch.is_some() && !delta.is_empty() {
+        broker
+            .directories()
+            .release_move_sources(&image, broker.id(), broker.clock().monotonic());
+    }
+    let removed = delta.topics.values().filter(|topic| topic.removed);
+    let gone: Vec<String> = removed.map(|topic| topic.name.as_str().to_owned()).collect();
     if !gone.is_empty() {
-        broker.groups().topics_deleted(&gone);
+        workers.groups.topics_deleted(&gone);
+    }
+    epoch.is_some() && !was_registered
+}
+
+/// Retries the logs that failed to open, because the disk may have free space now. `attempt` counts from 1. Failures
+/// are logged at growing intervals, so that a persistent failure does not flood the node's log.
+pub(crate) fn open_unopened(workers: &Workers, attempt: u32) {
+    let image = workers.broker.view().image;
+    let mut update = Update::new(workers, &image);
+    for (id, index) in workers.broker.partitions().unopened() {
+        let has_leader = |topic: &&Arc<TopicImage>| topic.partitions.get(&index).is_some_and(|it| it.leader.is_some());
+        if let Some(topic) = image.topics.by_id(id).filter(has_leader) {
+            update.visit(topic, [index], false);
+        }
+    }
+    let tried = update.unopened.len();
+    let failed = update.open();
+    update.finish();
+    if failed.len() < tried {
+        info!(logs = tried - failed.len(), "logs opened on retry");
+    }
+    if let Some((_, error)) = failed.last().filter(|_| attempt.is_power_of_two()) {
+        warn!(
+            logs = failed.len(),
+            error = describe(error),
+            "still cannot open some logs of this broker"
+        );
     }
 }
 
@@ -72,363 +124,163 @@ fn refresh_settings(broker: &Arc<Broker>, view: &View) {
     }
 }
 
-fn remove_topic(broker: &Arc<Broker>, id: TopicId, topic: &TopicDelta, gone: &mut Vec<String>) {
-    if topic.name.as_str() == OFFSETS_TOPIC {
-        broker.groups().stop_all();
-    }
-    for partition in broker.partitions().remove_topic(id) {
-        partition.delete();
-    }
-    // Partitions that this node does not lead also have a directory.
-    let before = broker.view();
-    let known = before.image.topics.by_id(id);
-    let partitions = known.iter().flat_map(|known| &known.partitions);
-    let ours = partitions.filter(|(_, partition)| partition.replicas.contains(&broker.id()));
-    let places: Vec<TopicPartition> = ours
-        .map(|(index, _)| TopicPartition {
-            topic: topic.name.clone(),
-            partition: *index,
-        })
-        .collect();
-    if let Err(error) = broker.directories().forget(&places, id) {
-        warn!(topic = %topic.name, error = describe(&error), "cannot remove stale checkpoint entries for a deleted topic");
-    }
-    for place in &places {
-        if let Err(error) = broker.directories().delete(place, id, broker.clock().monotonic()) {
-            error!(partition = %place, error = describe(&error), "cannot delete the log");
+/// Brings this broker's replicas in line with one image.
+struct Update<'a> {
+    workers: &'a Workers,
+    image: &'a Image,
+    unopened: Vec<Assigned<'a>>,
+    /// The partitions in a new leader epoch, with the broker to fetch from.
+    leaders: Vec<(PartitionKey, Option<BrokerId>)>,
+    /// `num.replica.fetchers` has changed.
+    restarts_fetchers: bool,
+}
+
+impl<'a> Update<'a> {
+    fn new(workers: &'a Workers, image: &'a Image) -> Self {
+        Update {
+            workers,
+            image,
+            unopened: Vec::new(),
+            leaders: Vec::new(),
+            restarts_fetchers: false,
         }
     }
-    gone.push(topic.name.as_str().to_owned());
-}
 
-/// A partition that this node must lead and whose log is not open.
-struct Unopened<'i> {
-    topic: &'i TopicImage,
-    index: PartitionIndex,
-    partition: &'i PartitionImage,
-    /// The topic's settings.
-    settings: Arc<TopicSettings>,
-}
+    /// Visits the partitions whose state or settings have changed, or all of them.
+    fn visit_changes(&mut self, delta: &Delta, all: bool) {
+        let topics = &self.image.topics;
+        let configured = delta.configs.iter().filter(|it| it.kind == ConfigResourceType::Topic);
+        let whole: BTreeSet<Uuid> = match all {
+            true => topics.iter().map(|topic| topic.id).collect(),
+            false => configured.filter_map(|it| Some(topics.by_name(&it.name)?.id)).collect(),
+        };
+        for topic in whole.iter().filter_map(|id| topics.by_id(*id)) {
+            self.visit(topic, topic.partitions.keys().copied(), true);
+        }
+        for (id, changes) in delta.topics.iter().filter(|(id, _)| !whole.contains(id)) {
+            if let Some(topic) = topics.by_id(*id) {
+                self.visit(topic, changes.partitions.iter().copied(), false);
+            }
+        }
+    }
 
-/// The partitions that a metadata update assigns to this node as leader.
-#[derive(Default)]
-struct PartitionsToLead<'i> {
-    unopened: Vec<Unopened<'i>>,
-    /// The partitions led after an unclean election.
-    recovered: Vec<(TopicId, PartitionIndex)>,
-}
-
-impl PartitionsToLead<'_> {
-    /// Opens the logs in parallel, because each may have gigabytes to recover after a crash. Returns the partitions led
-    /// after an unclean election.
-    fn open(self, broker: &Arc<Broker>, image: &Image) -> Vec<(TopicId, PartitionIndex)> {
-        let PartitionsToLead {
-            unopened,
-            mut recovered,
-        } = self;
-        let per_directory = broker.settings().log.recovery_threads.min(RECOVERY_THREADS_MAX);
-        let logs = in_parallel(
-            unopened.iter().collect(),
-            per_directory * broker.directories().count(),
-            |unopened| open_log(broker, image, unopened),
-        );
-        // Recovery needs CPU, but a sync only waits for the disk, which handles many in parallel.
-        let unsynced = logs.iter().flatten().filter(|log| !log.is_synced()).count();
-        let opened: Vec<_> = unopened.iter().map(|it| it.partition).zip(logs).collect();
-        let replicas = in_parallel(opened, unsynced.min(SYNC_THREADS_MAX), |(partition, log)| {
-            lead(log?, partition)
-        });
-        for (unopened, replica) in unopened.iter().zip(replicas) {
-            let Unopened {
+    fn visit(&mut self, topic: &'a TopicImage, indexes: impl IntoIterator<Item = PartitionIndex>, reconfigure: bool) {
+        let broker = &self.workers.broker;
+        let mut settings = None;
+        for index in indexes {
+            let Some(partition) = topic
+                .partitions
+                .get(&index)
+                .filter(|it| it.replicas.contains(&broker.id()))
+            else {
+                continue;
+            };
+            let settings = settings.get_or_insert_with(|| self.settings_of(topic)).clone();
+            let assigned = Assigned {
                 topic,
                 index,
                 partition,
-                ..
-            } = unopened;
-            match replica.and_then(|replica| run(broker, unopened, replica)) {
-                Ok(()) if partition.leader_recovery_state == LeaderRecoveryState::Recovering => {
-                    recovered.push((topic.id, *index));
+                settings,
+            };
+            match broker.partitions().get(topic.id, index) {
+                Some(running) => {
+                    if reconfigure {
+                        running.reconfigure(assigned.log_options(broker));
+                        running.set_throttles(throttles(broker, &assigned));
+                    }
+                    self.assign(&running, &assigned);
                 }
-                Ok(()) => {}
+                None if partition.leader.is_none() => opening::look_for_leaderless(self.workers, &assigned),
+                None => self.unopened.push(assigned),
+            }
+        }
+    }
+
+    fn settings_of(&self, topic: &TopicImage) -> Arc<TopicSettings> {
+        let overrides = self.image.configs.of(&ConfigResource::topic(topic.name.as_str()));
+        Arc::new(self.workers.broker.topic_settings(overrides))
+    }
+
+    /// Opens and starts the visited replicas that are not running. Returns those that fail.
+    fn open(&mut self) -> Vec<(Assigned<'a>, LogDirectoriesError)> {
+        let (broker, unopened) = (&self.workers.broker, std::mem::take(&mut self.unopened));
+        let mut failed = Vec::new();
+        if unopened.is_empty() {
+            return failed;
+        }
+        for (opened, assigned) in opening::open(self.workers, self.image, &unopened)
+            .into_iter()
+            .zip(unopened)
+        {
+            let Assigned { topic, index, .. } = assigned;
+            match opened {
+                Ok(running) => {
+                    running.set_throttles(throttles(broker, &assigned));
+                    broker.partitions().add(running.clone());
+                    self.assign(&running, &assigned);
+                    if let Err(error) = broker.directories().resume_move(&assigned.name(), topic.id) {
+                        warn!(topic = %topic.name, partition = %index, error = describe(&error), "cannot resume the log move");
+                    }
+                }
                 Err(error) => {
-                    error!(topic = %topic.name, partition = %index, error = describe(&error), "cannot open the log");
-                    broker.partitions().note_unopened(&topic.name, topic.id, *index);
+                    broker.partitions().note_unopened(&topic.name, topic.id, index);
+                    failed.push((assigned, error));
                 }
             }
         }
-        recovered
+        failed
+    }
+
+    /// Gives a running replica its role.
+    fn assign(&mut self, running: &Arc<Partition>, assigned: &Assigned<'_>) {
+        let (workers, broker, partition) = (self.workers, &self.workers.broker, assigned.partition);
+        let leads = partition.leader == Some(broker.id());
+        let coordinates = assigned.topic.name.as_str() == OFFSETS_TOPIC;
+        if coordinates && !leads {
+            workers.groups.stop(assigned.index);
+        }
+        let state = PartitionState::of(partition, assigned.settings.min_insync_replicas as usize);
+        let before = running.assign(state, broker.clock().monotonic());
+        if coordinates && leads {
+            workers.groups.start(running.clone());
+        }
+        if (before.leader, before.leader_epoch) != (partition.leader, partition.leader_epoch) || self.restarts_fetchers
+        {
+            self.leaders.push((running.key(), partition.leader.filter(|_| !leads)));
+        }
+        let (old, new) = (&before.in_sync, &partition.in_sync_replicas);
+        if leads && !old.is_empty() && old.len() != new.len() {
+            let counter = if new.len() < old.len() {
+                &workers.in_sync_shrinks
+            } else {
+                &workers.in_sync_expansions
+            };
+            counter.fetch_add(1, Ordering::Relaxed);
+            info!(topic = %assigned.topic.name, partition = %assigned.index, ?old, ?new, "in-sync replicas changed");
+        }
+        // The controller elects no replica whose recorded directory is gone. A refilled log therefore reports its new
+        // directory only when it is in sync.
+        let recorded = partition.directory_of(broker.id());
+        let has_joined = new.contains(&broker.id()) && !old.contains(&broker.id());
+        if (has_joined || recorded.is_reserved())
+            && let Some(directory) = broker.directories().current_directory(&assigned.name())
+            && directory != recorded
+        {
+            workers.assignments.add(assigned.topic.id, assigned.index, directory);
+        }
+    }
+
+    /// Starts the work that needs the image to be published.
+    fn finish(self) {
+        self.workers.fetchers.follow(self.leaders);
+        self.workers.assignments.release();
     }
 }
 
-/// Applies `act` to each item on up to `threads` threads and returns the results in order.
-fn in_parallel<T: Send, R: Send>(items: Vec<T>, threads: usize, act: impl Fn(T) -> R + Sync) -> Vec<R> {
-    let threads = threads.min(items.len());
-    if threads <= 1 {
-        return items.into_iter().map(act).collect();
+fn throttles(broker: &Broker, assigned: &Assigned<'_>) -> Throttles {
+    let Assigned { settings, index, .. } = assigned;
+    Throttles {
+        as_leader: settings.leader_throttled_replicas.contains(*index, broker.id()),
+        as_follower: settings.follower_throttled_replicas.contains(*index, broker.id()),
     }
-    let left = Mutex::new(items.into_iter().enumerate());
-    let next = || left.lock().unwrap_or_else(PoisonError::into_inner).next();
-    let work = || {
-        let mut done = Vec::new();
-        while let Some((at, item)) = next() {
-            done.push((at, act(item)));
-        }
-        done
-    };
-    let mut done: Vec<(usize, R)> = std::thread::scope(|scope| {
-        // Use fewer threads if the system cannot start more.
-        let worker = || {
-            std::thread::Builder::new()
-                .name("recovery".to_owned())
-                .spawn_scoped(scope, work)
-                .ok()
-        };
-        let workers: Vec<_> = (1..threads).map_while(|_| worker()).collect();
-        let mut done = work();
-        for worker in workers {
-            match worker.join() {
-                Ok(part) => done.extend(part),
-                Err(panic) => std::panic::resume_unwind(panic),
-            }
-        }
-        done
-    });
-    done.sort_unstable_by_key(|(at, _)| *at);
-    done.into_iter().map(|(_, result)| result).collect()
-}
-
-fn lead_partitions<'i>(
-    broker: &Arc<Broker>,
-    image: &Image,
-    topic: &'i Arc<TopicImage>,
-    changed: &BTreeSet<PartitionIndex>,
-    led: &mut PartitionsToLead<'i>,
-) {
-    let mut settings = None;
-    for index in changed {
-        let Some(partition) = topic.partitions.get(index) else {
-            continue;
-        };
-        if !partition.replicas.contains(&broker.id()) {
-            continue;
-        }
-        if partition.leader != Some(broker.id()) {
-            if topic.name.as_str() == OFFSETS_TOPIC {
-                broker.groups().stop(*index);
-            }
-            if partition.leader.is_none() {
-                look_for_leaderless(broker, topic, *index, partition);
-            }
-            continue;
-        }
-        if let Some(running) = broker.partitions().get(topic.id, *index) {
-            running.set_leadership(
-                partition.leader_epoch,
-                partition.replicas.len(),
-                partition.in_sync_replicas.len(),
-            );
-            if topic.name.as_str() == OFFSETS_TOPIC {
-                // The partition may have been leaderless in between, which stopped its coordinator.
-                broker.groups().start(running);
-            }
-        } else {
-            let settings = settings.get_or_insert_with(|| settings_of(broker, image, topic));
-            led.unopened.push(Unopened {
-                topic,
-                index: *index,
-                partition,
-                settings: settings.clone(),
-            });
-            continue;
-        }
-        if partition.leader_recovery_state == LeaderRecoveryState::Recovering {
-            led.recovered.push((topic.id, *index));
-        }
-    }
-}
-
-/// Locates the log of a leaderless local partition. Its directory may be offline, or the log may be in another
-/// directory.
-fn look_for_leaderless(broker: &Arc<Broker>, topic: &TopicImage, index: PartitionIndex, partition: &PartitionImage) {
-    if broker.partitions().get(topic.id, index).is_some() {
-        return;
-    }
-    let assigned = partition.directory_of(broker.id());
-    if !broker.directories().has_only(assigned) {
-        let place = TopicPartition {
-            topic: topic.name.clone(),
-            partition: index,
-        };
-        match broker.directories().directory_of(&place, topic.id) {
-            Ok(Some(found)) if found != assigned => broker.assignments().add(topic.id, index, found),
-            Ok(Some(_)) => {}
-            Ok(None) => warn!(
-                topic = %topic.name,
-                partition = %index,
-                directory = %assigned,
-                "cannot open the log: it is not in any online log directory"
-            ),
-            Err(error) => {
-                error!(topic = %topic.name, partition = %index, error = describe(&error), "cannot locate the log");
-            }
-        }
-    }
-    broker.partitions().note_unopened(&topic.name, topic.id, index);
-}
-
-/// Retries the logs that failed to open, because the disk may have free space now. `attempt` counts from 1. Failures
-/// are logged at growing intervals, so that a persistent failure does not flood the node's log.
-pub(crate) fn open_unopened(broker: &Arc<Broker>, attempt: u32) {
-    let image = broker.view().image;
-    let mut failed = None;
-    for (id, index) in broker.partitions().unopened() {
-        let topic = image.topics.by_id(id);
-        let known = topic.and_then(|topic| Some((topic, topic.partitions.get(&index)?)));
-        if known.is_some_and(|(_, partition)| partition.leader.is_none()) {
-            continue;
-        }
-        let Some((topic, partition)) = known.filter(|(_, partition)| partition.leader == Some(broker.id())) else {
-            broker.partitions().forget_unopened(id, index);
-            continue;
-        };
-        let unopened = Unopened {
-            topic,
-            index,
-            partition,
-            settings: settings_of(broker, &image, topic),
-        };
-        let opened = open_log(broker, &image, &unopened);
-        let replica = opened.and_then(|log| lead(log, partition));
-        match replica.and_then(|replica| run(broker, &unopened, replica)) {
-            Ok(()) => {
-                info!(topic = %topic.name, partition = %index, "log opened on retry");
-                broker.recovered().add([(id, index)]);
-            }
-            Err(error) => failed = Some(error),
-        }
-    }
-    broker.assignments().release();
-    if let Some(error) = failed.filter(|_| attempt.is_power_of_two()) {
-        let logs = broker.partitions().unopened().len();
-        warn!(
-            logs,
-            error = describe(&error),
-            "still cannot open some logs that this broker leads"
-        );
-    }
-}
-
-/// Opens the log of a partition that this node must lead. Blocks on the disk.
-fn open_log(
-    broker: &Broker,
-    image: &Image,
-    unopened: &Unopened<'_>,
-) -> Result<PartitionLog<LogDisk>, LogDirectoriesError> {
-    let Unopened {
-        topic,
-        index,
-        partition,
-        ref settings,
-    } = *unopened;
-    let options = log_options(settings, &broker.settings(), jitter(topic.id, index));
-    let now = broker.clock().now();
-    let directories = broker.directories();
-    let place = TopicPartition {
-        topic: topic.name.clone(),
-        partition: index,
-    };
-    let log = match directories.open_settled(&place, topic.id, &options, now)? {
-        Some(log) => log,
-        None => {
-            directories.refuse_foreign(&place, image)?;
-            let placement = placement(partition.directory_of(broker.id()), partition);
-            directories.open(&topic.name, topic.id, index, placement, options, now)?
-        }
-    };
-    if let Some(last) = log.producers().active().map(|producer| producer.id).max() {
-        broker.producer_ids().note_used(last);
-    }
-    Ok(log)
-}
-
-/// Syncs the log and creates its leader replica.
-fn lead(log: PartitionLog<LogDisk>, partition: &PartitionImage) -> Result<Replica<LogDisk>, LogDirectoriesError> {
-    Ok(Replica::lead(log, partition.leader_epoch)?)
-}
-
-/// Starts serving a partition whose log is open.
-fn run(broker: &Arc<Broker>, unopened: &Unopened<'_>, replica: Replica<LogDisk>) -> Result<(), LogDirectoriesError> {
-    let Unopened {
-        topic,
-        index,
-        partition,
-        ref settings,
-    } = *unopened;
-    let assigned = partition.directory_of(broker.id());
-    let running = Partition::new(PartitionParts {
-        topic: topic.name.clone(),
-        topic_id: topic.id,
-        index,
-        replica,
-        in_sync_replicas: partition.in_sync_replicas.len(),
-        replicas: partition.replicas.len(),
-        in_sync_replicas_min: settings.min_insync_replicas as usize,
-        flusher: broker.flusher().clone(),
-    });
-    broker.partitions().add(running.clone());
-    if let Err(error) = broker.directories().resume_move(&running.place(), topic.id) {
-        warn!(topic = %topic.name, partition = %index, error = describe(&error), "cannot resume the log move");
-    }
-    if let Some(current_directory) = broker.directories().directory_of(&running.place(), topic.id)?
-        && current_directory != assigned
-    {
-        broker.assignments().add(topic.id, index, current_directory);
-    }
-    if topic.name.as_str() == OFFSETS_TOPIC {
-        broker.groups().start(running);
-    }
-    Ok(())
-}
-
-fn settings_of(broker: &Broker, image: &Image, topic: &TopicImage) -> Arc<TopicSettings> {
-    let overrides = image.configs.of(&ConfigResource::topic(topic.name.as_str()));
-    Arc::new(broker.topic_settings(overrides))
-}
-
-fn placement(assigned: DirectoryId, partition: &PartitionImage) -> Placement {
-    match assigned {
-        id if !id.is_reserved() => Placement::At(id),
-        // Every broker restart triggers new leader elections, so epoch 0 means a new partition.
-        _ if partition.leader_epoch == LeaderEpoch::new(0) => Placement::Anywhere,
-        _ => Placement::WhereItWas,
-    }
-}
-
-/// Reconfigures the topics whose configuration changed, or all topics if the broker configuration changed.
-fn refresh_topics(broker: &Arc<Broker>, image: &Image, changed: &BTreeSet<ConfigResource>, all: bool) {
-    for topic in image.topics.iter() {
-        let resource = ConfigResource::topic(topic.name.as_str());
-        if !all && !changed.contains(&resource) {
-            continue;
-        }
-        let settings = broker.topic_settings(image.configs.of(&resource));
-        let node = broker.settings();
-        for partition in broker.partitions().topic(&topic.name) {
-            let options = log_options(&settings, &node, jitter(topic.id, partition.index()));
-            partition.set_in_sync_replicas_min(settings.min_insync_replicas as usize);
-            partition.reconfigure(options);
-        }
-        debug!(topic = %topic.name, overrides = ?texts(image.configs.of(&resource)), "topic reconfigured");
-    }
-}
-
-/// Returns a pseudo-random number in `0.0..1.0` that is constant for a partition.
-fn jitter(topic: TopicId, partition: PartitionIndex) -> f64 {
-    let mixed = topic
-        .as_bytes()
-        .iter()
-        .fold(u64::from(partition.get().unsigned_abs()), |mixed, byte| {
-            (mixed ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-        });
-    f64::from(u32::try_from(mixed >> 32).unwrap_or(0)) / (f64::from(u32::MAX) + 1.0)
 }

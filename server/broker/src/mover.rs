@@ -16,6 +16,7 @@ use storage::Disk;
 use storage::relocation::{CopyError, Copying, ExchangeError};
 use tracing::{debug, info, warn};
 
+use crate::assignments::Assignments;
 use crate::background::Background;
 use crate::budget::Budget;
 use crate::errors::describe;
@@ -44,17 +45,10 @@ const IDLE_WAIT: Duration = Duration::from_secs(1);
 
 /// The mover thread and its rate limit.
 pub(crate) struct Mover {
+    broker: Arc<Broker>,
+    assignments: Arc<Assignments>,
     thread: Background,
     budget: Budget,
-}
-
-impl Default for Mover {
-    fn default() -> Self {
-        Mover {
-            thread: Background::new("mover"),
-            budget: Budget::default(),
-        }
-    }
 }
 
 /// The result of one attempt at a move.
@@ -66,11 +60,21 @@ enum Turn {
     Stopped,
 }
 
-pub(crate) fn start(broker: &Arc<Broker>) {
-    broker.mover().thread.start(broker, run);
-}
-
 impl Mover {
+    pub(crate) fn new(broker: Arc<Broker>, assignments: Arc<Assignments>) -> Arc<Self> {
+        Arc::new(Mover {
+            broker,
+            assignments,
+            thread: Background::new("mover"),
+            budget: Budget::default(),
+        })
+    }
+
+    pub(crate) fn start(self: &Arc<Self>) {
+        let mover = self.clone();
+        self.thread.start(move || run(&mover));
+    }
+
     /// Signals that there is work.
     pub(crate) fn wake(&self) {
         self.thread.wake();
@@ -82,8 +86,8 @@ impl Mover {
     }
 }
 
-fn run(broker: &Arc<Broker>) {
-    let (mover, directories) = (broker.mover(), broker.directories());
+fn run(mover: &Mover) {
+    let (broker, directories) = (&mover.broker, mover.broker.directories());
     loop {
         directories.discard_abandoned();
         let Some(moving) = directories.next_move() else {
@@ -97,7 +101,7 @@ fn run(broker: &Arc<Broker>) {
             continue;
         };
         partition.cleaning_state().moving = true;
-        let turn = take_turn(broker, &partition, &moving);
+        let turn = take_turn(mover, &partition, &moving);
         partition.cleaning_state().moving = false;
         let (topic, index, target) = (&moving.place.topic, moving.place.partition, moving.future.parent());
         let target = target.map(|path| path.display().to_string()).unwrap_or_default();
@@ -121,8 +125,8 @@ fn run(broker: &Arc<Broker>) {
     }
 }
 
-fn take_turn(broker: &Arc<Broker>, partition: &Arc<Partition>, moving: &RequestedMove) -> Result<Turn, MoveError> {
-    let mover = broker.mover();
+fn take_turn(mover: &Mover, partition: &Arc<Partition>, moving: &RequestedMove) -> Result<Turn, MoveError> {
+    let broker = &mover.broker;
     if partition.cleaning_state().busy || !is_known_to_controller(broker, moving) {
         return Ok(match mover.thread.pause(WAIT) {
             true => Turn::Stopped,
@@ -136,7 +140,7 @@ fn take_turn(broker: &Arc<Broker>, partition: &Arc<Partition>, moving: &Requeste
     let copy_to = disk.clone();
     let mut copying = partition.with_replica(|replica| Copying::begin(replica.log(), copy_to, future));
     loop {
-        if !catch_up(broker, partition, moving, (&mut copying, &disk))? {
+        if !catch_up(mover, partition, moving, (&mut copying, &disk))? {
             return Ok(Turn::Stopped);
         }
         let now = broker.clock().now();
@@ -153,7 +157,7 @@ fn take_turn(broker: &Arc<Broker>, partition: &Arc<Partition>, moving: &Requeste
             Some(Ok(())) => {
                 if let Some(directory) = broker.directories().current_directory(&moving.place) {
                     let index = moving.place.partition;
-                    broker.assignments().tell(moving.topic_id, index, directory);
+                    mover.assignments.tell(moving.topic_id, index, directory);
                 }
                 return Ok(Turn::Moved);
             }
@@ -173,12 +177,12 @@ fn is_known_to_controller(broker: &Broker, moving: &RequestedMove) -> bool {
 
 /// Copies until the copy has nearly caught up, then syncs it. Returns false if the thread must stop.
 fn catch_up(
-    broker: &Broker,
+    mover: &Mover,
     partition: &Partition,
     moving: &RequestedMove,
     (copying, disk): (&mut Copying<LogDisk>, &LogDisk),
 ) -> Result<bool, MoveError> {
-    let mover = broker.mover();
+    let broker = &mover.broker;
     let mut unsynced = 0;
     loop {
         if !broker.directories().is_wanted(moving) {

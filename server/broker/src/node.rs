@@ -1,73 +1,27 @@
-//! The broker state shared by the handlers: its identity, its view of the cluster and its components.
+//! The state that handlers and workers share: identity, settings, the view of the cluster and the partitions.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use metadata::config_keys::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
-use metadata::image::{BrokerRegistration, ConfigResource, ConfigResourceType, FeaturesImage, Image, PartitionImage};
-use model::{BrokerId, ErrorCode, PartitionIndex, ProducerId, TopicName};
-use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use protocol::{Request, Response, Text};
+use metadata::image::{ConfigResource, ConfigResourceType, FeaturesImage};
+use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicName};
+use protocol::Text;
 use tokio::sync::watch;
-use tracing::{info, warn};
+use tracing::warn;
 
-use crate::assignments::Assignments;
-use crate::cleaner::{Cleaner, CleanerFigures, CompactionProgress};
 use crate::clock::Clock;
 use crate::controller_client::ControllerClient;
-use crate::coordinators::{Groups, OFFSETS_TOPIC};
-use crate::mover::Mover;
-use crate::partitions::{DirectoryFigures, Flusher, LogDirectories, Partitions};
-use crate::producer_ids::ProducerIds;
-use crate::recovered::Recovered;
-use crate::scrubber::{DamageFigures, Scrubber};
-use crate::validation::BatchValidator;
+use crate::errors::Refusal;
+use crate::partitions::{LogDirectories, Partition, Partitions, TopicKey};
+use crate::view::{View, texts};
 
-/// The timeout for automatic topic creation.
-const CREATION_WAIT_MS: i32 = 30_000;
-/// The maximum time that a request waits for an automatically created topic to appear on this broker.
-const CREATION_FOLLOW_WAIT: Duration = Duration::from_secs(5);
-
-/// A snapshot of the cluster metadata.
-#[derive(Clone, Default)]
-pub struct View {
-    pub image: Arc<Image>,
-}
-
-impl View {
-    /// The brokers that are not fenced.
-    pub(crate) fn live_brokers(&self) -> impl Iterator<Item = &BrokerRegistration> {
-        self.image
-            .cluster
-            .brokers
-            .values()
-            .map(AsRef::as_ref)
-            .filter(|registration| !registration.fenced)
-    }
-
-    /// Whether a broker's replica of a partition is in an online log directory.
-    pub(crate) fn has_online_replica(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
-        let directory = partition.directory_of(broker);
-        self.image.cluster.has_online_directory(broker, directory)
-    }
-
-    /// Whether this incarnation of a broker is unfenced. Once a broker sees itself unfenced, its logs are open.
-    pub(crate) fn shows(&self, id: BrokerId, epoch: i64) -> bool {
-        self.live_broker(id)
-            .is_some_and(|registration| registration.epoch.get() == epoch)
-    }
-
-    pub(crate) fn live_broker(&self, id: BrokerId) -> Option<&BrokerRegistration> {
-        self.image
-            .cluster
-            .broker(id)
-            .filter(|registration| !registration.fenced)
-    }
-}
+/// Within how many fetch waits a live follower reports every partition.
+const FETCH_WAITS_PER_REPORT: u32 = 4;
 
 /// The dependencies of a broker.
 pub struct BrokerParts {
@@ -90,17 +44,7 @@ pub struct Broker {
     controller: ControllerClient,
     directories: Arc<LogDirectories>,
     partitions: Partitions,
-    flusher: Arc<Flusher>,
-    groups: Groups,
-    producer_ids: ProducerIds,
-    recovered: Recovered,
-    assignments: Assignments,
-    /// The number of segments that the last retention check kept because of future timestamps.
-    future_segments: AtomicU64,
-    cleaner: Cleaner,
-    scrubber: Scrubber,
-    mover: Mover,
-    validator: BatchValidator,
+    lease_end: ArcSwap<Monotonic>,
     /// Set once, when the controller has registered this incarnation.
     epoch: AtomicI64,
     view: watch::Sender<View>,
@@ -119,22 +63,13 @@ impl Broker {
         Arc::new(Broker {
             id: settings.node_id,
             cluster_id,
-            groups: Groups::new(crate::settings::group_config(&settings), clock.clone()),
             clock,
             static_configs,
             settings: ArcSwap::from_pointee(settings),
             controller,
             directories,
             partitions: Partitions::default(),
-            flusher: Arc::default(),
-            producer_ids: ProducerIds::default(),
-            recovered: Recovered::default(),
-            assignments: Assignments::default(),
-            future_segments: AtomicU64::new(0),
-            cleaner: Cleaner::default(),
-            scrubber: Scrubber::default(),
-            mover: Mover::default(),
-            validator: BatchValidator::default(),
+            lease_end: ArcSwap::default(),
             epoch: AtomicI64::new(-1),
             view: watch::Sender::new(View::default()),
         })
@@ -172,78 +107,64 @@ impl Broker {
         &self.partitions
     }
 
-    pub(crate) fn flusher(&self) -> &Arc<Flusher> {
-        &self.flusher
+    /// Returns this broker's replica of a partition, in any role.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER if only other brokers have one. Otherwise as [`Partitions::by_id`].
+    pub(crate) fn replica(&self, topic: TopicKey<'_>, index: i32) -> Result<Arc<Partition>, Refusal> {
+        let found = match topic {
+            TopicKey::Name(name) => self.partitions.by_name(name, index),
+            TopicKey::Id(id) => self.partitions.by_id(id, index),
+        };
+        found.map_err(|refusal| {
+            let image = self.view().image;
+            let known = match topic {
+                TopicKey::Name(name) => image.topics.by_name(name),
+                TopicKey::Id(id) => image.topics.by_id(id),
+            };
+            let Some(known) = known.filter(|_| refusal.code != ErrorCode::KafkaStorageError) else {
+                return refusal;
+            };
+            match PartitionIndex::from_wire(index).is_some_and(|index| known.partitions.contains_key(&index)) {
+                true => ErrorCode::NotLeaderOrFollower.into(),
+                false => ErrorCode::UnknownTopicOrPartition.into(),
+            }
+        })
     }
 
-    pub(crate) fn groups(&self) -> &Groups {
-        &self.groups
+    /// Returns a partition that this broker leads. `epoch` is the leader epoch that the client knows.
+    pub(crate) fn leader(
+        &self,
+        topic: TopicKey<'_>,
+        index: i32,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<Arc<Partition>, Refusal> {
+        let partition = self.replica(topic, index)?;
+        self.check_leads(&partition, epoch)?;
+        Ok(partition)
     }
 
-    pub(crate) fn recovered(&self) -> &Recovered {
-        &self.recovered
+    /// Checks that this broker may answer as the leader. Without a lease it may have been replaced unknowingly, so it
+    /// continues only while its followers do. This sends clients on sooner. Commits do not depend on it.
+    pub(crate) fn check_leads(&self, partition: &Partition, epoch: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
+        if partition.is_offline() && !partition.is_deleted() {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        partition.assignment().check_leader_epoch(epoch)?;
+        if !partition.is_leader() || partition.is_deleted() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        if !partition.is_replicated() || self.clock.monotonic() < **self.lease_end.load() {
+            return Ok(());
+        }
+        let period = self.settings().replication.fetch_wait_max * FETCH_WAITS_PER_REPORT;
+        partition.check_followed(period.max(Duration::from_secs(1)), self.clock.monotonic())
     }
 
-    pub(crate) fn assignments(&self) -> &Assignments {
-        &self.assignments
-    }
-
-    pub(crate) fn cleaner(&self) -> &Cleaner {
-        &self.cleaner
-    }
-
-    pub(crate) fn mover(&self) -> &Mover {
-        &self.mover
-    }
-
-    pub(crate) fn validator(&self) -> &BatchValidator {
-        &self.validator
-    }
-
-    pub(crate) fn scrubber(&self) -> &Scrubber {
-        &self.scrubber
-    }
-
-    /// Returns the corruption and scrubber metrics.
-    #[must_use]
-    pub fn damage_figures(&self) -> DamageFigures {
-        self.scrubber.figures(self)
-    }
-
-    pub(crate) fn future_segments(&self) -> &AtomicU64 {
-        &self.future_segments
-    }
-
-    /// Returns the number of segments retained because of future timestamps, and how far the wall clock is ahead of the
-    /// trusted time.
-    #[must_use]
-    pub fn retention_figures(&self) -> (u64, Duration) {
-        (self.future_segments.load(Ordering::Relaxed), self.clock.doubted())
-    }
-
-    /// Returns the disk metrics of the log directories since the node started.
-    #[must_use]
-    pub fn directory_figures(&self) -> DirectoryFigures {
-        self.directories.figures()
-    }
-
-    /// Returns the number of partitions that this broker leads but cannot serve because their logs are not open.
-    #[must_use]
-    pub fn unopened_partitions(&self) -> usize {
-        self.partitions.unopened().len()
-    }
-
-    /// Returns the compaction metrics since the node started.
-    #[must_use]
-    pub fn cleaner_figures(&self) -> CleanerFigures {
-        self.cleaner.figures(self)
-    }
-
-    /// Returns the compaction progress of each partition of a topic that this node leads. Partitions without compaction
-    /// are omitted. May block on the disk.
-    #[must_use]
-    pub fn compaction(&self, topic: &TopicName) -> BTreeMap<PartitionIndex, CompactionProgress> {
-        self.cleaner.progress(self, topic)
+    /// Records that the controller has accepted a heartbeat sent at `sent_at`, and so keeps this broker's session.
+    pub(crate) fn renew_lease(&self, sent_at: Monotonic) {
+        self.lease_end
+            .store(Arc::new(sent_at.plus(self.settings().heartbeat.session_timeout)));
     }
 
     /// Returns the name, minimum level and maximum level of each supported feature.
@@ -315,83 +236,4 @@ impl Broker {
         let due = self.clock.monotonic().plus(settings.file_delete_delay);
         self.directories.unlink_at(due, files);
     }
-
-    /// Returns the allocator, which tracks the ids that [`Broker::next_producer_id`] must skip.
-    pub(crate) fn producer_ids(&self) -> &ProducerIds {
-        &self.producer_ids
-    }
-
-    pub(crate) async fn next_producer_id(&self) -> Result<ProducerId, ErrorCode> {
-        self.producer_ids
-            .next(&self.controller, self.id.get(), self.epoch())
-            .await
-    }
-
-    /// Asks the controller to create missing topics. Clients see the result when they retry.
-    pub(crate) async fn create_missing_topics(&self, names: Vec<TopicName>) {
-        self.create_topics(names.iter().map(|name| with_defaults(name.as_str())).collect())
-            .await;
-    }
-
-    /// Asks the controller to create the offsets topic and waits until it appears on this broker.
-    pub(crate) async fn create_offsets_topic(&self) {
-        if !self.create_topics(vec![with_defaults(OFFSETS_TOPIC)]).await {
-            return;
-        }
-        let led = |view: &View| {
-            let topic = view.image.topics.by_name(OFFSETS_TOPIC);
-            topic.is_some_and(|topic| topic.partitions.values().all(|partition| partition.leader.is_some()))
-        };
-        self.await_view(CREATION_FOLLOW_WAIT, led).await;
-    }
-
-    /// Creates topics. Returns whether all of them now exist on the controller.
-    async fn create_topics(&self, topics: Vec<CreatableTopic>) -> bool {
-        let request = CreateTopicsRequest {
-            topics,
-            timeout_ms: CREATION_WAIT_MS,
-            ..CreateTopicsRequest::default()
-        };
-        match self.controller.call(Request::from(request)).await {
-            Ok(Response::CreateTopics(response)) => {
-                for topic in &response.topics {
-                    match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
-                        ErrorCode::None => info!(topic = &*topic.name, "topic created automatically"),
-                        ErrorCode::TopicAlreadyExists => {}
-                        code => warn!(
-                            topic = &*topic.name,
-                            error = code.name(),
-                            reason = topic.error_message.as_deref(),
-                            "automatic topic creation failed"
-                        ),
-                    }
-                }
-                let created = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
-                response.topics.iter().all(|topic| created.contains(&topic.error_code))
-            }
-            Ok(_) => false,
-            Err(error) => {
-                warn!(%error, "automatic topic creation failed");
-                false
-            }
-        }
-    }
-}
-
-/// Leaves all settings to the controller, which also knows those of the internal topics.
-fn with_defaults(name: &str) -> CreatableTopic {
-    CreatableTopic {
-        name: name.into(),
-        num_partitions: -1,
-        replication_factor: -1,
-        ..CreatableTopic::default()
-    }
-}
-
-/// Converts a resource's configuration to the form that the key table uses.
-pub(crate) fn texts(values: &BTreeMap<Text, Text>) -> Configs {
-    values
-        .iter()
-        .map(|(name, value)| (name.to_string(), value.to_string()))
-        .collect()
 }

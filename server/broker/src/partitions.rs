@@ -11,18 +11,27 @@ use model::{ErrorCode, PartitionIndex, TopicName, Uuid};
 use crate::errors::Refusal;
 
 mod fetch_wait;
-mod flusher;
 mod loading;
 mod partition;
+mod queue;
 
 pub(crate) use fetch_wait::FetchWait;
-pub(crate) use flusher::Flusher;
 pub use loading::{DirectoryFigures, LogDirectories, LogDirectoriesError};
 pub(crate) use loading::{DirectoryState, FailedDirectory, FutureState, MoveError, Placement, RequestedMove, shown};
-pub(crate) use partition::{Committed, FoundOffset, Partition, PartitionParts, Slice};
+pub(crate) use partition::{
+    Committed, FollowerFetch, FoundOffset, Partition, PartitionParts, Slice, Throttles, Watcher,
+};
+pub(crate) use queue::{PartitionQueue, Queues};
 
 /// The disk type of a log directory.
 pub type LogDisk = storage::GuardedDisk<storage::RealDisk>;
+
+/// How a request identifies a topic.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TopicKey<'a> {
+    Name(&'a str),
+    Id(Uuid),
+}
 
 /// The partitions of one topic.
 struct Topic {
@@ -34,7 +43,7 @@ struct Topic {
 struct Topics {
     by_name: BTreeMap<TopicName, Topic>,
     names: BTreeMap<Uuid, TopicName>,
-    /// Partitions that this node leads but could not open, for example on a full disk. They are retried periodically.
+    /// Replicas that this node could not open, for example on a full disk. They are retried periodically.
     /// Also includes partitions that are leaderless because their directory is offline.
     unopened: BTreeSet<(Uuid, PartitionIndex)>,
 }
@@ -65,9 +74,14 @@ impl Topics {
 #[derive(Default)]
 pub(crate) struct Partitions {
     topics: RwLock<Topics>,
+    queues: Arc<Queues>,
 }
 
 impl Partitions {
+    pub(crate) fn queues(&self) -> &Arc<Queues> {
+        &self.queues
+    }
+
     /// # Errors
     /// UNKNOWN_TOPIC_OR_PARTITION if this node has no such partition. KAFKA_STORAGE_ERROR if it could not open the log.
     pub(crate) fn by_name(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, Refusal> {
@@ -97,10 +111,12 @@ impl Partitions {
         topics.unopened.insert((id, index));
     }
 
-    /// Stops retrying a partition that this node no longer leads.
-    pub(crate) fn forget_unopened(&self, id: Uuid, index: PartitionIndex) {
+    /// Removes a replica that was moved to another broker.
+    pub(crate) fn remove(&self, id: Uuid, index: PartitionIndex) -> Option<Arc<Partition>> {
         let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
         topics.unopened.remove(&(id, index));
+        let name = topics.names.get(&id)?.clone();
+        topics.by_name.get_mut(&name)?.partitions.remove(&index)
     }
 
     pub(crate) fn unopened(&self) -> Vec<(Uuid, PartitionIndex)> {

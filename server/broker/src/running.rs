@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::{Delta, Image};
+use model::Uuid;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -12,12 +13,12 @@ use tracing::{info, warn};
 use crate::assignments;
 use crate::directory_watch;
 use crate::housekeeping;
+use crate::in_sync_changes;
 use crate::lifecycle::{self, Registration, RegistrationError};
 use crate::metadata_listener;
 use crate::node::{Broker, BrokerParts};
 use crate::partitions::LogDirectoriesError;
-use crate::recovered;
-use crate::{cleaner, mover, scrubber};
+use crate::workers::Workers;
 
 /// How often logs that could not be opened are tried again.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,6 +38,7 @@ pub enum StartError {
 /// A broker that is part of its cluster.
 pub struct RunningBroker {
     broker: Arc<Broker>,
+    workers: Arc<Workers>,
     tasks: JoinSet<()>,
     /// The reason for a fatal failure: the log directories failed, or the metadata stream ended.
     failed: watch::Receiver<Option<String>>,
@@ -53,9 +55,15 @@ pub async fn start(
     updates: mpsc::Receiver<MetadataUpdate>,
 ) -> Result<RunningBroker, StartError> {
     let broker = Broker::new(parts);
+    let workers = Workers::new(broker.clone());
     let mut tasks = JoinSet::new();
     let (fail, mut failed) = watch::channel(None);
-    tasks.spawn(follow(broker.clone(), updates, fail.clone()));
+    tasks.spawn(follow(
+        workers.clone(),
+        registration.incarnation_id,
+        updates,
+        fail.clone(),
+    ));
     tasks.spawn(directory_watch::keep_watch(broker.clone(), fail));
     let epoch = lifecycle::register(&broker, &registration).await?;
     broker.set_epoch(epoch);
@@ -63,27 +71,39 @@ pub async fn start(
         () = lifecycle::catch_up(&broker) => {}
         why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
-    let strays = broker.clone();
-    let _ = tokio::task::spawn_blocking(move || housekeeping::set_strays_aside(&strays)).await;
-    tasks.spawn(broker.flusher().clone().run());
     tasks.spawn(lifecycle::send_heartbeats(broker.clone()));
-    tasks.spawn(recovered::report_to_controller(broker.clone()));
-    tasks.spawn(assignments::report_to_controller(broker.clone()));
-    housekeeping::spawn(&broker, &mut tasks);
-    cleaner::start(&broker);
-    scrubber::start(&broker);
+    tasks.spawn(in_sync_changes::watch_followers(broker.clone()));
+    tasks.spawn(in_sync_changes::send_proposals(broker.clone()));
+    tasks.spawn(assignments::report_to_controller(
+        broker.clone(),
+        workers.assignments.clone(),
+    ));
+    housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
+    workers.cleaner.start();
+    workers.scrubber.start();
+    workers.repairer.start();
     let mut views = broker.views();
     tokio::select! {
         shown = views.wait_for(|view| view.shows(broker.id(), epoch)) => drop(shown),
         why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
-    mover::start(&broker);
+    workers.mover.start();
     info!(broker_id = %broker.id(), broker_epoch = epoch, "broker is running");
-    Ok(RunningBroker { broker, tasks, failed })
+    Ok(RunningBroker {
+        broker,
+        workers,
+        tasks,
+        failed,
+    })
 }
 
 /// Applies metadata updates in order. Between updates, retries the logs that failed to open.
-async fn follow(broker: Arc<Broker>, mut updates: mpsc::Receiver<MetadataUpdate>, fail: watch::Sender<Option<String>>) {
+async fn follow(
+    workers: Arc<Workers>,
+    incarnation: Uuid,
+    mut updates: mpsc::Receiver<MetadataUpdate>,
+    fail: watch::Sender<Option<String>>,
+) {
     let mut reopen = interval(REOPEN_INTERVAL);
     reopen.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut attempt = 0;
@@ -93,13 +113,18 @@ async fn follow(broker: Arc<Broker>, mut updates: mpsc::Receiver<MetadataUpdate>
                 Some(update) => Some(update),
                 None => break,
             },
-            _ = reopen.tick(), if broker.partitions().has_unopened() => None,
+            _ = reopen.tick(), if workers.broker.partitions().has_unopened() => None,
         };
         attempt += u32::from(update.is_none());
-        let broker = broker.clone();
+        let workers = workers.clone();
         let applied = tokio::task::spawn_blocking(move || match update {
-            Some((delta, image)) => metadata_listener::apply(&broker, &delta, image),
-            None => metadata_listener::open_unopened(&broker, attempt),
+            Some((delta, image)) => {
+                if metadata_listener::apply(&workers, incarnation, &delta, image) {
+                    // Done between two updates, so that no log is created for a later image meanwhile.
+                    housekeeping::set_strays_aside(&workers.broker);
+                }
+            }
+            None => metadata_listener::open_unopened(&workers, attempt),
         });
         if let Err(error) = applied.await {
             warn!(%error, "cannot apply further metadata updates");
@@ -124,6 +149,11 @@ impl RunningBroker {
         &self.broker
     }
 
+    #[must_use]
+    pub fn workers(&self) -> &Arc<Workers> {
+        &self.workers
+    }
+
     /// Waits for a fatal failure and returns its reason.
     pub async fn failed(&self) -> String {
         why_failed(&mut self.failed.clone()).await
@@ -140,14 +170,8 @@ impl RunningBroker {
     /// If a log cannot be closed cleanly. The directories must then not be marked as clean.
     pub async fn stop(mut self) -> Result<i64, LogDirectoriesError> {
         self.tasks.shutdown().await;
-        let cleaning = self.broker.clone();
-        let _ = tokio::task::spawn_blocking(move || {
-            cleaning.mover().stop();
-            cleaning.cleaner().stop();
-            cleaning.scrubber().stop();
-        })
-        .await;
-        self.broker.groups().stop_all();
+        let workers = self.workers.clone();
+        let _ = tokio::task::spawn_blocking(move || workers.stop()).await;
         let broker = self.broker.clone();
         let epoch = broker.epoch();
         let closed = tokio::task::spawn_blocking(move || {

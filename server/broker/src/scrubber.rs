@@ -3,7 +3,7 @@
 //! - One thread reads at `millstream.log.scrub.bytes.per.second`. The storage layer quarantines the corruption it
 //!   finds.
 //! - A round covers all partitions, segment by segment, and is followed by a pause.
-//! - After a restart, scrubbing starts over once all logs that this broker leads are open. If it started sooner, logs
+//! - After a restart, scrubbing starts over once all logs of this broker are open. If it started sooner, logs
 //!   opened later would not be checked until the next round.
 //! - The thread stops before the logs are closed.
 
@@ -29,21 +29,11 @@ const EMPTY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The scrubber thread and its counters.
 pub(crate) struct Scrubber {
+    broker: Arc<Broker>,
     thread: Background,
     bytes: AtomicU64,
     rounds: AtomicU64,
     found: AtomicU64,
-}
-
-impl Default for Scrubber {
-    fn default() -> Self {
-        Scrubber {
-            thread: Background::new("scrubber"),
-            bytes: AtomicU64::new(0),
-            rounds: AtomicU64::new(0),
-            found: AtomicU64::new(0),
-        }
-    }
 }
 
 /// Corruption and scrubber metrics.
@@ -57,27 +47,40 @@ pub struct DamageFigures {
     pub scrub_found: u64,
 }
 
-/// Starts the thread if a rate is configured.
-pub(crate) fn start(broker: &Arc<Broker>) {
-    let Some(rate) = broker.settings().log.scrub_bytes_per_second else {
-        return;
-    };
-    broker.scrubber().thread.start(broker, move |broker| {
-        // Like retention, scrubbing is delayed after startup.
-        let mut pause = broker.settings().log.initial_task_delay;
-        while !broker.scrubber().thread.pause(pause) {
-            pause = if broker.view().shows(broker.id(), broker.epoch()) && round(broker, rate) {
-                ROUND_PAUSE
-            } else {
-                EMPTY_PAUSE
-            };
-        }
-    });
-}
-
 impl Scrubber {
-    pub(crate) fn figures(&self, broker: &Broker) -> DamageFigures {
-        let damage: Vec<usize> = broker
+    pub(crate) fn new(broker: Arc<Broker>) -> Arc<Self> {
+        Arc::new(Scrubber {
+            broker,
+            thread: Background::new("scrubber"),
+            bytes: AtomicU64::new(0),
+            rounds: AtomicU64::new(0),
+            found: AtomicU64::new(0),
+        })
+    }
+
+    /// Starts the thread if a rate is configured.
+    pub(crate) fn start(self: &Arc<Self>) {
+        let Some(rate) = self.broker.settings().log.scrub_bytes_per_second else {
+            return;
+        };
+        let scrubber = self.clone();
+        self.thread.start(move || {
+            let broker = &scrubber.broker;
+            // Like retention, scrubbing is delayed after startup.
+            let mut pause = broker.settings().log.initial_task_delay;
+            while !scrubber.thread.pause(pause) {
+                pause = if broker.view().shows(broker.id(), broker.epoch()) && round(&scrubber, rate) {
+                    ROUND_PAUSE
+                } else {
+                    EMPTY_PAUSE
+                };
+            }
+        });
+    }
+
+    pub(crate) fn figures(&self) -> DamageFigures {
+        let damage: Vec<usize> = self
+            .broker
             .partitions()
             .all()
             .iter()
@@ -100,12 +103,11 @@ impl Scrubber {
 }
 
 /// Scrubs all partitions once. Returns false if there was nothing to read.
-fn round(broker: &Arc<Broker>, rate: u64) -> bool {
-    let scrubber = broker.scrubber();
+fn round(scrubber: &Scrubber, rate: u64) -> bool {
     let (mut unpaid, mut has_read) = (0, false);
-    for partition in broker.partitions().all() {
+    for partition in scrubber.broker.partitions().all() {
         let mut from = Offset::ZERO;
-        while let Some(next) = step(broker, &partition, from, rate, &mut unpaid) {
+        while let Some(next) = step(scrubber, &partition, from, rate, &mut unpaid) {
             from = next;
             has_read = true;
         }
@@ -118,11 +120,10 @@ fn round(broker: &Arc<Broker>, rate: u64) -> bool {
 }
 
 /// Checks the next segment of a partition. Returns the offset to continue from, or `None` if no segment is left.
-fn step(broker: &Broker, partition: &Partition, from: Offset, rate: u64, unpaid: &mut usize) -> Option<Offset> {
+fn step(scrubber: &Scrubber, partition: &Partition, from: Offset, rate: u64, unpaid: &mut usize) -> Option<Offset> {
     if partition.is_offline() {
         return None;
     }
-    let scrubber = broker.scrubber();
     let scrubbed = partition.scrub(from.max(partition.ends().log_start_offset), |bytes| {
         *unpaid += bytes;
         if *unpaid < PACE_BYTES {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use coordinator::group::GroupConfig;
 use metadata::config_keys::{AckDurability, BrokerSettings, CompressionType, ProduceValidation, TopicSettings};
 use model::record_batch::{self, Compression, DecompressionLimit};
+use model::{PartitionIndex, TopicId};
 use storage::compaction::CompactionOptions;
 use storage::{CompressionPolicy, Durability, LogOptions};
 
@@ -82,4 +83,15 @@ fn compression(wanted: CompressionType) -> CompressionPolicy {
 
 fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Returns a pseudo-random number in `0.0..1.0` that is constant for a partition.
+pub(crate) fn jitter(topic: TopicId, partition: PartitionIndex) -> f64 {
+    let mixed = topic
+        .as_bytes()
+        .iter()
+        .fold(u64::from(partition.get().unsigned_abs()), |mixed, byte| {
+            (mixed ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+        });
+    f64::from(u32::try_from(mixed >> 32).unwrap_or(0)) / (f64::from(u32::MAX) + 1.0)
 }

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use broker::Broker;
+use broker::{ReplicationFigures, Workers};
 use gateway::{Compaction, CompactionBacklog, CompactionRound, CompactionState, Figure, Figures, PartitionCompaction};
 
-/// Returns a function that samples the disk, retention, compaction and corruption metrics.
-pub(crate) fn of(broker: &Arc<Broker>) -> Figures {
+/// Returns a function that samples the disk, retention, compaction, corruption and replication metrics.
+pub(crate) fn of(broker: &Arc<Workers>) -> Figures {
     let broker = broker.clone();
     Arc::new(move || {
         let cleaner = broker.cleaner_figures();
         let damage = broker.damage_figures();
         let disks = broker.directory_figures();
         let (future_segments, doubted) = broker.retention_figures();
-        vec![
+        let mut figures = vec![
             gauge(
                 "millstream_log_directories_offline",
                 "Log directories that accept no records until the node restarts.",
@@ -26,7 +26,7 @@ pub(crate) fn of(broker: &Arc<Broker>) -> Figures {
             ),
             gauge(
                 "millstream_partitions_unopened",
-                "Partitions that this broker leads but cannot serve because their logs cannot be opened.",
+                "Replicas on this broker whose logs are not open.",
                 broker.unopened_partitions() as f64,
             ),
             gauge(
@@ -119,12 +119,79 @@ pub(crate) fn of(broker: &Arc<Broker>) -> Figures {
                 "Segments in which the scrubber found previously unknown corruption.",
                 damage.scrub_found,
             ),
-        ]
+        ];
+        figures.extend(replication(&broker.replication_figures()));
+        figures
     })
 }
 
+fn replication(figures: &ReplicationFigures) -> Vec<Figure> {
+    vec![
+        gauge(
+            "millstream_replication_replicas",
+            "Open replicas on this broker.",
+            figures.replicas as f64,
+        ),
+        gauge(
+            "millstream_replication_leaders",
+            "Partitions that this broker leads.",
+            figures.leaders as f64,
+        ),
+        gauge(
+            "millstream_replication_under_replicated_partitions",
+            "Partitions that this broker leads and that have a replica out of sync.",
+            figures.under_replicated as f64,
+        ),
+        gauge(
+            "millstream_replication_under_min_isr_partitions",
+            "Partitions that this broker leads and that have fewer than min.insync.replicas in sync.",
+            figures.under_min_in_sync as f64,
+        ),
+        gauge(
+            "millstream_replication_offline_partitions",
+            "Partitions of the whole cluster that have no leader.",
+            figures.leaderless as f64,
+        ),
+        gauge(
+            "millstream_replication_lag_max_records",
+            "Most committed records that a follower on this broker lacked at its last fetch.",
+            figures.lag_max as f64,
+        ),
+        counter(
+            "millstream_replication_isr_shrinks_total",
+            "Times that a partition led by this broker lost in-sync replicas.",
+            figures.in_sync_shrinks,
+        ),
+        counter(
+            "millstream_replication_isr_expansions_total",
+            "Times that a partition led by this broker gained in-sync replicas.",
+            figures.in_sync_expansions,
+        ),
+        counter(
+            "millstream_replication_sent_bytes_total",
+            "Record bytes sent to followers.",
+            figures.sent_bytes,
+        ),
+        counter(
+            "millstream_replication_received_bytes_total",
+            "Record bytes received from leaders.",
+            figures.received_bytes,
+        ),
+        counter(
+            "millstream_replication_truncations_total",
+            "Times that a follower on this broker had records that its leader lacks.",
+            figures.truncations,
+        ),
+        counter(
+            "millstream_log_repaired_segments_total",
+            "Corrupt segments repaired from another replica.",
+            figures.repaired_segments,
+        ),
+    ]
+}
+
 /// Returns a function that samples the compaction progress of a topic's partitions.
-pub(crate) fn compaction(broker: &Arc<Broker>) -> Compaction {
+pub(crate) fn compaction(broker: &Arc<Workers>) -> Compaction {
     let broker = broker.clone();
     Arc::new(move |topic| {
         let progress = broker.compaction(topic);

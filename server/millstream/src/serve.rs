@@ -196,7 +196,7 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
     // Once clients are served, a signal must lead to a clean shutdown.
     let terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     let interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
-    let broker_dispatch = Arc::new(BrokerDispatch::new(broker.broker().clone()));
+    let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone()));
     open.serve(listeners.broker, &broker_dispatch);
     let listener = inter_broker_name.as_str().into();
     let client = Client::in_process(
@@ -222,8 +222,8 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
             client,
             plugins: plugins.running(),
             host,
-            figures: figures::of(broker.broker()),
-            compaction: figures::compaction(broker.broker()),
+            figures: figures::of(broker.workers()),
+            compaction: figures::compaction(broker.workers()),
             build: Build {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 commit: COMMIT.unwrap_or("unknown").to_owned(),

@@ -7,6 +7,7 @@ mod admission;
 mod answers;
 mod authorization;
 pub mod connection;
+mod counted_reader;
 pub mod dispatch;
 pub mod frame;
 mod idle_timer;

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
+use crate::counted_reader::CountedReader;
 use crate::frame::{FrameReader, write_frame};
 
 /// The maximum number of in-flight calls per connection. Further calls wait.
@@ -81,6 +83,7 @@ pub struct Peer {
     versions: BTreeMap<ApiKey, RangeInclusive<i16>>,
     outgoing: mpsc::Sender<Outgoing>,
     correlation: Mutex<i32>,
+    received: Arc<AtomicUsize>,
 }
 
 impl Peer {
@@ -106,13 +109,15 @@ impl Peer {
         let stream = TcpStream::connect(address).await.map_err(error)?;
         stream.set_nodelay(true).map_err(error)?;
         let (outgoing, queue) = mpsc::channel(CALLS_WAITING_MAX);
-        tokio::spawn(exchange(stream, queue));
+        let received = Arc::<AtomicUsize>::default();
+        tokio::spawn(exchange(stream, queue, received.clone()));
         let mut peer = Peer {
             address: address.to_owned(),
             client_id: Text::from(client_id),
             versions: BTreeMap::new(),
             outgoing,
             correlation: Mutex::new(0),
+            received,
         };
         let request = ApiVersionsRequest {
             client_software_name: Text::from("millstream"),
@@ -148,6 +153,17 @@ impl Peer {
     #[must_use]
     pub fn is_open(&self) -> bool {
         !self.outgoing.is_closed()
+    }
+
+    /// Resolves after a `period` in which no byte has arrived.
+    pub async fn silent_for(&self, period: Duration) {
+        loop {
+            let before = self.received.load(Ordering::Relaxed);
+            tokio::time::sleep(period).await;
+            if self.received.load(Ordering::Relaxed) == before {
+                return;
+            }
+        }
     }
 
     /// Returns the highest version of an API that both sides support, up to `at_most`.
@@ -245,9 +261,9 @@ impl Peer {
 
 /// Writes queued requests and passes each response to the oldest waiting caller. Ends when the socket fails or the peer
 /// is dropped, which fails all pending calls.
-async fn exchange(stream: TcpStream, mut queue: mpsc::Receiver<Outgoing>) {
-    let (reader, mut writer) = stream.into_split();
-    let mut frames = FrameReader::new(reader, ANSWER_BYTES_MAX);
+async fn exchange(stream: TcpStream, mut queue: mpsc::Receiver<Outgoing>, received: Arc<AtomicUsize>) {
+    let (stream, mut writer) = stream.into_split();
+    let mut frames = FrameReader::new(CountedReader { stream, received }, ANSWER_BYTES_MAX);
     let (waiting, mut turns) = mpsc::channel::<oneshot::Sender<Bytes>>(CALLS_WAITING_MAX);
     let read = async move {
         while let Ok(Some(frame)) = frames.next().await {

@@ -7,7 +7,8 @@
 //!                       └─ the minimum over all in-sync replicas of
 //!                          `fsync`: the synced offset, `replicated`: the log end offset
 //! ```
-//! It never decreases.
+//! It stands still while fewer than `min.insync.replicas` replicas are in sync (KIP-966). It decreases only when an
+//! unclean election has discarded committed records.
 
 use model::Offset;
 use storage::Durability;

@@ -1,12 +1,28 @@
-//! The leader side of partition replication. It determines which records are committed and visible.
+//! Partition replication: which records are committed, which replicas are in sync, and how followers copy the leader.
 //!
-//! The crate is deterministic and synchronous. Its inputs are appends, completed syncs and time. It returns effects,
-//! which the caller executes in order. Each partition currently has one replica, so the high watermark follows the
-//! local disk.
+//! The crate is deterministic and synchronous. Its inputs are metadata, appends, fetches, completed syncs and time. It
+//! returns effects, which the caller executes in order. `docs/replication.md` states the rules.
 
+pub mod alter_partition;
+mod fetch;
+mod fetch_session;
+mod fetcher;
+mod follower;
 mod high_watermark;
-pub mod replica;
-pub mod waiters;
+mod in_sync_replicas;
+mod leader;
+mod partition_state;
+mod replica;
+mod throttle;
+mod waiters;
 
-pub use replica::{Effect, Produced, Replica};
+pub use fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds};
+pub use fetch_session::{FetchSession, SessionRead};
+pub use fetcher::{Fetcher, FetcherOptions};
+pub use follower::FollowError;
+pub use in_sync_replicas::{Proposal, ProposalOutcome};
+pub use leader::FollowerStatus;
+pub use partition_state::{PartitionKey, PartitionState};
+pub use replica::{Effect, FollowerRead, Produced, Replica};
+pub use throttle::Throttle;
 pub use waiters::WaiterId;

@@ -1,19 +1,26 @@
-//! The local replica of a partition: its log, its high watermark and the requests waiting for it to advance.
+//! The local replica of a partition: its log, its role, its high watermark and the requests that wait for them.
 //!
 //! - All changes to the log pass through this type. Readers use a separate `LogReader`.
 //! - One sync runs at a time and covers everything appended before it started (group commit). It starts immediately if
 //!   a request is waiting, and otherwise within the broker's flush interval.
 //! - A failed sync takes the log offline. All waiters and later appends fail.
+//! - A leader that loses its role fails its waiting producers, because other records may take their offsets.
+
+mod following;
+mod leading;
 
 use std::io;
 
-use model::{LeaderEpoch, Offset, Timestamp};
-use storage::{
-    AppendError, Appended, Disk, Durability, IncomingBatch, LogOptions, Origin, PartitionLog, SyncDone, SyncHandle,
-};
+use model::{BrokerId, ErrorCode, Monotonic, Offset};
+use storage::{Disk, Durability, LogOptions, PartitionLog, SyncDone, SyncHandle};
 
+use crate::follower::Follower;
 use crate::high_watermark::counted;
+use crate::leader::Leader;
+use crate::partition_state::PartitionState;
 use crate::waiters::{WaiterId, WaiterNumbers, Waiters};
+
+pub use leading::{FollowerRead, Produced};
 
 /// An action for the caller to execute, in order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,28 +29,38 @@ pub enum Effect {
     Sync,
     /// There is unsynced data without a waiter. Sync it within the flush interval.
     SyncSoon,
-    /// The wait succeeded: a producer's records are below the high watermark, or a consumer has new records to read.
+    /// The wait succeeded.
     Reached(WaiterId),
-    /// The wait failed because the log is offline.
-    Failed(WaiterId),
+    /// The wait failed. A producer's records may still be committed.
+    Failed(WaiterId, ErrorCode),
+    /// The fetches of followers that wait for this partition should read it again.
+    WakeFollowers,
+    /// Call [`Replica::take_proposal`] and send the result to the controller.
+    Propose,
 }
 
-/// A batch to append.
-#[derive(Clone, Copy, Debug)]
-pub struct Produced<'a> {
-    pub batch: IncomingBatch<'a>,
-    /// Whether to return a [`WaiterId`] that is reached when the records are committed. None is returned if they
-    /// already are.
-    pub wait: bool,
+enum Role {
+    Leader(Leader),
+    Follower(Follower),
+    /// The partition has no leader, or this replica has not been told of one.
+    Idle,
 }
 
-/// A leader's log with its high watermark.
+/// One replica of a partition.
 pub struct Replica<D: Disk> {
+    broker: BrokerId,
     log: PartitionLog<D>,
-    leader_epoch: LeaderEpoch,
+    state: PartitionState,
+    role: Role,
     high_watermark: Offset,
+    /// Wait for the high watermark to pass their records.
     producers: Waiters,
+    /// Wait for the high watermark to move.
     consumers: Waiters,
+    /// Wait for the log start offset of all in-sync replicas.
+    deletions: Waiters,
+    /// Wait for the synced offset.
+    fetchers: Waiters,
     numbers: WaiterNumbers,
     /// A sync is running.
     syncing: bool,
@@ -53,23 +70,25 @@ pub struct Replica<D: Disk> {
 }
 
 impl<D: Disk> Replica<D> {
-    /// Creates the leader replica for a newly opened log. Data left unsynced by a crash is synced first, so that all of
-    /// it is committed. It may already have been acknowledged in `replicated` mode.
+    /// Creates an idle replica from a newly opened log and its checkpointed high watermark. Data left unsynced by a crash
+    /// is synced first. It may already have been acknowledged in `replicated` mode.
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn lead(mut log: PartitionLog<D>, leader_epoch: LeaderEpoch) -> io::Result<Self> {
+    pub fn open(broker: BrokerId, mut log: PartitionLog<D>, high_watermark: Offset) -> io::Result<Self> {
         if !log.is_synced() {
             log.sync_now()?;
         }
-        log.begin_epoch(leader_epoch);
-        let high_watermark = counted(log.options().durability, log.synced_offset(), log.log_end_offset());
         Ok(Replica {
+            broker,
+            high_watermark: high_watermark.min(log.log_end_offset()).max(log.log_start_offset()),
             log,
-            leader_epoch,
-            high_watermark,
+            state: PartitionState::default(),
+            role: Role::Idle,
             producers: Waiters::default(),
             consumers: Waiters::default(),
+            deletions: Waiters::default(),
+            fetchers: Waiters::default(),
             numbers: WaiterNumbers::default(),
             syncing: false,
             announced: false,
@@ -82,19 +101,61 @@ impl<D: Disk> Replica<D> {
         &self.log
     }
 
-    /// Returns the log for maintenance: retention, options and checkpoints. Use [`Replica::append`] to append.
+    /// Returns the log for maintenance: retention, compaction and checkpoints. Use [`Replica::append_all`] to append.
     pub fn log_mut(&mut self) -> &mut PartitionLog<D> {
         &mut self.log
     }
 
     #[must_use]
-    pub fn leader_epoch(&self) -> LeaderEpoch {
-        self.leader_epoch
+    pub fn broker(&self) -> BrokerId {
+        self.broker
+    }
+
+    #[must_use]
+    pub fn state(&self) -> &PartitionState {
+        &self.state
     }
 
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
+    }
+
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        matches!(self.role, Role::Leader(_))
+    }
+
+    /// Applies the partition's state from the metadata log. States must arrive in order, but may be skipped.
+    pub fn on_state(&mut self, state: PartitionState, now: Monotonic, effects: &mut Vec<Effect>) {
+        // An only replica can have no successor. It serves its requests to the end when its broker shuts down.
+        if self.is_leader() && state.leader.is_none() && state.replicas == [self.broker] {
+            return;
+        }
+        let is_new_epoch = (state.leader, state.leader_epoch) != (self.state.leader, self.state.leader_epoch);
+        if is_new_epoch {
+            self.wake_followers(effects);
+            fail(&mut self.consumers, ErrorCode::FencedLeaderEpoch, effects);
+            self.role = match state.leader {
+                Some(leader) if leader == self.broker => {
+                    self.log.begin_epoch(state.leader_epoch);
+                    Role::Leader(Leader::new(&state, self.log.log_end_offset(), now))
+                }
+                Some(_) => Role::Follower(Follower::new(state.leader_epoch)),
+                None => Role::Idle,
+            };
+        } else if let Role::Leader(leader) = &mut self.role {
+            leader.on_state(&state, now);
+        }
+        self.state = state;
+        if !self.is_leader() {
+            fail(&mut self.producers, ErrorCode::NotLeaderOrFollower, effects);
+            fail(&mut self.deletions, ErrorCode::NotLeaderOrFollower, effects);
+        } else if !self.state.has_enough_in_sync() {
+            fail(&mut self.producers, ErrorCode::NotEnoughReplicasAfterAppend, effects);
+        }
+        self.advance(effects);
+        self.want_sync(effects);
     }
 
     /// Replaces the log with a fully synced copy in another directory. No sync may be running.
@@ -105,6 +166,9 @@ impl<D: Disk> Replica<D> {
             "the replacement log has the same offset range and no sync is running"
         );
         self.log = log;
+        if self.is_leader() {
+            self.log.begin_epoch(self.state.leader_epoch);
+        }
         self.advance(effects);
     }
 
@@ -114,69 +178,11 @@ impl<D: Disk> Replica<D> {
         self.syncing
     }
 
-    /// Sets the new leader epoch after a re-election of this node.
-    pub fn set_leader_epoch(&mut self, leader_epoch: LeaderEpoch) {
-        self.log.begin_epoch(leader_epoch);
-        self.leader_epoch = leader_epoch;
-    }
-
     /// Applies new settings. They never lower the high watermark.
     pub fn set_options(&mut self, options: LogOptions, effects: &mut Vec<Effect>) {
         self.log.set_options(options);
         self.advance(effects);
         self.want_sync(effects);
-    }
-
-    /// Appends one batch from `origin`. See [`Produced`] for `wait`.
-    ///
-    /// # Errors
-    /// See [`PartitionLog::append`].
-    pub fn append(
-        &mut self,
-        batch: &[u8],
-        origin: Origin,
-        now: Timestamp,
-        wait: bool,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(Appended, Option<WaiterId>), AppendError> {
-        let mut outcomes = self.append_all(
-            &[Produced {
-                batch: batch.into(),
-                wait,
-            }],
-            origin,
-            now,
-            effects,
-        );
-        outcomes.pop().expect("each batch has an outcome")
-    }
-
-    /// Like [`Replica::append`] for several batches, which are written together if possible.
-    pub fn append_all(
-        &mut self,
-        produced: &[Produced<'_>],
-        origin: Origin,
-        now: Timestamp,
-        effects: &mut Vec<Effect>,
-    ) -> Vec<Result<(Appended, Option<WaiterId>), AppendError>> {
-        let batches = produced.iter().map(|produced| produced.batch);
-        let appended = self.log.append_all(batches, self.leader_epoch, origin, now);
-        let has_changed = appended.iter().any(Result::is_ok);
-        if has_changed {
-            self.advance(effects);
-        }
-        let outcomes = appended.into_iter().zip(produced).map(|(appended, produced)| {
-            let appended = appended?;
-            // A duplicate may have been synced long ago, or not yet.
-            let end = appended.last_offset.plus(1);
-            let waits = produced.wait && end > self.high_watermark;
-            Ok((appended, waits.then(|| self.producers.add(end, &mut self.numbers))))
-        });
-        let outcomes = outcomes.collect();
-        if has_changed {
-            self.want_sync(effects);
-        }
-        outcomes
     }
 
     /// Registers a waiter for records beyond `seen`. Returns `None` if they are already readable.
@@ -191,8 +197,8 @@ impl<D: Disk> Replica<D> {
 
     /// Unregisters a waiter.
     pub fn forget(&mut self, waiter: WaiterId) {
-        if !self.producers.remove(waiter) {
-            self.consumers.remove(waiter);
+        for waiters in self.all_waiters() {
+            waiters.remove(waiter);
         }
     }
 
@@ -214,7 +220,7 @@ impl<D: Disk> Replica<D> {
     pub fn synced(&mut self, done: SyncDone, effects: &mut Vec<Effect>) -> io::Result<()> {
         self.syncing = false;
         if let Err(error) = self.log.synced(done) {
-            self.go_offline(effects);
+            self.go_offline(ErrorCode::KafkaStorageError, effects);
             return Err(error);
         }
         self.advance(effects);
@@ -222,38 +228,68 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Takes the replica offline and fails all waiters.
-    pub fn go_offline(&mut self, effects: &mut Vec<Effect>) {
+    /// Takes the replica offline and fails all waiters with `code`.
+    pub fn go_offline(&mut self, code: ErrorCode, effects: &mut Vec<Effect>) {
         self.offline = true;
-        effects.extend(
-            self.producers
-                .take_all()
-                .chain(self.consumers.take_all())
-                .map(Effect::Failed),
-        );
-    }
-
-    fn durability(&self) -> Durability {
-        self.log.options().durability
-    }
-
-    fn advance(&mut self, effects: &mut Vec<Effect>) {
-        let counted = counted(self.durability(), self.log.synced_offset(), self.log.log_end_offset());
-        if counted <= self.high_watermark {
-            return;
+        self.wake_followers(effects);
+        for waiters in self.all_waiters() {
+            fail(waiters, code, effects);
         }
-        self.high_watermark = counted;
-        effects.extend(self.producers.take_reached(counted).map(Effect::Reached));
-        effects.extend(self.consumers.take_reached(counted).map(Effect::Reached));
+    }
+
+    fn all_waiters(&mut self) -> [&mut Waiters; 4] {
+        [
+            &mut self.producers,
+            &mut self.consumers,
+            &mut self.deletions,
+            &mut self.fetchers,
+        ]
+    }
+
+    fn wake_followers(&self, effects: &mut Vec<Effect>) {
+        if self.is_leader() && self.state.replicas.len() > 1 {
+            effects.push(Effect::WakeFollowers);
+        }
+    }
+
+    /// Returns the offset up to which this replica counts towards a commit.
+    fn durable_end(&self) -> Offset {
+        counted(
+            self.log.options().durability,
+            self.log.synced_offset(),
+            self.log.log_end_offset(),
+        )
+    }
+
+    /// Moves the high watermark as far as the role allows, and ends the waits that are over.
+    fn advance(&mut self, effects: &mut Vec<Effect>) {
+        let durable_end = self.durable_end();
+        let committed = match &self.role {
+            Role::Leader(leader) => {
+                effects.extend(leader.has_proposal().then_some(Effect::Propose));
+                if !self.deletions.is_empty() {
+                    let low_watermark = leader.low_watermark(&self.state, self.log.log_start_offset());
+                    effects.extend(self.deletions.take_reached(low_watermark).map(Effect::Reached));
+                }
+                leader.committed(&self.state, durable_end)
+            }
+            Role::Follower(follower) => Some(follower.leader_high_watermark().min(durable_end)),
+            Role::Idle => None,
+        };
+        effects.extend(self.fetchers.take_reached(durable_end).map(Effect::Reached));
+        if let Some(committed) = committed.filter(|committed| *committed > self.high_watermark) {
+            self.high_watermark = committed;
+            effects.extend(self.producers.take_reached(committed).map(Effect::Reached));
+            effects.extend(self.consumers.take_reached(committed).map(Effect::Reached));
+        }
     }
 
     /// Requests a sync if unsynced data has a waiter or has not been reported to the caller yet.
     fn want_sync(&mut self, effects: &mut Vec<Effect>) {
-        let dirty = self.log.synced_offset() < self.log.log_end_offset();
-        if self.durability() == Durability::Replicated || self.syncing || !dirty {
+        if self.log.options().durability == Durability::Replicated || self.syncing || self.log.is_synced() {
             return;
         }
-        if !self.producers.is_empty() || !self.consumers.is_empty() {
+        if !self.producers.is_empty() || !self.consumers.is_empty() || !self.is_leader() {
             self.announced = true;
             effects.push(Effect::Sync);
         } else if !self.announced {
@@ -261,6 +297,10 @@ impl<D: Disk> Replica<D> {
             effects.push(Effect::SyncSoon);
         }
     }
+}
+
+fn fail(waiters: &mut Waiters, code: ErrorCode, effects: &mut Vec<Effect>) {
+    effects.extend(waiters.take_all().map(|waiter| Effect::Failed(waiter, code)));
 }
 
 #[cfg(test)]

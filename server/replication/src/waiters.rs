@@ -42,6 +42,9 @@ impl Waiters {
 
     /// Removes the waiters for offsets up to `end` and returns them ordered by offset, then by arrival.
     pub(crate) fn take_reached(&mut self, end: Offset) -> impl Iterator<Item = WaiterId> + use<> {
+        if self.waiting.first().is_none_or(|first| first.offset > end) {
+            return BTreeSet::new().into_iter();
+        }
         let later = self.waiting.split_off(&WaiterId {
             offset: end.plus(1),
             number: 0,

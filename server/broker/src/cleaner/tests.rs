@@ -47,10 +47,10 @@ fn size(partition: &Arc<Partition>) -> u64 {
 }
 
 /// Runs one iteration of a cleaner thread and returns the topic it selected.
-fn turn(broker: &Arc<Broker>) -> Option<String> {
-    let job = broker.cleaner().take(broker)?;
-    clean(broker, &job);
-    broker.cleaner().give_back(&job.partition);
+fn turn(cleaner: &Cleaner) -> Option<String> {
+    let job = cleaner.take()?;
+    clean(cleaner, &job);
+    cleaner.give_back(&job.partition);
     Some(job.partition.topic().to_string())
 }
 
@@ -58,14 +58,15 @@ fn turn(broker: &Arc<Broker>) -> Option<String> {
 fn what_is_dirty_is_cleaned_once_and_recorded() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
+    let cleaner = Cleaner::new(broker.clone());
     let partition = partition(&broker, "a", 10, 8);
     let before = size(&partition);
-    assert_eq!(turn(&broker).as_deref(), Some("a"));
+    assert_eq!(turn(&cleaner).as_deref(), Some("a"));
     assert!(size(&partition) * 4 < before, "{before}");
-    assert_eq!(turn(&broker), None);
+    assert_eq!(turn(&cleaner), None);
     let text = std::fs::read_to_string(temporary.path().join("cleaner-offset-checkpoint")).unwrap();
     assert_eq!(text, "0\n1\na 0 80\n");
-    let figures = broker.cleaner_figures();
+    let figures = cleaner.figures();
     assert_eq!((figures.rounds, figures.records_removed, figures.cleaning), (1, 70, 0));
 }
 
@@ -73,15 +74,16 @@ fn what_is_dirty_is_cleaned_once_and_recorded() {
 fn a_log_that_cannot_be_cleaned_is_left_alone_and_others_are_not() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
+    let cleaner = Cleaner::new(broker.clone());
     let (bad, good) = (partition(&broker, "bad", 10, 8), partition(&broker, "good", 10, 2));
     let before = (size(&bad), size(&good));
     spoil(temporary.path());
-    let mut turns: Vec<String> = std::iter::from_fn(|| turn(&broker)).take(5).collect();
+    let mut turns: Vec<String> = std::iter::from_fn(|| turn(&cleaner)).take(5).collect();
     turns.sort();
     assert_eq!(turns, ["bad", "good"]);
     assert_eq!(size(&bad), before.0);
     assert!(size(&good) < before.1);
-    let figures = broker.cleaner_figures();
+    let figures = cleaner.figures();
     assert_eq!((figures.failures, figures.uncleanable, figures.rounds), (1, 1, 1));
 }
 
@@ -89,24 +91,26 @@ fn a_log_that_cannot_be_cleaned_is_left_alone_and_others_are_not() {
 fn two_threads_do_not_take_the_same_partition() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
+    let cleaner = Cleaner::new(broker.clone());
     partition(&broker, "a", 10, 8);
-    let job = broker.cleaner().take(&broker).unwrap();
-    assert!(broker.cleaner().take(&broker).is_none());
-    broker.cleaner().give_back(&job.partition);
-    assert!(broker.cleaner().take(&broker).is_some());
+    let job = cleaner.take().unwrap();
+    assert!(cleaner.take().is_none());
+    cleaner.give_back(&job.partition);
+    assert!(cleaner.take().is_some());
 }
 
 #[test]
 fn nothing_is_kept_of_a_topic_that_is_gone() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
+    let cleaner = Cleaner::new(broker.clone());
     let bad = partition(&broker, "bad", 10, 8);
     spoil(temporary.path());
-    assert_eq!(turn(&broker).as_deref(), Some("bad"));
-    assert_eq!(broker.cleaner_figures().uncleanable, 1);
+    assert_eq!(turn(&cleaner).as_deref(), Some("bad"));
+    assert_eq!(cleaner.figures().uncleanable, 1);
     broker.partitions().remove_topic(bad.topic_id());
     bad.delete();
-    let figures = broker.cleaner_figures();
+    let figures = cleaner.figures();
     assert_eq!((figures.failures, figures.uncleanable), (1, 0));
 }
 
@@ -114,18 +118,19 @@ fn nothing_is_kept_of_a_topic_that_is_gone() {
 fn progress_says_how_much_is_dirty_and_what_the_last_round_did() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
+    let cleaner = Cleaner::new(broker.clone());
     let partition = partition(&broker, "a", 10, 8);
     let size = size(&partition);
-    let progress = || broker.compaction(partition.topic()).remove(&partition.index()).unwrap();
+    let progress = || cleaner.progress(partition.topic()).remove(&partition.index()).unwrap();
     let before = progress();
     let backlog = before.backlog.unwrap();
     assert_eq!((before.state, before.last_round), (CompactionState::Due, None));
     assert_eq!((backlog.first_dirty, backlog.end), (Offset::ZERO, Offset::new(80)));
     assert_eq!((backlog.cleanable_bytes, backlog.clean_bytes), (size, 0));
-    let job = broker.cleaner().take(&broker).unwrap();
+    let job = cleaner.take().unwrap();
     assert_eq!(progress().state, CompactionState::Cleaning);
-    clean(&broker, &job);
-    broker.cleaner().give_back(&job.partition);
+    clean(&cleaner, &job);
+    cleaner.give_back(&job.partition);
     let after = progress();
     let (backlog, round) = (after.backlog.unwrap(), after.last_round.unwrap());
     assert_eq!(after.state, CompactionState::Idle);
@@ -138,31 +143,33 @@ fn progress_says_how_much_is_dirty_and_what_the_last_round_did() {
 fn progress_says_why_a_log_cannot_be_cleaned_and_is_silent_of_what_is_not_compacted() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
+    let cleaner = Cleaner::new(broker.clone());
     let bad = partition(&broker, "bad", 10, 8);
     spoil(temporary.path());
-    turn(&broker);
-    let progress = broker.compaction(bad.topic()).remove(&bad.index()).unwrap();
+    turn(&cleaner);
+    let progress = cleaner.progress(bad.topic()).remove(&bad.index()).unwrap();
     let CompactionState::Uncleanable(reason) = progress.state else {
         panic!("{:?}", progress.state)
     };
     assert!(reason.contains("the batch at offset 0 is corrupt"), "{reason}");
     bad.delete();
-    let progress = broker.compaction(bad.topic()).remove(&bad.index()).unwrap();
+    let progress = cleaner.progress(bad.topic()).remove(&bad.index()).unwrap();
     assert_eq!(progress.backlog, None);
     let plain = partition(&broker, "plain", 10, 8);
     let options = log_options(&broker.topic_settings(&BTreeMap::new()), &broker.settings(), 0.0);
     plain.reconfigure(options);
-    assert!(broker.compaction(plain.topic()).is_empty());
-    assert!(broker.compaction(&TopicName::new("unknown").unwrap()).is_empty());
+    assert!(cleaner.progress(plain.topic()).is_empty());
+    assert!(cleaner.progress(&TopicName::new("unknown").unwrap()).is_empty());
 }
 
 #[test]
 fn threads_end_when_they_are_told_to() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
+    let cleaner = Cleaner::new(broker.clone());
     partition(&broker, "a", 10, 8);
-    start(&broker);
-    broker.cleaner().stop();
-    assert_eq!(broker.cleaner_figures().cleaning, 0);
-    assert!(broker.cleaner().take(&broker).is_none(), "nothing begins after the end");
+    cleaner.start();
+    cleaner.stop();
+    assert_eq!(cleaner.figures().cleaning, 0);
+    assert!(cleaner.take().is_none(), "nothing begins after the end");
 }

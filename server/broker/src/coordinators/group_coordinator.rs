@@ -29,8 +29,8 @@ const BATCH_BYTES_MAX: usize = 512 * 1024;
 enum Phase {
     Loading,
     Active(Box<GroupShard>),
-    /// Only part of a write is in the log, so the shard was dropped. It is loaded again once that part is committed.
-    Stale(Option<Committed>),
+    /// The outcome of a write is unknown, so the shard was dropped. It is loaded again once the log is committed.
+    Stale,
     /// The log could not be read, or another broker leads the partition.
     Over,
 }
@@ -39,8 +39,8 @@ enum Phase {
 enum WriteError {
     /// Nothing was appended.
     Refused(ErrorCode),
-    /// The first batches were appended. The receiver, if any, resolves when they are committed.
-    Partial(Option<Committed>),
+    /// The first batches were appended.
+    Partial,
 }
 
 struct State {
@@ -91,7 +91,7 @@ impl GroupCoordinator {
             next_token,
         } = &mut *state;
         let shard = match phase {
-            Phase::Loading | Phase::Stale(_) => return Err(ErrorCode::CoordinatorLoadInProgress),
+            Phase::Loading | Phase::Stale => return Err(ErrorCode::CoordinatorLoadInProgress),
             Phase::Over => return Err(ErrorCode::NotCoordinator),
             Phase::Active(shard) => shard,
         };
@@ -126,25 +126,32 @@ impl GroupCoordinator {
         self.rescheduled.notify_one();
     }
 
-    /// Serves the partition until it is given up, loading it again after each partial write.
+    pub(crate) fn partition(&self) -> &Partition {
+        &self.partition
+    }
+
+    /// Serves the partition until it is given up, loading it again after each write with an unknown outcome.
     async fn run(self: Arc<Self>, config: GroupConfig) {
         loop {
-            self.load_and_tick(config.clone()).await;
-            let committed = {
-                let mut state = self.lock();
-                let Phase::Stale(committed) = &mut state.phase else {
-                    return;
-                };
-                let committed = committed.take();
-                state.phase = Phase::Loading;
-                committed
-            };
-            // Loading stops at the high watermark, which must first pass everything that was appended.
-            if let Some(committed) = committed
-                && !matches!(committed.await, Ok(Ok(())))
-            {
+            // Loading stops at the high watermark, which must first pass everything in the log. The previous leader may
+            // have acknowledged all of it.
+            if !self.partition.until_committed().await {
                 return self.resign();
             }
+            self.load_and_tick(config.clone()).await;
+            let mut state = self.lock();
+            let Phase::Stale = state.phase else { return };
+            state.phase = Phase::Loading;
+        }
+    }
+
+    /// Drops the shard, because it cannot know whether its last writes will be committed.
+    fn reload(&self, state: &mut State) {
+        if let Phase::Active(_) = state.phase {
+            state.phase = Phase::Stale;
+            // Waiting callers get NOT_COORDINATOR, which leaves the outcome open and makes them retry.
+            state.callers.clear();
+            self.rescheduled.notify_one();
         }
     }
 
@@ -189,7 +196,7 @@ impl GroupCoordinator {
     fn next_wait(&self) -> Option<Option<Instant>> {
         let now = self.clock.monotonic();
         match &self.lock().phase {
-            Phase::Over | Phase::Stale(_) => None,
+            Phase::Over | Phase::Stale => None,
             Phase::Loading => Some(None),
             Phase::Active(shard) => Some(shard.next_deadline().map(|due| Instant::now() + due.since(now))),
         }
@@ -227,11 +234,9 @@ impl GroupCoordinator {
                             }
                         }
                         Err(WriteError::Refused(code)) => shard.append_failed(write, code, now, &mut more),
-                        Err(WriteError::Partial(committed)) => {
+                        Err(WriteError::Partial) => {
                             warn!(partition = %self.partition.index(), "partial write, reloading groups");
-                            state.phase = Phase::Stale(committed);
-                            // Waiting callers get NOT_COORDINATOR, which leaves the outcome open and makes them retry.
-                            state.callers.clear();
+                            self.reload(state);
                             break;
                         }
                     }
@@ -247,8 +252,7 @@ impl GroupCoordinator {
         tokio::spawn(async move {
             match committed.await {
                 Ok(Ok(())) => coordinator.committed(),
-                // The contents of the log are now unknown, so the shard cannot continue.
-                Ok(Err(_)) | Err(_) => coordinator.resign(),
+                Ok(Err(_)) | Err(_) => coordinator.reload(&mut coordinator.lock()),
             }
         });
     }
@@ -292,7 +296,7 @@ fn append(
             Ok((appended, committed)) => last = Some((appended.last_offset.plus(1), committed)),
             Err(refusal) => {
                 let error = refused(refusal.code);
-                return Err(last.map_or(error, |(_, committed)| WriteError::Partial(committed)));
+                return Err(last.map_or(error, |_| WriteError::Partial));
             }
         }
     }

@@ -14,12 +14,11 @@ use protocol::messages::list_groups_response::ListGroupsResponse;
 use tokio::task::AbortHandle;
 
 use super::group_coordinator::GroupCoordinator;
-use crate::clock::Clock;
-use crate::node::View;
+use crate::internal_topics::OFFSETS_TOPIC;
+use crate::node::Broker;
 use crate::partitions::Partition;
-
-/// The offsets topic. Each of its partitions has one coordinator.
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+use crate::settings::group_config;
+use crate::view::View;
 
 struct Running {
     coordinator: Arc<GroupCoordinator>,
@@ -29,7 +28,7 @@ struct Running {
 /// All group coordinators of this node.
 pub(crate) struct Groups {
     config: GroupConfig,
-    clock: Clock,
+    broker: Arc<Broker>,
     running: RwLock<BTreeMap<PartitionIndex, Running>>,
 }
 
@@ -55,10 +54,10 @@ impl TopicLookup for View {
 }
 
 impl Groups {
-    pub(crate) fn new(config: GroupConfig, clock: Clock) -> Self {
+    pub(crate) fn new(broker: Arc<Broker>) -> Self {
         Groups {
-            config,
-            clock,
+            config: group_config(&broker.settings()),
+            broker,
             running: RwLock::default(),
         }
     }
@@ -68,7 +67,8 @@ impl Groups {
         let index = partition.index();
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
         running.entry(index).or_insert_with(|| {
-            let (coordinator, task) = GroupCoordinator::start(partition, self.config.clone(), self.clock.clone());
+            let (coordinator, task) =
+                GroupCoordinator::start(partition, self.config.clone(), self.broker.clock().clone());
             Running {
                 coordinator,
                 task: task.abort_handle(),
@@ -137,6 +137,9 @@ impl Groups {
         request: &GroupRequest,
     ) -> GroupResponse {
         let version = caller.context.api_version;
+        if self.broker.check_leads(coordinator.partition(), None).is_err() {
+            return refusal(request, version, ErrorCode::NotCoordinator);
+        }
         let mut entropy = [0; 16];
         if getrandom::fill(&mut entropy).is_err() {
             return refusal(request, version, ErrorCode::UnknownServerError);
@@ -149,12 +152,17 @@ impl Groups {
             entropy,
             topics: caller.view,
         });
-        match answer {
-            Ok(answer) => answer
-                .await
-                .unwrap_or_else(|_| refusal(request, version, ErrorCode::NotCoordinator)),
-            Err(code) => refusal(request, version, code),
-        }
+        let answer = match (answer, request) {
+            (Err(code), _) => Err(code),
+            // A commit stalls while an in-sync follower is silent.
+            (Ok(answer), GroupRequest::OffsetCommit(_)) => {
+                let limited = tokio::time::timeout(self.broker.settings().groups.offset_commit_timeout, answer);
+                limited.await.map_err(|_| ErrorCode::CoordinatorNotAvailable)
+            }
+            (Ok(answer), _) => Ok(answer.await),
+        };
+        let answer = answer.and_then(|answer| answer.map_err(|_| ErrorCode::NotCoordinator));
+        answer.unwrap_or_else(|code| refusal(request, version, code))
     }
 
     fn get(&self, index: PartitionIndex) -> Option<Arc<GroupCoordinator>> {

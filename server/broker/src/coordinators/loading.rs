@@ -1,5 +1,7 @@
 //! Loads a coordinator by replaying its partition from the log start offset to the high watermark.
 
+use std::time::Duration;
+
 use coordinator::pending::{PendingTransactions, TooManyPending};
 use coordinator::{GroupShard, Record, Shard, shard::ReplayError, shard::Replayed};
 use model::record_batch::{Batch, BatchError, Batches, ControlType, DecompressionLimit, RecordReader};
@@ -12,6 +14,9 @@ use crate::partitions::Partition;
 
 /// How much of the log is held in memory at a time.
 const READ_BYTES: usize = 1 << 20;
+/// Loading waits up to 30 seconds for corrupt records to be repaired from another replica.
+const REPAIR_CHECKS_MAX: u32 = 300;
+const REPAIR_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Why a partition's groups cannot be served.
 #[derive(Debug, thiserror::Error)]
@@ -59,6 +64,7 @@ pub(crate) fn load(partition: &Partition, shard: GroupShard) -> Result<GroupShar
         pending: PendingTransactions::default(),
         replayed: 0,
     };
+    let mut repair_checks = 0;
     while from < end {
         let read = |refusal: Refusal| LoadError::Read {
             offset: from.get(),
@@ -70,6 +76,11 @@ pub(crate) fn load(partition: &Partition, shard: GroupShard) -> Result<GroupShar
             .err()
             .and_then(|refusal| damaged(partition, refusal, from));
         if let Some(range) = damage {
+            if partition.is_replicated() && partition.is_leader() && repair_checks < REPAIR_CHECKS_MAX {
+                repair_checks += 1;
+                std::thread::sleep(REPAIR_CHECK_INTERVAL);
+                continue;
+            }
             // Continue with the rest of the log. Commits in the corrupt range are lost.
             let (topic, partition) = (partition.topic(), partition.index());
             error!(%topic, %partition, from = %range.from, to = %range.to, "skipping corrupt records; the offsets committed in them are lost");

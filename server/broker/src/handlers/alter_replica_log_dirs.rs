@@ -27,18 +27,19 @@ use tracing::{info, warn};
 use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::LogDirectories;
+use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=2;
 
 /// Runs on the blocking pool because it creates the directories of future replicas.
-pub(crate) async fn handle(broker: &Arc<Broker>, request: AlterReplicaLogDirsRequest) -> Answer {
-    let broker = broker.clone();
-    let done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
+pub(crate) async fn handle(workers: &Arc<Workers>, request: AlterReplicaLogDirsRequest) -> Answer {
+    let workers = workers.clone();
+    let done = tokio::task::spawn_blocking(move || answer(&workers, &request)).await;
     // The node is shutting down.
     done.map_or(Answer::Close, Answer::now)
 }
 
-fn answer(broker: &Arc<Broker>, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+fn answer(workers: &Arc<Workers>, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     // If a partition is listed twice, the last directory wins.
     let mut wanted: BTreeMap<(&str, i32), &str> = BTreeMap::new();
     for directory in &request.dirs {
@@ -50,7 +51,9 @@ fn answer(broker: &Arc<Broker>, request: &AlterReplicaLogDirsRequest) -> AlterRe
     }
     let mut topics: BTreeMap<&str, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for ((topic, partition), path) in wanted {
-        let code = alter(broker, topic, partition, path).err().unwrap_or(ErrorCode::None);
+        let code = alter(&workers.broker, topic, partition, path)
+            .err()
+            .unwrap_or(ErrorCode::None);
         let results = topics.entry(topic).or_default();
         results.push(AlterReplicaLogDirPartitionResult {
             partition_index: partition,
@@ -58,7 +61,7 @@ fn answer(broker: &Arc<Broker>, request: &AlterReplicaLogDirsRequest) -> AlterRe
             ..AlterReplicaLogDirPartitionResult::default()
         });
     }
-    broker.mover().wake();
+    workers.mover.wake();
     let results = topics
         .into_iter()
         .map(|(name, partitions)| AlterReplicaLogDirTopicResult {

@@ -1,7 +1,10 @@
 //! DeleteRecords, versions 0–2: advances log start offsets. Offset −1 means the high watermark (KIP-107).
+//!
+//! The response is sent when all in-sync replicas have the new offset.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{ErrorCode, Offset};
 use network::Answer;
@@ -9,10 +12,12 @@ use protocol::messages::delete_records_request::DeleteRecordsRequest;
 use protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
+use tokio::time::{Instant, timeout_at};
 
 use crate::errors::{Refusal, describe};
 use crate::handlers::keep_last_entries;
 use crate::node::Broker;
+use crate::partitions::{Committed, TopicKey};
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=2;
 /// The request offset that deletes all committed records.
@@ -26,37 +31,59 @@ pub(crate) async fn handle(broker: &Arc<Broker>, mut request: DeleteRecordsReque
         .map(|topic| (&topic.name, &mut topic.partitions));
     keep_last_entries(entries, |asked| asked.partition_index);
     let broker = broker.clone();
-    let done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
-    // The node is shutting down.
-    done.map_or(Answer::Close, Answer::now)
-}
-
-fn answer(broker: &Arc<Broker>, request: &DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let topics = request.topics.iter().map(|topic| DeleteRecordsTopicResult {
-        name: topic.name.clone(),
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|asked| {
-                let done = delete(broker, &topic.name, asked.partition_index, asked.offset);
-                DeleteRecordsPartitionResult {
-                    partition_index: asked.partition_index,
-                    low_watermark: done.as_ref().map_or(-1, |offset| offset.get()),
-                    error_code: done.err().map_or(ErrorCode::None, |refusal| refusal.code).code(),
-                    ..Default::default()
-                }
-            })
-            .collect(),
-        ..Default::default()
+    let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let started = tokio::task::spawn_blocking(move || {
+        let topics = request.topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|asked| {
+                (
+                    asked.partition_index,
+                    delete(&broker, &topic.name, asked.partition_index, asked.offset),
+                )
+            });
+            (partitions.collect::<Vec<_>>(), topic.name)
+        });
+        topics.collect::<Vec<_>>()
     });
-    DeleteRecordsResponse {
-        topics: topics.collect(),
-        ..Default::default()
+    // The node is shutting down.
+    let Ok(started) = started.await else {
+        return Answer::Close;
+    };
+    let mut response = DeleteRecordsResponse::default();
+    for (partitions, name) in started {
+        let mut result = DeleteRecordsTopicResult {
+            name,
+            ..Default::default()
+        };
+        for (partition_index, started) in partitions {
+            let done = await_followers(started, deadline).await;
+            result.partitions.push(DeleteRecordsPartitionResult {
+                partition_index,
+                low_watermark: done.map_or(-1, Offset::get),
+                error_code: done.err().unwrap_or(ErrorCode::None).code(),
+                ..Default::default()
+            });
+        }
+        response.topics.push(result);
     }
+    Answer::now(response)
 }
 
-fn delete(broker: &Arc<Broker>, topic: &str, partition: i32, offset: i64) -> Result<Offset, Refusal> {
-    let partition = broker.partitions().by_name(topic, partition)?;
+/// The leader's new log start offset, and the wait for its followers.
+type Started = Result<(Offset, Option<Committed>), Refusal>;
+
+async fn await_followers(started: Started, deadline: Instant) -> Result<Offset, ErrorCode> {
+    let (start, deleted) = started.map_err(|refusal| refusal.code)?;
+    if let Some(deleted) = deleted {
+        let outcome = timeout_at(deadline, deleted)
+            .await
+            .map_err(|_| ErrorCode::RequestTimedOut)?;
+        outcome.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))?;
+    }
+    Ok(start)
+}
+
+fn delete(broker: &Arc<Broker>, topic: &str, partition: i32, offset: i64) -> Started {
+    let partition = broker.leader(TopicKey::Name(topic), partition, None)?;
     if partition.is_internal() {
         return Err(ErrorCode::InvalidTopicException.into());
     }
@@ -69,10 +96,11 @@ fn delete(broker: &Arc<Broker>, topic: &str, partition: i32, offset: i64) -> Res
         HIGH_WATERMARK => None,
         offset => Some(Offset::from_wire(offset).ok_or(ErrorCode::OffsetOutOfRange)?),
     };
-    let start = partition.delete_records_before(before)?;
+    let deleted = partition.delete_records_before(before)?;
+    let start = partition.ends().log_start_offset;
     broker
         .directories()
         .write_log_start(&partition, start)
         .map_err(|error| Refusal::new(ErrorCode::KafkaStorageError, describe(&error)))?;
-    Ok(start)
+    Ok((start, deleted))
 }

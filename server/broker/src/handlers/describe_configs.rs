@@ -15,7 +15,8 @@ use protocol::messages::describe_configs_response::{
 };
 
 use crate::errors::Refusal;
-use crate::node::{Broker, View, texts};
+use crate::node::Broker;
+use crate::view::{View, texts};
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=4;
 

@@ -79,7 +79,7 @@ fn render<'a>(
         topic.push(DescribeLogDirsPartition {
             partition_index: partition.index().get(),
             partition_size: wire(partition.size_bytes()),
-            offset_lag: 0,
+            offset_lag: partition.lag(),
             is_future_key: false,
             ..Default::default()
         });

@@ -19,7 +19,8 @@ use protocol::messages::describe_topic_partitions_response::{
     DescribeTopicPartitionsResponseTopic,
 };
 
-use crate::node::{Broker, View};
+use crate::node::Broker;
+use crate::view::View;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=0;
 
@@ -123,7 +124,7 @@ fn render(
     let rendered = DescribeTopicPartitionsResponseTopic {
         name: Some(Text::from(topic.name.as_str())),
         topic_id: topic.id,
-        is_internal: crate::handlers::is_internal(&topic.name),
+        is_internal: crate::internal_topics::is_internal(&topic.name),
         partitions,
         topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()

@@ -1,29 +1,36 @@
 //! Fetch, versions 4–18: returns whole committed batches from the requested offsets. Waits if there is too little data.
 //!
 //! - Topics are identified by name up to version 12, and by id from version 13 (KIP-516).
-//! - Fetch sessions are not supported. Responses have session id 0, so clients send full requests (KIP-227).
+//! - Only followers get fetch sessions. Consumers get session id 0 and send full requests (KIP-227).
 //! - The wait ends at `min_bytes` (at most `max_bytes`), at `max_wait_ms`, when a partition has more committed records
 //!   than the response can take, or when a known partition fails. Unknown partitions end the wait only if all requested
 //!   partitions are unknown.
 //! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
-//! - Followers are not supported. A request with a replica id is rejected, because that replica is not assigned.
+//! - Followers must use version 13 or later, as every KRaft broker does.
+
+mod follower;
+mod source;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::{ErrorCode, LeaderEpoch, Offset};
+use model::{BrokerId, ErrorCode, LeaderEpoch};
 use network::{Answer, RequestContext};
-use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use protocol::messages::fetch_request::{FetchRequest, FetchTopic};
 use protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
+use replication::FollowerIdentity;
 use storage::Wait;
 use tokio::time::Instant;
 
 use crate::errors::Refusal;
 use crate::handlers::keep_last_entries;
 use crate::node::Broker;
-use crate::partitions::{FetchWait, Partition, Slice};
+use crate::partitions::{FetchWait, Partition, Slice, TopicKey};
+use crate::peers::DEBUGGING_REPLICA_ID;
+use crate::workers::Workers;
+use source::Reader;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 4..=18;
 const FIRST_WITH_TOPIC_IDS: i16 = 13;
@@ -36,12 +43,14 @@ const READ_COMMITTED: i8 = 1;
 struct Wanted {
     index: i32,
     offset: i64,
+    leader_epoch: Option<LeaderEpoch>,
     bytes_max: usize,
     partition: Result<Arc<Partition>, Refusal>,
 }
 
 /// A fetch in progress, with the state needed to read the partitions again.
 struct Fetch {
+    reader: Reader,
     topics: Vec<(FetchTopic, Vec<Wanted>)>,
     bytes_max: usize,
     read_committed: bool,
@@ -51,7 +60,7 @@ struct Fetch {
 struct Found {
     response: FetchResponse,
     bytes: usize,
-    /// A known partition has an error, which is reported at once.
+    /// A known partition has an error or a preferred replica, which is reported at once.
     refused: bool,
     /// A partition has committed records beyond those in the response, so waiting would only slow the consumer down.
     has_more: bool,
@@ -59,18 +68,38 @@ struct Found {
     on_disk: bool,
 }
 
-pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: FetchRequest) -> Answer {
-    if request.session_id != 0 && !matches!(request.session_epoch, SESSIONLESS_EPOCH | NEW_SESSION_EPOCH) {
-        return Answer::now(FetchResponse {
-            error_code: ErrorCode::FetchSessionIdNotFound.code(),
-            ..FetchResponse::default()
-        });
-    }
+pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: FetchRequest) -> Answer {
+    Answer::now(
+        answer(workers, context, request)
+            .await
+            .unwrap_or_else(|code| FetchResponse {
+                error_code: code.code(),
+                ..FetchResponse::default()
+            }),
+    )
+}
+
+async fn answer(
+    workers: &Arc<Workers>,
+    context: &RequestContext,
+    request: FetchRequest,
+) -> Result<FetchResponse, ErrorCode> {
+    let broker = &workers.broker;
     let replica_id = if context.api_version >= 15 {
         request.replica_state.replica_id
     } else {
         request.replica_id
     };
+    if replica_id >= 0 || replica_id == DEBUGGING_REPLICA_ID {
+        network::authorize_cluster_action(context)?;
+        let follower = FollowerIdentity::of(&request, &broker.view().image);
+        if let Some(follower) = follower.filter(|_| context.api_version >= FIRST_WITH_TOPIC_IDS) {
+            return follower::handle(workers, follower, &request).await;
+        }
+    }
+    if request.session_id != 0 && !matches!(request.session_epoch, SESSIONLESS_EPOCH | NEW_SESSION_EPOCH) {
+        return Err(ErrorCode::FetchSessionIdNotFound);
+    }
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0);
     let wait_max = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let fetch = Arc::new(Fetch::new(broker, context, replica_id, request));
@@ -85,7 +114,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
             || (found.has_more && found.bytes > 0)
             || fetch.partitions().next().is_none();
         if enough || Instant::now() >= deadline {
-            return Answer::now(found.response);
+            return Ok(found.response);
         }
         // At the deadline, the next read returns whatever is available.
         wait.until_grown(bytes_min - found.bytes, deadline).await;
@@ -116,19 +145,26 @@ impl Fetch {
         let by_id = context.api_version >= FIRST_WITH_TOPIC_IDS;
         let mut topics = Vec::with_capacity(request.topics.len());
         for mut topic in request.topics {
+            let key = if by_id {
+                TopicKey::Id(topic.topic_id)
+            } else {
+                TopicKey::Name(&topic.topic)
+            };
             let wanted = std::mem::take(&mut topic.partitions)
                 .into_iter()
                 .map(|asked| Wanted {
                     index: asked.partition,
                     offset: asked.fetch_offset,
                     bytes_max: usize::try_from(asked.partition_max_bytes).unwrap_or(0),
-                    partition: find(broker, by_id, replica_id, &topic, &asked),
+                    leader_epoch: LeaderEpoch::from_wire(asked.current_leader_epoch),
+                    partition: broker.replica(key, asked.partition),
                 })
                 .collect();
             topics.push((topic, wanted));
         }
         let asked = usize::try_from(request.max_bytes).unwrap_or(0);
         Fetch {
+            reader: Reader::new(broker, replica_id, request.rack_id),
             topics,
             bytes_max: asked.min(broker.settings().fetch.response_bytes_max as usize),
             read_committed: request.isolation_level == READ_COMMITTED,
@@ -169,13 +205,13 @@ impl Fetch {
         let room = self.bytes_max.saturating_sub(found.bytes).min(wanted.bytes_max);
         // The first batch of a response is returned regardless of its size.
         let first = found.bytes == 0;
-        let slice = match &wanted.partition {
-            Err(refusal) => Err(refusal.clone()),
-            Ok(partition) => match Offset::from_wire(wanted.offset) {
-                None => Err(ErrorCode::OffsetOutOfRange.into()),
-                Some(offset) => partition.read(offset, room, first, wait),
-            },
-        };
+        let mut preferred = None;
+        let slice = wanted.partition.as_ref().map_err(Clone::clone).and_then(|partition| {
+            let source = self.reader.source(partition, wanted.leader_epoch, wanted.offset)?;
+            preferred = source.preferred;
+            partition.read_range(source.range, room, first, wait)
+        });
+        found.refused |= preferred.is_some();
         let (slice, code) = match slice {
             Ok(slice) => (slice, ErrorCode::None),
             Err(refusal) => {
@@ -183,7 +219,12 @@ impl Fetch {
                     refusal.code,
                     ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
                 );
-                let ends = wanted.partition.as_ref().ok().map(|partition| partition.ends());
+                let ends = wanted
+                    .partition
+                    .as_ref()
+                    .ok()
+                    .filter(|it| it.is_leader())
+                    .map(|it| it.ends());
                 (
                     Slice {
                         records: Bytes::new(),
@@ -205,33 +246,9 @@ impl Fetch {
             last_stable_offset: slice.ends.map_or(-1, |ends| ends.high_watermark.get()),
             log_start_offset: slice.ends.map_or(-1, |ends| ends.log_start_offset.get()),
             aborted_transactions: self.read_committed.then(Vec::new),
+            preferred_read_replica: preferred.map_or(-1, BrokerId::get),
             records: Some(slice.records),
             ..PartitionData::default()
         }
     }
-}
-
-fn find(
-    broker: &Arc<Broker>,
-    by_id: bool,
-    replica_id: i32,
-    topic: &FetchTopic,
-    asked: &FetchPartition,
-) -> Result<Arc<Partition>, Refusal> {
-    let partition = if by_id {
-        broker.partitions().by_id(topic.topic_id, asked.partition)?
-    } else {
-        broker.partitions().by_name(&topic.topic, asked.partition)?
-    };
-    let epoch = LeaderEpoch::from_wire(asked.current_leader_epoch);
-    partition.check_leader_epoch(epoch)?;
-    if replica_id >= 0 {
-        let code = if epoch.is_some() {
-            ErrorCode::UnknownLeaderEpoch
-        } else {
-            ErrorCode::NotLeaderOrFollower
-        };
-        return Err(code.into());
-    }
-    Ok(partition)
 }

@@ -14,9 +14,11 @@ use protocol::Text;
 use protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
 
-use crate::coordinators::OFFSETS_TOPIC;
 use crate::errors::Refusal;
-use crate::node::{Broker, View};
+use crate::internal_topics::OFFSETS_TOPIC;
+use crate::node::Broker;
+use crate::topic_creation::create_offsets_topic;
+use crate::view::View;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=6;
 const FIRST_WITH_SEVERAL_KEYS: i16 = 4;
@@ -33,7 +35,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     };
     let topic_missing = broker.view().image.topics.by_name(OFFSETS_TOPIC).is_none();
     if request.key_type == KEY_TYPE_GROUP && topic_missing && !keys.is_empty() {
-        broker.create_offsets_topic().await;
+        create_offsets_topic(broker).await;
     }
     let view = broker.view();
     let coordinators = keys

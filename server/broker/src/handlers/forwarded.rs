@@ -12,7 +12,8 @@ use network::{Answer, RequestContext};
 use protocol::Request;
 use tracing::warn;
 
-use crate::node::{Broker, View};
+use crate::node::Broker;
+use crate::view::View;
 
 pub(crate) const CREATE_TOPICS: RangeInclusive<i16> = 2..=7;
 pub(crate) const DELETE_TOPICS: RangeInclusive<i16> = 1..=6;

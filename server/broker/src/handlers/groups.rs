@@ -12,7 +12,7 @@ use protocol::authorized_operations::GROUP_OPERATIONS;
 use protocol::{ApiKey, Request, Response};
 
 use crate::coordinators::Caller;
-use crate::node::Broker;
+use crate::workers::Workers;
 
 pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
     (ApiKey::OffsetCommit, 2..=10),
@@ -27,14 +27,14 @@ pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
     (ApiKey::OffsetDelete, 0..=0),
 ];
 
-pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: Request) -> Answer {
+pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
     let Some(request) = GroupRequest::from_request(request) else {
         return Answer::Close;
     };
-    let view = broker.view();
+    let view = workers.broker.view();
     let caller = Caller { context, view: &view };
     let wants_operations = matches!(&request, GroupRequest::DescribeGroups(it) if it.include_authorized_operations);
-    let mut response = broker.groups().call(caller, request).await;
+    let mut response = workers.groups.call(caller, request).await;
     if wants_operations && let GroupResponse::DescribeGroups(described) = &mut response {
         for group in &mut described.groups {
             if group.error_code == ErrorCode::None.code() {

@@ -11,14 +11,20 @@ use network::Answer;
 use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
-use crate::node::Broker;
+use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
 
-pub(crate) async fn handle(broker: &Arc<Broker>, request: &InitProducerIdRequest) -> Answer {
+pub(crate) async fn handle(workers: &Arc<Workers>, request: &InitProducerIdRequest) -> Answer {
     let drawn = match &request.transactional_id {
         Some(_) => Err(ErrorCode::InvalidRequest),
-        None => broker.next_producer_id().await,
+        None => {
+            let broker = &workers.broker;
+            workers
+                .producer_ids
+                .next(broker.controller(), broker.id().get(), broker.epoch())
+                .await
+        }
     };
     let (code, producer_id, producer_epoch) = match drawn {
         Ok(id) => (ErrorCode::None, id.get(), 0),

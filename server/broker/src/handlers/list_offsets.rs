@@ -9,7 +9,8 @@
 //! - −5 (from version 9): the latest offset in tiered storage.
 //! - −6 (from version 11): the earliest offset pending upload to tiered storage.
 //!
-//! There is no tiered storage, so −4 equals −2, and −5 and −6 return no offset.
+//! There is no tiered storage, so −4 equals −2, and −5 and −6 return no offset. A new leader withholds the latest
+//! offset until it cannot be lower than that of its predecessor (KIP-207).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -24,11 +25,15 @@ use protocol::messages::list_offsets_response::{
 
 use crate::errors::Refusal;
 use crate::node::Broker;
-use crate::partitions::FoundOffset;
+use crate::partitions::{FoundOffset, TopicKey};
+use crate::peers::DEBUGGING_REPLICA_ID;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=11;
 
 const FIRST_WITH_LEADER_EPOCHS: i16 = 4;
+const FIRST_WITH_OFFSET_NOT_AVAILABLE: i16 = 5;
+/// Any other replica id gets the log end offset as the latest, not the high watermark.
+const CONSUMER_REPLICA_ID: i32 = -1;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -78,7 +83,7 @@ fn answer(broker: &Arc<Broker>, version: i16, request: &ListOffsetsRequest) -> L
             let found = if twice.contains(&key) {
                 Err(ErrorCode::InvalidRequest.into())
             } else {
-                find(broker, version, topic, asked)
+                find(broker, version, request.replica_id, topic, asked)
             };
             let position = *positions.entry(&topic.name).or_insert_with(|| {
                 response.topics.push(ListOffsetsTopicResponse {
@@ -98,13 +103,27 @@ fn answer(broker: &Arc<Broker>, version: i16, request: &ListOffsetsRequest) -> L
 fn find(
     broker: &Arc<Broker>,
     version: i16,
+    replica_id: i32,
     topic: &ListOffsetsTopic,
     asked: &ListOffsetsPartition,
 ) -> Result<Option<FoundOffset>, Refusal> {
-    let partition = broker.partitions().by_name(&topic.name, asked.partition_index)?;
-    partition.check_leader_epoch(LeaderEpoch::from_wire(asked.current_leader_epoch))?;
+    let partition = broker.replica(TopicKey::Name(&topic.name), asked.partition_index)?;
+    if replica_id != DEBUGGING_REPLICA_ID {
+        broker.check_leads(&partition, LeaderEpoch::from_wire(asked.current_leader_epoch))?;
+    }
+    // Taken before a search. The end of the readable records can only grow during it.
+    let latest = match partition.latest_offset() {
+        _ if replica_id != CONSUMER_REPLICA_ID => Ok(partition.log_end_offset()),
+        Err(ErrorCode::OffsetNotAvailable) if version < FIRST_WITH_OFFSET_NOT_AVAILABLE => {
+            Err(ErrorCode::LeaderNotAvailable)
+        }
+        latest => latest,
+    };
     if let Some(time) = Timestamp::from_wire(asked.timestamp) {
-        return partition.offset_at(time);
+        return match partition.offset_at(time)? {
+            None => Ok(latest.map(|_| None)?),
+            found => Ok(found),
+        };
     }
     if !SPECIAL_TIMESTAMPS
         .iter()
@@ -113,9 +132,12 @@ fn find(
         return Err(ErrorCode::UnsupportedVersion.into());
     }
     match asked.timestamp {
-        LATEST => Ok(Some(partition.latest())),
-        EARLIEST | EARLIEST_LOCAL => Ok(Some(partition.earliest())),
-        MAX_TIMESTAMP => partition.offset_of_greatest_time(),
+        LATEST => Ok(Some(partition.with_epoch(latest?))),
+        EARLIEST | EARLIEST_LOCAL => Ok(Some(partition.with_epoch(partition.ends().log_start_offset))),
+        MAX_TIMESTAMP => {
+            latest?;
+            partition.offset_of_greatest_time()
+        }
         _ => Ok(None),
     }
 }

@@ -21,7 +21,9 @@ use protocol::messages::metadata_response::{
 };
 
 use crate::errors::Refusal;
-use crate::node::{Broker, View};
+use crate::node::Broker;
+use crate::topic_creation::create_missing_topics;
+use crate::view::View;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=13;
 const FIRST_WITH_AUTO_CREATION_FLAG: i16 = 4;
@@ -83,7 +85,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     }
     let may_create = version < FIRST_WITH_AUTO_CREATION_FLAG || request.allow_auto_topic_creation;
     if may_create && broker.settings().auto_create_topics && !missing.is_empty() {
-        broker.create_missing_topics(missing).await;
+        create_missing_topics(broker, missing).await;
     }
     let controller = view.live_brokers().map(|registration| registration.id).min();
     Answer::now(MetadataResponse {
@@ -143,7 +145,7 @@ fn refuse(version: i16, asked: &MetadataRequestTopic, code: ErrorCode) -> Metada
         },
         topic_id: asked.topic_id,
         is_internal: code == ErrorCode::UnknownTopicOrPartition
-            && name.is_some_and(|name| crate::handlers::is_internal(&name)),
+            && name.is_some_and(|name| crate::internal_topics::is_internal(&name)),
         topic_authorized_operations: OPERATIONS_NOT_ASKED,
         ..Default::default()
     }
@@ -153,7 +155,7 @@ fn render_topic(view: &View, context: &RequestContext, topic: &TopicImage) -> Me
     MetadataResponseTopic {
         name: Some(Text::from(topic.name.as_str())),
         topic_id: topic.id,
-        is_internal: crate::handlers::is_internal(&topic.name),
+        is_internal: crate::internal_topics::is_internal(&topic.name),
         partitions: topic
             .partitions
             .iter()

@@ -15,6 +15,7 @@ use protocol::messages::offset_for_leader_epoch_response::{
 
 use crate::errors::Refusal;
 use crate::node::Broker;
+use crate::partitions::TopicKey;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 2..=4;
 
@@ -39,8 +40,8 @@ fn find(
     topic: &OffsetForLeaderTopic,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(LeaderEpoch, Offset)>, Refusal> {
-    let partition = broker.partitions().by_name(&topic.topic, asked.partition)?;
-    partition.check_leader_epoch(LeaderEpoch::from_wire(asked.current_leader_epoch))?;
+    let current = LeaderEpoch::from_wire(asked.current_leader_epoch);
+    let partition = broker.leader(TopicKey::Name(&topic.topic), asked.partition, current)?;
     Ok(LeaderEpoch::from_wire(asked.leader_epoch).and_then(|epoch| partition.end_of_epoch(epoch)))
 }
 

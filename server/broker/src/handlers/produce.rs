@@ -25,7 +25,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::errors::Refusal;
 use crate::node::Broker;
-use crate::partitions::{Committed, Partition};
+use crate::partitions::{Committed, Partition, TopicKey};
+use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 3..=13;
 pub(crate) const ADVERTISED: RangeInclusive<i16> = 0..=13;
@@ -68,23 +69,23 @@ struct Wait {
 }
 
 /// Starts the requests in order and returns one answer for each. Batches for the same partition are written together.
-pub(crate) async fn handle(broker: &Arc<Broker>, requests: Vec<(RequestContext, ProduceRequest)>) -> Vec<Answer> {
+pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext, ProduceRequest)>) -> Vec<Answer> {
     let mut started = Vec::with_capacity(requests.len());
     let mut accepted = Vec::with_capacity(requests.len());
     for (context, request) in requests {
-        started.push(accept(broker, &context, request, started.len(), &mut accepted).await);
+        started.push(accept(workers, &context, request, started.len(), &mut accepted).await);
     }
     // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
     for together in accepted.chunk_by(|one, next| Arc::ptr_eq(&one.partition, &next.partition)) {
-        append(broker, together, &mut started);
+        append(&workers.broker, together, &mut started);
     }
     started.into_iter().map(Started::answer).collect()
 }
 
 /// Checks each batch of a request and rejects those that must not reach a log.
 async fn accept(
-    broker: &Arc<Broker>,
+    workers: &Arc<Workers>,
     context: &RequestContext,
     request: ProduceRequest,
     request_at: usize,
@@ -98,6 +99,7 @@ async fn accept(
         waits: Vec::new(),
         failed: false,
     };
+    let broker = &workers.broker;
     let now = broker.clock().now();
     let transactional = request.transactional_id.is_some();
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
@@ -105,7 +107,7 @@ async fn accept(
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
             let checked = async {
                 let (partition, batch) = check(broker, context, request.acks, transactional, &topic, data)?;
-                let validated = broker.validator().validate(&batch, &partition.options(), now).await?;
+                let validated = workers.validator.validate(&batch, &partition.options(), now).await?;
                 Ok(Accepted {
                     place: (request_at, topic_at, partition_at),
                     partition,
@@ -151,9 +153,9 @@ fn check(
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
     let partition = if context.api_version >= FIRST_WITH_TOPIC_IDS {
-        broker.partitions().by_id(topic.topic_id, data.index)?
+        broker.leader(TopicKey::Id(topic.topic_id), data.index, None)?
     } else {
-        broker.partitions().by_name(&topic.name, data.index)?
+        broker.leader(TopicKey::Name(&topic.name), data.index, None)?
     };
     if partition.is_internal() {
         return Err(Refusal::new(

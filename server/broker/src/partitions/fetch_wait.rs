@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::Offset;
+use model::{LeaderEpoch, Offset};
 use replication::WaiterId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -16,6 +16,7 @@ use super::Partition;
 struct Seen {
     partition: Arc<Partition>,
     high_watermark: Offset,
+    leader_epoch: LeaderEpoch,
     appended_bytes: u64,
     /// The partition had uncommitted records. They are not included in the count of bytes appended later.
     uncommitted: bool,
@@ -33,6 +34,7 @@ impl FetchWait {
         let seen = partitions.map(|partition| Seen {
             partition: partition.clone(),
             high_watermark: partition.ends().high_watermark,
+            leader_epoch: partition.assignment().leader_epoch,
             appended_bytes: partition.appended_bytes(),
             uncommitted: partition.has_uncommitted(),
             waiter: None,
@@ -43,12 +45,12 @@ impl FetchWait {
         }
     }
 
-    /// Returns when about `bytes` more may be readable, a partition fails, or the deadline passes.
+    /// Returns when about `bytes` more may be readable, a partition fails or changes its leader, or the deadline passes.
     pub(crate) async fn until_grown(mut self, bytes: usize, deadline: Instant) {
         loop {
             let grown = self.grown.clone();
             let notified = grown.notified();
-            if self.register() && self.has_grown_by(bytes) {
+            if (self.register() && self.has_grown_by(bytes)) || self.has_new_epoch() {
                 return;
             }
             if timeout_at(deadline, notified).await.is_err() {
@@ -70,6 +72,12 @@ impl FetchWait {
             moved |= end > seen.high_watermark || seen.waiter.is_none();
         }
         moved
+    }
+
+    fn has_new_epoch(&self) -> bool {
+        self.seen
+            .iter()
+            .any(|seen| seen.partition.assignment().leader_epoch != seen.leader_epoch)
     }
 
     /// Counts appended bytes, synced or not. A read that happens too early finds fewer bytes and waits again. Records

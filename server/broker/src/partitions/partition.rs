@@ -3,9 +3,12 @@
 //! The lock is held for appends to the page cache and for bookkeeping, never for a sync. Reads use the log's reader and
 //! take no lock. The high watermark that bounds them is published atomically.
 
+mod reading;
+mod replicating;
+mod writing;
+
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -13,78 +16,57 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
-use model::record_batch::DecompressionLimit;
-use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition, Uuid};
-use replication::{Effect, Produced, Replica, WaiterId};
+use model::{BrokerId, ErrorCode, Monotonic, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
+use replication::{Effect, LogEnds, PartitionKey, PartitionState, Replica, WaiterId};
 use storage::disk::FailureKind;
-use storage::{
-    DamagedRange, DeleteRecordsError, Disk, LogOptions, LogReader, Origin, PartitionLog, ReadError, ReadRequest,
-    Scrubbed, SyncHandle, Wait,
-};
+use storage::{Disk, LogOptions, LogReader, PartitionLog, SyncHandle};
 use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
-use super::{Flusher, LogDisk};
-use crate::cleaner::CleaningState;
-use crate::errors::{Refusal, describe};
+use super::{LogDisk, Queues};
+use crate::cleaning_state::CleaningState;
+pub(crate) use reading::{FoundOffset, Slice};
+pub(crate) use replicating::{FollowerFetch, Watcher};
 
 /// The minimum time between the starts of two syncs of a log under concurrent produce requests. On a fast disk, this
 /// lets more requests share a sync, which costs more CPU than appending a small batch. A single producer that awaits
 /// each response is never delayed.
 const SYNC_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// The readable offset range of a partition.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Ends {
-    pub(crate) log_start_offset: Offset,
-    pub(crate) high_watermark: Offset,
+/// The replication throttles that the topic's configuration applies to this replica.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Throttles {
+    pub(crate) as_leader: bool,
+    pub(crate) as_follower: bool,
 }
 
-/// The fetch result of one partition.
-pub(crate) struct Slice {
-    pub(crate) records: Bytes,
-    pub(crate) ends: Option<Ends>,
-    /// Nothing was read, because the read would have blocked on the disk.
-    pub(crate) on_disk: bool,
-    /// Committed records follow: the read stopped at a size limit or at the end of a segment.
-    pub(crate) has_more: bool,
-}
-
-/// The result of a ListOffsets lookup.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FoundOffset {
-    pub(crate) offset: Offset,
-    pub(crate) time: Option<Timestamp>,
-    pub(crate) leader_epoch: Option<LeaderEpoch>,
-}
-
-/// The result of an append.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Appended {
-    pub(crate) first_offset: Offset,
-    pub(crate) last_offset: Offset,
-    /// Set if the topic uses LogAppendTime.
-    pub(crate) log_append_time: Option<Timestamp>,
-}
-
-/// Resolves when the appended records are committed or can no longer be committed.
+/// Resolves when a change to the log is committed, or when this replica can no longer tell.
 pub(crate) type Committed = oneshot::Receiver<Result<(), ErrorCode>>;
 
 /// The handle that wakes a waiter.
 enum Waiting {
-    Producer(oneshot::Sender<Result<(), ErrorCode>>),
+    Result(oneshot::Sender<Result<(), ErrorCode>>),
     Consumer(Arc<Notify>),
 }
 
 struct State {
     replica: Replica<LogDisk>,
     waiting: BTreeMap<WaiterId, Waiting>,
+    /// The fetch sessions to wake at the next append.
+    watchers: Vec<Watcher>,
     effects: Vec<Effect>,
     /// A thread is already assigned to the next sync and starts it after [`SYNC_INTERVAL_MIN`].
     gathering: bool,
     /// The number of threads waiting on `sync_ended`. Notifying costs a system call even without waiters.
     awaiting_sync: usize,
+}
+
+impl State {
+    fn await_result(&mut self, waiter: WaiterId) -> Committed {
+        let (sender, receiver) = oneshot::channel();
+        self.waiting.insert(waiter, Waiting::Result(sender));
+        receiver
+    }
 }
 
 /// The current log, for lock-free readers. After a move, an old instance can still read the earlier contents.
@@ -103,7 +85,7 @@ impl CurrentLog {
     }
 }
 
-/// A partition that this node leads.
+/// A replica on this broker, as leader or follower.
 pub(crate) struct Partition {
     topic: TopicName,
     topic_id: Uuid,
@@ -114,14 +96,15 @@ pub(crate) struct Partition {
     /// A copy of the log's options, for validation without the lock.
     options: ArcSwap<LogOptions>,
     high_watermark: AtomicI64,
-    leader_epoch: AtomicI64,
+    broker: BrokerId,
+    /// A copy of the replica's leader and replicas, for checks without the lock.
+    assignment: ArcSwap<PartitionState>,
+    throttles: ArcSwap<Throttles>,
     appended_bytes: AtomicU64,
-    replicas: AtomicU64,
-    in_sync_replicas: AtomicU64,
-    in_sync_replicas_min: AtomicU64,
     /// The partition was deleted, or the node is shutting down.
     closed: AtomicBool,
-    flusher: Arc<Flusher>,
+    deleted: AtomicBool,
+    queues: Arc<Queues>,
     /// Notified when a sync ends.
     sync_ended: Condvar,
     /// The cleaner's state for this partition.
@@ -134,10 +117,7 @@ pub(crate) struct PartitionParts {
     pub(crate) topic_id: Uuid,
     pub(crate) index: PartitionIndex,
     pub(crate) replica: Replica<LogDisk>,
-    pub(crate) replicas: usize,
-    pub(crate) in_sync_replicas: usize,
-    pub(crate) in_sync_replicas_min: usize,
-    pub(crate) flusher: Arc<Flusher>,
+    pub(crate) queues: Arc<Queues>,
 }
 
 impl Partition {
@@ -147,33 +127,31 @@ impl Partition {
             topic_id,
             index,
             replica,
-            replicas,
-            in_sync_replicas,
-            in_sync_replicas_min,
-            flusher,
+            queues,
         } = parts;
         Arc::new(Partition {
-            internal: crate::handlers::is_internal(&topic),
+            internal: crate::internal_topics::is_internal(&topic),
             topic,
             topic_id,
             index,
             current_log: ArcSwap::from_pointee(CurrentLog::of(&replica)),
             options: ArcSwap::from_pointee(replica.log().options().clone()),
             high_watermark: AtomicI64::new(replica.high_watermark().get()),
-            leader_epoch: AtomicI64::new(replica.leader_epoch().get().into()),
+            broker: replica.broker(),
+            assignment: ArcSwap::from_pointee(replica.state().clone()),
+            throttles: ArcSwap::default(),
             appended_bytes: AtomicU64::new(0),
-            replicas: AtomicU64::new(replicas as u64),
-            in_sync_replicas: AtomicU64::new(in_sync_replicas as u64),
-            in_sync_replicas_min: AtomicU64::new(in_sync_replicas_min as u64),
+            deleted: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             state: Mutex::new(State {
                 replica,
                 waiting: BTreeMap::new(),
+                watchers: Vec::new(),
                 effects: Vec::new(),
                 gathering: false,
                 awaiting_sync: 0,
             }),
-            flusher,
+            queues,
             sync_ended: Condvar::new(),
             cleaning_state: Mutex::default(),
         })
@@ -189,6 +167,36 @@ impl Partition {
 
     pub(crate) fn index(&self) -> PartitionIndex {
         self.index
+    }
+
+    pub(crate) fn key(&self) -> PartitionKey {
+        (self.topic_id, self.index)
+    }
+
+    pub(crate) fn assignment(&self) -> Arc<PartitionState> {
+        self.assignment.load_full()
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.assignment.load().leader == Some(self.broker)
+    }
+
+    pub(crate) fn is_in_sync(&self) -> bool {
+        self.assignment.load().in_sync.contains(&self.broker)
+    }
+
+    /// Whether other brokers have replicas too.
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.assignment.load().replicas.len() > 1
+    }
+
+    /// Whether the replica was deleted. Its name may belong to another log by now.
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.deleted.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn throttles(&self) -> Throttles {
+        **self.throttles.load()
     }
 
     pub(crate) fn place(&self) -> TopicPartition {
@@ -237,8 +245,8 @@ impl Partition {
         self.current_log.load().reader.log_end_offset() > self.ends().high_watermark && self.is_writable()
     }
 
-    pub(crate) fn ends(&self) -> Ends {
-        Ends {
+    pub(crate) fn ends(&self) -> LogEnds {
+        LogEnds {
             log_start_offset: self.current_log.load().reader.log_start_offset(),
             high_watermark: Offset::new(self.high_watermark.load(Ordering::Acquire)),
         }
@@ -266,228 +274,11 @@ impl Partition {
         self.current_log.load().disk.directory().to_owned()
     }
 
-    /// Whether the disk has space for an append from `origin`. On a full disk, group coordinators may use part of the
-    /// reserve.
-    fn has_room_for(&self, origin: Origin) -> bool {
+    /// Whether the disk has space for an append. On a full disk, the offsets topic may use part of the reserve.
+    fn has_room(&self, may_use_reserve: bool) -> bool {
         let current_log = self.current_log.load();
         let disk = &current_log.disk;
-        disk.accepts_new_data() || (origin != Origin::Client && disk.has_half_of_reserve())
-    }
-
-    /// # Errors
-    /// FENCED_LEADER_EPOCH if the caller's epoch is older than the current one. UNKNOWN_LEADER_EPOCH if it is newer
-    /// (KIP-320).
-    pub(crate) fn check_leader_epoch(&self, known: Option<LeaderEpoch>) -> Result<(), Refusal> {
-        let current = self.leader_epoch.load(Ordering::Acquire);
-        match known.map(|epoch| i64::from(epoch.get())) {
-            Some(epoch) if epoch < current => Err(ErrorCode::FencedLeaderEpoch.into()),
-            Some(epoch) if epoch > current => Err(ErrorCode::UnknownLeaderEpoch.into()),
-            _ => Ok(()),
-        }
-    }
-
-    /// Appends one batch. With `wait_for_all`, also returns a receiver that resolves on commit, unless the batch is
-    /// already committed.
-    pub(crate) fn append(
-        self: &Arc<Self>,
-        batch: &[u8],
-        origin: Origin,
-        now: Timestamp,
-        wait_for_all: bool,
-    ) -> Result<(Appended, Option<Committed>), Refusal> {
-        if wait_for_all {
-            self.check_in_sync_replicas()?;
-        }
-        let produced = Produced {
-            batch: batch.into(),
-            wait: wait_for_all,
-        };
-        let mut outcomes = self.append_all(&[produced], origin, now);
-        outcomes.pop().expect("each batch has an outcome")
-    }
-
-    /// Like [`Partition::append`] for several batches, which are written together if possible. The caller must call
-    /// [`Partition::check_in_sync_replicas`] for batches that wait for their commit.
-    pub(crate) fn append_all(
-        self: &Arc<Self>,
-        produced: &[Produced<'_>],
-        origin: Origin,
-        now: Timestamp,
-    ) -> Vec<Result<(Appended, Option<Committed>), Refusal>> {
-        if !self.is_writable() || !self.has_room_for(origin) {
-            let refused = produced.iter().map(|_| Err(ErrorCode::KafkaStorageError.into()));
-            return refused.collect();
-        }
-        let mut state = self.lock();
-        let State {
-            replica,
-            waiting,
-            effects,
-            ..
-        } = &mut *state;
-        let mut size = 0;
-        let outcomes = replica.append_all(produced, origin, now, effects);
-        let outcomes = outcomes.into_iter().map(|outcome| {
-            let (appended, waiter) = outcome?;
-            size += appended.size_bytes as u64;
-            let committed = waiter.map(|waiter| {
-                let (sender, committed) = oneshot::channel();
-                waiting.insert(waiter, Waiting::Producer(sender));
-                committed
-            });
-            let appended = Appended {
-                first_offset: appended.first_offset,
-                last_offset: appended.last_offset,
-                log_append_time: appended.log_append_time,
-            };
-            Ok((appended, committed))
-        });
-        let outcomes = outcomes.collect();
-        self.appended_bytes.fetch_add(size, Ordering::AcqRel);
-        self.carry_out(state);
-        outcomes
-    }
-
-    /// # Errors
-    /// NOT_ENOUGH_REPLICAS if fewer than `min.insync.replicas` replicas are in sync.
-    pub(crate) fn check_in_sync_replicas(&self) -> Result<(), Refusal> {
-        // As in Kafka, `min.insync.replicas` never requires more replicas than the partition has.
-        let configured = self.in_sync_replicas_min.load(Ordering::Acquire);
-        let least = configured.min(self.replicas.load(Ordering::Acquire));
-        match self.in_sync_replicas.load(Ordering::Acquire) < least {
-            true => Err(ErrorCode::NotEnoughReplicas.into()),
-            false => Ok(()),
-        }
-    }
-
-    /// Reads whole batches starting at `from`, up to the high watermark.
-    pub(crate) fn read(&self, from: Offset, bytes_max: usize, first: bool, wait: Wait) -> Result<Slice, Refusal> {
-        if self.is_offline() {
-            return Err(ErrorCode::KafkaStorageError.into());
-        }
-        let ends = self.ends();
-        let request = ReadRequest {
-            from,
-            max_bytes: bytes_max,
-            up_to: ends.high_watermark,
-            min_one: first,
-            wait,
-        };
-        match self.current_log.load().reader.read(request) {
-            Ok(read) => Ok(Slice {
-                records: read.bytes,
-                ends: Some(ends),
-                on_disk: false,
-                has_more: read.next_offset < ends.high_watermark,
-            }),
-            Err(storage::ReadError::WouldBlock) => Ok(Slice {
-                records: Bytes::new(),
-                ends: Some(ends),
-                on_disk: true,
-                has_more: false,
-            }),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Returns the known corrupt ranges.
-    pub(crate) fn damage(&self) -> Arc<Vec<DamagedRange>> {
-        self.current_log.load().reader.damage()
-    }
-
-    /// As [`LogReader::scrub`].
-    pub(crate) fn scrub(
-        &self,
-        from: Offset,
-        pace: impl FnMut(usize) -> ControlFlow<()>,
-    ) -> Result<Option<Scrubbed>, ReadError> {
-        self.current_log.load().reader.scrub(from, pace)
-    }
-
-    /// Returns the offset after the last committed record.
-    pub(crate) fn latest(&self) -> FoundOffset {
-        let offset = self.ends().high_watermark;
-        FoundOffset {
-            offset,
-            time: None,
-            leader_epoch: self.epoch_of(offset),
-        }
-    }
-
-    pub(crate) fn earliest(&self) -> FoundOffset {
-        let offset = self.current_log.load().reader.log_start_offset();
-        FoundOffset {
-            offset,
-            time: None,
-            leader_epoch: self.epoch_of(offset),
-        }
-    }
-
-    /// Finds the first committed record with a timestamp of `time` or later.
-    pub(crate) fn offset_at(&self, time: Timestamp) -> Result<Option<FoundOffset>, Refusal> {
-        let found =
-            self.current_log
-                .load()
-                .reader
-                .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
-        Ok(self.committed(found))
-    }
-
-    /// Finds the first committed record with the largest timestamp.
-    pub(crate) fn offset_of_greatest_time(&self) -> Result<Option<FoundOffset>, Refusal> {
-        let found = self
-            .current_log
-            .load()
-            .reader
-            .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)?;
-        Ok(self.committed(found))
-    }
-
-    /// Returns the highest known epoch that is not above `epoch`, and its end offset.
-    pub(crate) fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.current_log
-            .load()
-            .reader
-            .end_of_epoch(epoch)
-            .map(|end| (end.epoch, end.end_offset))
-    }
-
-    /// Makes all records below `offset` unreadable (DeleteRecords). `None` means the high watermark. Returns the new
-    /// log start offset.
-    pub(crate) fn delete_records_before(&self, offset: Option<Offset>) -> Result<Offset, Refusal> {
-        let mut state = self.lock();
-        let high_watermark = state.replica.high_watermark();
-        let offset = offset.unwrap_or(high_watermark);
-        let start = state.replica.log_mut().delete_records_before(offset, high_watermark);
-        start.map_err(|error| match error {
-            DeleteRecordsError::AboveHighWatermark { .. } => ErrorCode::OffsetOutOfRange.into(),
-            DeleteRecordsError::Io(_) => Refusal::new(ErrorCode::KafkaStorageError, describe(&error)),
-        })
-    }
-
-    /// Registers for a wake-up when the high watermark has passed `seen`; `None` if it has, or never will.
-    pub(crate) fn wait_for_more(self: &Arc<Self>, seen: Offset, grown: &Arc<Notify>) -> Option<WaiterId> {
-        if self.is_offline() {
-            return None;
-        }
-        let mut state = self.lock();
-        let State {
-            replica,
-            waiting,
-            effects,
-            ..
-        } = &mut *state;
-        let waiter = replica.wait_for_more(seen, effects)?;
-        waiting.insert(waiter, Waiting::Consumer(grown.clone()));
-        self.carry_out(state);
-        Some(waiter)
-    }
-
-    /// Unregisters a waiter.
-    pub(crate) fn forget(&self, waiter: WaiterId) {
-        let mut state = self.lock();
-        state.waiting.remove(&waiter);
-        state.replica.forget(waiter);
+        disk.accepts_new_data() || (may_use_reserve && disk.has_half_of_reserve())
     }
 
     /// Starts a sync if there is unsynced data and no sync is running.
@@ -501,48 +292,50 @@ impl Partition {
 
     /// Runs a maintenance operation on the replica under the lock.
     pub(crate) fn with_replica<T>(self: &Arc<Self>, act: impl FnOnce(&mut Replica<LogDisk>) -> T) -> T {
+        self.drive(|replica, _| act(replica))
+    }
+
+    /// Passes an input to the replica under the lock and executes its effects.
+    pub(crate) fn drive<T>(self: &Arc<Self>, act: impl FnOnce(&mut Replica<LogDisk>, &mut Vec<Effect>) -> T) -> T {
         let mut state = self.lock();
-        let done = act(&mut state.replica);
+        let State { replica, effects, .. } = &mut *state;
+        let done = act(replica, effects);
         self.carry_out(state);
         done
     }
 
-    /// Applies a re-election of this node or a change of the in-sync replicas.
-    pub(crate) fn set_leadership(&self, leader_epoch: LeaderEpoch, replicas: usize, in_sync_replicas: usize) {
-        self.lock().replica.set_leader_epoch(leader_epoch);
-        self.leader_epoch.store(leader_epoch.get().into(), Ordering::Release);
-        self.replicas.store(replicas as u64, Ordering::Release);
-        self.in_sync_replicas.store(in_sync_replicas as u64, Ordering::Release);
+    /// Applies the leader and replicas from the metadata. Returns the previous ones.
+    pub(crate) fn assign(self: &Arc<Self>, assignment: PartitionState, now: Monotonic) -> Arc<PartitionState> {
+        self.drive(|replica, effects| {
+            replica.on_state(assignment, now, effects);
+            self.assignment.swap(Arc::new(replica.state().clone()))
+        })
     }
 
     /// Applies new log settings.
     pub(crate) fn reconfigure(self: &Arc<Self>, options: LogOptions) {
-        let mut state = self.lock();
-        let State { replica, effects, .. } = &mut *state;
-        self.options.store(Arc::new(options.clone()));
-        replica.set_options(options, effects);
-        self.carry_out(state);
+        self.drive(|replica, effects| {
+            self.options.store(Arc::new(options.clone()));
+            replica.set_options(options, effects);
+        });
     }
 
-    pub(crate) fn set_in_sync_replicas_min(&self, least: usize) {
-        self.in_sync_replicas_min.store(least as u64, Ordering::Release);
+    pub(crate) fn set_throttles(&self, throttles: Throttles) {
+        self.throttles.store(Arc::new(throttles));
     }
 
-    /// Closes the partition of a deleted topic. Appends, reads and pending waits fail.
+    /// Closes a replica that was deleted or moved to another broker. Appends, reads and pending waits fail.
     pub(crate) fn delete(self: &Arc<Self>) {
+        self.deleted.store(true, Ordering::Release);
         self.closed.store(true, Ordering::Release);
-        let mut state = self.lock();
-        let State { replica, effects, .. } = &mut *state;
-        replica.go_offline(effects);
-        self.carry_out(state);
+        self.drive(|replica, effects| replica.go_offline(ErrorCode::NotLeaderOrFollower, effects));
+        // A running sync may still open the directory, which is about to be renamed.
+        drop(self.lock_after_sync());
     }
 
     /// Handles a failure of the log directory. Pending waits fail.
     pub(crate) fn directory_failed(self: &Arc<Self>) {
-        let mut state = self.lock();
-        let State { replica, effects, .. } = &mut *state;
-        replica.go_offline(effects);
-        self.carry_out(state);
+        self.drive(|replica, effects| replica.go_offline(ErrorCode::KafkaStorageError, effects));
     }
 
     /// Waits for a running sync, then closes the log cleanly. Later appends fail. A log in a failed directory cannot be
@@ -556,7 +349,7 @@ impl Partition {
             true => Ok(()),
             false => replica.log_mut().close().map(|_| ()),
         };
-        replica.go_offline(effects);
+        replica.go_offline(ErrorCode::NotLeaderOrFollower, effects);
         self.carry_out(state);
         closed
     }
@@ -605,7 +398,7 @@ impl Partition {
             outcome
         });
         if replica.log().is_offline() {
-            replica.go_offline(effects);
+            replica.go_offline(ErrorCode::KafkaStorageError, effects);
         }
         self.carry_out(state);
         Some(changed)
@@ -613,26 +406,24 @@ impl Partition {
 
     /// Executes the replica's effects. Releases the lock before waking any waiter.
     fn carry_out(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
-        self.high_watermark
-            .store(state.replica.high_watermark().get(), Ordering::Release);
-        let effects = std::mem::take(&mut state.effects);
-        let mut woken = Vec::new();
-        let mut sync = None;
-        let mut soon = false;
-        for effect in &effects {
+        let high_watermark = state.replica.high_watermark().get();
+        let has_committed = self.high_watermark.swap(high_watermark, Ordering::AcqRel) != high_watermark;
+        let (mut woken, mut watchers, mut sync) = (Vec::new(), Vec::new(), None);
+        for effect in std::mem::take(&mut state.effects) {
             match effect {
                 Effect::Sync if state.gathering => {}
                 Effect::Sync => sync = sync.or_else(|| state.replica.begin_sync()),
-                Effect::SyncSoon => soon = true,
-                Effect::Reached(waiter) => woken.extend(state.waiting.remove(waiter).map(|it| (it, Ok(())))),
-                Effect::Failed(waiter) => {
-                    let code = if self.closed.load(Ordering::Acquire) {
-                        ErrorCode::NotLeaderOrFollower
-                    } else {
-                        ErrorCode::KafkaStorageError
-                    };
-                    woken.extend(state.waiting.remove(waiter).map(|it| (it, Err(code))));
-                }
+                Effect::SyncSoon => self.queues.unsynced.add(self.key()),
+                Effect::Propose => self.queues.proposing.add(self.key()),
+                Effect::WakeFollowers => watchers.append(&mut state.watchers),
+                Effect::Reached(waiter) => woken.extend(state.waiting.remove(&waiter).map(|it| (it, Ok(())))),
+                Effect::Failed(waiter, code) => woken.extend(state.waiting.remove(&waiter).map(|it| (it, Err(code)))),
+            }
+        }
+        if has_committed {
+            watchers.extend(state.watchers.extract_if(.., |it| it.serves_consumers));
+            for session in state.watchers.iter().filter_map(|it| it.changed.upgrade()) {
+                session.add_quietly(self.key());
             }
         }
         drop(state);
@@ -640,30 +431,17 @@ impl Partition {
             let partition = self.clone();
             tokio::task::spawn_blocking(move || partition.sync_until_clean(handle));
         }
-        if soon {
-            self.flusher.add(self.clone());
+        for session in watchers.iter().filter_map(|it| it.changed.upgrade()) {
+            session.add(self.key());
         }
         // Wake the newest first. A connection awaits its oldest response, so the others are ready when it wakes.
         for (waiting, result) in woken.into_iter().rev() {
             match waiting {
                 // The request may have timed out in the meantime.
-                Waiting::Producer(sender) => drop(sender.send(result)),
+                Waiting::Result(sender) => drop(sender.send(result)),
                 Waiting::Consumer(grown) => grown.notify_one(),
             }
         }
-    }
-
-    fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.current_log.load().reader.epoch_of(offset)
-    }
-
-    fn committed(&self, found: Option<storage::TimestampOffset>) -> Option<FoundOffset> {
-        let end = self.ends().high_watermark;
-        found.filter(|found| found.offset < end).map(|found| FoundOffset {
-            offset: found.offset,
-            time: Some(found.timestamp),
-            leader_epoch: found.leader_epoch,
-        })
     }
 
     /// Acquires the lock once no sync is running.

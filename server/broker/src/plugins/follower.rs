@@ -13,8 +13,9 @@ use model::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::node::{Broker, View};
+use crate::node::Broker;
 use crate::stream_tasks::BackOff;
+use crate::view::View;
 
 /// How long one fetch waits for a new record.
 const FETCH_WAIT: Duration = Duration::from_secs(5);

@@ -17,8 +17,9 @@ use super::changelog::Ids;
 use super::local_store::Stores;
 use super::run::{Command, Job, panic_text};
 use crate::errors::describe;
-use crate::node::{Broker, View};
+use crate::node::Broker;
 use crate::plugins::{Deployments, Modules, Processor};
+use crate::view::View;
 
 /// The maximum wait for results to be acknowledged before the step is repeated.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);

@@ -1,10 +1,13 @@
 //! Scripted tests of inputs and effects on a simulated disk.
 
+mod followers;
+
 use std::path::Path;
 
 use model::record_batch::{BatchBuilder, BatchOptions};
+use model::{LeaderEpoch, Timestamp};
 use storage::disk::{Fault, Operation};
-use storage::{LogOptions, SimDisk, Start};
+use storage::{AppendError, LogOptions, Origin, SimDisk, Start};
 
 use super::*;
 
@@ -25,18 +28,38 @@ fn options(durability: Durability) -> LogOptions {
     }
 }
 
-fn replica(disk: &SimDisk, durability: Durability) -> Replica<SimDisk> {
+fn idle(id: i32, disk: &SimDisk, durability: Durability) -> Replica<SimDisk> {
     let path = Path::new("/log/first-0");
     let (log, _) = PartitionLog::open(disk.clone(), path, options(durability), Start::default(), NOW).unwrap();
-    Replica::lead(log, LeaderEpoch::ZERO).unwrap()
+    Replica::open(BrokerId::new(id), log, Offset::ZERO).unwrap()
+}
+
+/// The leader of a partition with one replica.
+fn replica(disk: &SimDisk, durability: Durability) -> Replica<SimDisk> {
+    let mut replica = idle(1, disk, durability);
+    let state = PartitionState {
+        leader: Some(replica.broker),
+        replicas: vec![replica.broker],
+        in_sync: vec![replica.broker],
+        ..PartitionState::default()
+    };
+    replica.on_state(state, Monotonic::default(), &mut Vec::new());
+    replica
+}
+
+fn try_append(
+    replica: &mut Replica<SimDisk>,
+    values: &[&str],
+    wait: bool,
+) -> Result<(Option<WaiterId>, Vec<Effect>), AppendError> {
+    let (bytes, mut effects) = (batch(values), Vec::new());
+    let batch = bytes[..].into();
+    let outcomes = replica.append_all(&[Produced { batch, wait }], Origin::Client, NOW, &mut effects);
+    Ok((outcomes.unwrap().remove(0)?.1, effects))
 }
 
 fn append(replica: &mut Replica<SimDisk>, values: &[&str], wait: bool) -> (Option<WaiterId>, Vec<Effect>) {
-    let mut effects = Vec::new();
-    let (_, waiter) = replica
-        .append(&batch(values), Origin::Client, NOW, wait, &mut effects)
-        .unwrap();
-    (waiter, effects)
+    try_append(replica, values, wait).unwrap()
 }
 
 fn finish(replica: &mut Replica<SimDisk>, handle: SyncHandle<SimDisk>) -> Vec<Effect> {
@@ -134,10 +157,13 @@ fn after_a_failed_sync_everybody_who_waits_is_told_and_nothing_is_appended() {
     });
     let mut effects = Vec::new();
     assert!(replica.synced(handle.run(), &mut effects).is_err());
-    assert_eq!(effects, [Effect::Failed(producer), Effect::Failed(consumer)]);
+    assert_eq!(
+        effects,
+        [producer, consumer].map(|waiter| Effect::Failed(waiter, ErrorCode::KafkaStorageError))
+    );
     assert_eq!(replica.high_watermark(), Offset::ZERO);
     disk.clear_faults();
-    let again = replica.append(&batch(&["b"]), Origin::Client, NOW, true, &mut effects);
+    let again = try_append(&mut replica, &["b"], true);
     assert!(matches!(again, Err(AppendError::Offline)));
     assert!(replica.begin_sync().is_none());
 }

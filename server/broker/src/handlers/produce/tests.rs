@@ -79,7 +79,7 @@ async fn each_request_is_told_of_its_own_batches() {
         request(1, &["a"]),
     ];
     let mut found = Vec::new();
-    for answer in handle(&broker, requests).await {
+    for answer in handle(&Workers::new(broker.clone()), requests).await {
         found.push(outcomes(answer).await);
     }
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
@@ -99,15 +99,27 @@ async fn min_insync_replicas_is_capped_by_the_replica_count_only() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(temporary.path());
     let partition = lead(&broker, "a", LogOptions::default(), |_| {});
-    partition.set_in_sync_replicas_min(3);
     for (replicas, in_sync, expected) in [
         (1, 1, ErrorCode::None),
         (2, 1, ErrorCode::NotEnoughReplicas),
-        (2, 2, ErrorCode::None),
-        (5, 3, ErrorCode::None),
+        // The batch is appended, and waits for followers that never fetch.
+        (2, 2, ErrorCode::RequestTimedOut),
+        (5, 3, ErrorCode::RequestTimedOut),
     ] {
-        partition.set_leadership(model::LeaderEpoch::new(0), replicas, in_sync);
-        let answer = handle(&broker, vec![request(ACKS_ALL, &["a"])]).await.remove(0);
+        let image = metadata::image::PartitionImage {
+            leader: Some(broker.id()),
+            replicas: (1..=replicas).map(model::BrokerId::new).collect(),
+            in_sync_replicas: (1..=in_sync).map(model::BrokerId::new).collect(),
+            ..Default::default()
+        };
+        let now = broker.clock().monotonic();
+        partition.assign(replication::PartitionState::of(&image, 3), now);
+        broker.renew_lease(now);
+        let mut request = request(ACKS_ALL, &["a"]);
+        if in_sync > 1 {
+            request.1.timeout_ms = 0;
+        }
+        let answer = handle(&Workers::new(broker.clone()), vec![request]).await.remove(0);
         assert_eq!(outcomes(answer).await[0].1, expected.code());
     }
 }

@@ -357,7 +357,7 @@ async fn a_partition_in_a_read_only_directory_is_read_and_one_in_a_dead_one_is_n
         appended.map(|(_, committed)| committed).map_err(|refusal| refusal.code)
     };
     let read = || {
-        let read = partition.read(Offset::ZERO, 1 << 20, true, Wait::Allowed);
+        let read = partition.read(model::Offset::ZERO, 1 << 20, true, Wait::Allowed);
         read.map(|slice| slice.records.len()).map_err(|refusal| refusal.code)
     };
     append().unwrap().unwrap().await.unwrap().unwrap();

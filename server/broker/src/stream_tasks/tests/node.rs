@@ -153,6 +153,8 @@ impl WindowAggregator for Counter {
 
 pub(crate) struct TestNode {
     pub(crate) broker: Arc<Broker>,
+    workers: Arc<crate::Workers>,
+    _tasks: tokio::task::JoinSet<()>,
     pub(crate) client: Client,
     pub(super) plugins: Plugins,
     producer: Producer,
@@ -221,9 +223,11 @@ impl TestNode {
             controller: ControllerClient::new(Arc::new(Controller)),
             directories: Arc::new(LogDirectories::new(vec![opened], DELETE_DELAY).unwrap()),
         });
-        let broker_dispatch = Arc::new(BrokerDispatch::new(broker.clone()));
+        let workers = crate::Workers::new(broker.clone());
+        let broker_dispatch = Arc::new(BrokerDispatch::new(workers.clone()));
         let client = Client::in_process(broker_dispatch, broker.id(), client::Options::default());
-        tokio::spawn(broker.flusher().clone().run());
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(crate::housekeeping::flush(broker.clone()));
         let parts = PluginsParts {
             client: client.clone(),
             host: Arc::new(Doubles),
@@ -234,6 +238,8 @@ impl TestNode {
             producer: Producer::new(client.clone(), CallContext::anonymous(), ProducerOptions::default()),
             client,
             broker,
+            workers,
+            _tasks: tasks,
             replay: Mutex::default(),
         };
         node.tell([MetadataRecord::RegisterBroker(RegisterBrokerRecord {
@@ -260,7 +266,7 @@ impl TestNode {
             replay.record(&record).unwrap();
         }
         let (delta, image) = replay.take().unwrap();
-        crate::metadata_listener::apply(&self.broker, &delta, Arc::new(image));
+        crate::metadata_listener::apply(&self.workers, model::Uuid::ZERO, &delta, Arc::new(image));
     }
 
     /// Creates topics, or announces existing ones again. A topic's id is derived from its name.

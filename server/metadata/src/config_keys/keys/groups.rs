@@ -333,6 +333,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("5000")
         .at_least(1)
         .high()
+        .in_effect()
         .doc("How long an offset commit waits for the replicas."),
     int("offsets.load.buffer.size")
         .default("5242880")

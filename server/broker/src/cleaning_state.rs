@@ -11,24 +11,29 @@ use storage::compaction::Backlog;
 /// The cleaner's state for one partition.
 #[derive(Default)]
 pub(crate) struct CleaningState {
-    /// A cleaner thread has claimed the partition.
+    /// A cleaner thread or a repair has claimed the partition.
     pub(crate) busy: bool,
     /// The log is moving to another directory. A thread that has claimed it releases it soon, and no other thread
     /// claims it.
     pub(crate) moving: bool,
     /// The reason why the partition is skipped until the node restarts.
-    pub(super) uncleanable: Option<String>,
+    pub(crate) uncleanable: Option<String>,
     /// The end of the current backoff, and its reason.
-    pub(super) resting: Option<(Instant, String)>,
-    pub(super) last_round: Option<CompactionRound>,
+    pub(crate) resting: Option<(Instant, String)>,
+    pub(crate) last_round: Option<CompactionRound>,
     /// The offset up to which the log is clean. Set once the checkpoint has been read.
-    pub(super) cleaned_to: Option<Option<Offset>>,
+    pub(crate) cleaned_to: Option<Option<Offset>>,
 }
 
 impl CleaningState {
     /// Whether a thread may claim the partition.
-    pub(super) fn is_free(&self, now: Instant) -> bool {
+    pub(crate) fn is_free(&self, now: Instant) -> bool {
         !self.busy && !self.moving && self.uncleanable.is_none() && !self.is_resting(now)
+    }
+
+    /// Claims the partition for a repair, unless it is being cleaned or moved.
+    pub(crate) fn claim(&mut self) -> bool {
+        !self.moving && !std::mem::replace(&mut self.busy, true)
     }
 
     fn is_resting(&self, now: Instant) -> bool {

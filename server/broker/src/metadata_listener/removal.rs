@@ -1,0 +1,44 @@
+//! Deletes the replicas of deleted topics, and those that a reassignment has moved to other brokers.
+
+use metadata::image::TopicImage;
+use model::{PartitionIndex, TopicPartition};
+use tracing::{error, warn};
+
+use crate::errors::describe;
+use crate::internal_topics::OFFSETS_TOPIC;
+use crate::workers::Workers;
+
+/// Stops and deletes this broker's replicas of `topic`, which is from the previous image, where `goes` holds.
+pub(super) fn remove_replicas(workers: &Workers, topic: &TopicImage, goes: impl Fn(PartitionIndex) -> bool) {
+    let broker = &workers.broker;
+    let mut names = Vec::new();
+    for (index, partition) in &topic.partitions {
+        if !partition.replicas.contains(&broker.id()) || !goes(*index) {
+            continue;
+        }
+        if topic.name.as_str() == OFFSETS_TOPIC {
+            workers.groups.stop(*index);
+        }
+        if let Some(running) = broker.partitions().remove(topic.id, *index) {
+            running.delete();
+        }
+        names.push(TopicPartition {
+            topic: topic.name.clone(),
+            partition: *index,
+        });
+    }
+    if names.is_empty() {
+        return;
+    }
+    workers
+        .fetchers
+        .follow(names.iter().map(|name| ((topic.id, name.partition), None)));
+    if let Err(error) = broker.directories().forget(&names, topic.id) {
+        warn!(topic = %topic.name, error = describe(&error), "cannot remove the checkpoint entries of deleted replicas");
+    }
+    for name in &names {
+        if let Err(error) = broker.directories().delete(name, topic.id, broker.clock().monotonic()) {
+            error!(partition = %name, error = describe(&error), "cannot delete the log");
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The checkpoint files of the log directories: recovery points, high watermarks, log start and cleaner offsets.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use model::{Offset, TopicPartition};
+
+use super::{LogDirectories, LogDirectoriesError, Partition};
+
+impl LogDirectories {
+    /// Checkpoints the recovery point, log start offset and high watermark of each log.
+    pub(crate) fn write_checkpoints(&self, partitions: &[Arc<Partition>]) -> Result<(), LogDirectoriesError> {
+        let mut recorded = Vec::with_capacity(partitions.len());
+        let mut state = self.lock();
+        for partition in partitions.iter().filter(|it| !it.is_deleted()) {
+            let place = partition.place();
+            let at = state.places.get(&place).copied();
+            let Some(at) = at.filter(|at| state.directories[*at].is_writable()) else {
+                continue;
+            };
+            let (recovery_point, ends) = (partition.recovery_point(), partition.ends());
+            let directory = &mut state.directories[at].log_directory;
+            directory.set_recovery_point(&place, recovery_point);
+            directory.set_log_start(&place, ends.log_start_offset);
+            directory.set_high_watermark(&place, ends.high_watermark);
+            recorded.push((at, partition, recovery_point));
+        }
+        // A failure in one directory must not affect the others.
+        let mut outcome = Ok(());
+        let mut failed = Vec::new();
+        for (at, directory) in state.directories.iter().enumerate() {
+            if let Err(error) = directory.write_checkpoints() {
+                failed.push(at);
+                outcome = Err(error);
+            }
+        }
+        drop(state);
+        for (at, partition, point) in recorded {
+            if !failed.contains(&at) {
+                partition.with_replica(|replica| replica.log_mut().recovery_point_recorded(point));
+            }
+        }
+        outcome
+    }
+
+    /// Checkpoints a new log start offset immediately, so that deleted records do not reappear after a crash.
+    pub(crate) fn write_log_start(&self, partition: &Partition, start: Offset) -> Result<(), LogDirectoriesError> {
+        let place = partition.place();
+        let mut state = self.lock();
+        if let Some(at) = state.places.get(&place).copied() {
+            let directory = &mut state.directories[at].log_directory;
+            directory.set_log_start(&place, start);
+            directory.write_log_starts()?;
+        }
+        Ok(())
+    }
+
+    /// Returns the last checkpointed offset up to which a compacted log is clean.
+    pub(crate) fn cleaned_to(&self, place: &TopicPartition) -> Option<Offset> {
+        let state = self.lock();
+        let at = state.places.get(place)?;
+        state.directories[*at].log_directory.cleaned_to(place)
+    }
+
+    pub(crate) fn write_cleaned_to(&self, place: &TopicPartition, offset: Offset) -> Result<(), LogDirectoriesError> {
+        let mut state = self.lock();
+        if let Some(at) = state.places.get(place).copied() {
+            let directory = &mut state.directories[at].log_directory;
+            directory.set_cleaned_to(place, offset);
+            directory.write_cleaned_to()?;
+        }
+        Ok(())
+    }
+
+    /// Returns the checkpointed high watermark of an open log.
+    pub(crate) fn high_watermark_of(&self, place: &TopicPartition) -> Offset {
+        let state = self.lock();
+        let at = state.places.get(place);
+        at.map_or(Offset::ZERO, |at| {
+            state.directories[*at].log_directory.high_watermark_of(place)
+        })
+    }
+
+    /// Checkpoints the high watermarks that have moved.
+    pub(crate) fn write_high_watermarks(&self, partitions: &[Arc<Partition>]) -> io::Result<()> {
+        let mut state = self.lock();
+        let mut changed = BTreeSet::new();
+        for partition in partitions.iter().filter(|it| it.is_writable()) {
+            let (place, high_watermark) = (partition.place(), partition.ends().high_watermark);
+            let Some(at) = state.places.get(&place).copied() else {
+                continue;
+            };
+            let directory = &mut state.directories[at].log_directory;
+            if directory.high_watermark_of(&place) != high_watermark {
+                directory.set_high_watermark(&place, high_watermark);
+                changed.insert(at);
+            }
+        }
+        let written = changed
+            .iter()
+            .map(|at| state.directories[*at].log_directory.write_high_watermarks());
+        written.reduce(Result::and).unwrap_or(Ok(()))
+    }
+
+    /// Returns the function that lowers a log's checkpoints before a truncation. From its first call until it is dropped,
+    /// no checkpoint is written, because one would record the offsets from before the truncation again.
+    pub(crate) fn checkpoint_lowering(&self, partition: &Partition) -> impl FnMut(Offset) -> io::Result<()> {
+        let mut locked = None;
+        move |end| {
+            let (state, place) = (locked.get_or_insert_with(|| self.lock()), partition.place());
+            let at = state.places.get(&place).copied().ok_or(io::ErrorKind::NotFound)?;
+            state.directories[at].log_directory.lower_checkpoints(&place, end)
+        }
+    }
+}

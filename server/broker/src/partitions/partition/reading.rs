@@ -1,0 +1,178 @@
+//! Reads of a partition's records and offsets. They take no lock and stop at the high watermark.
+
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use model::record_batch::DecompressionLimit;
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use replication::{LogEnds, WaiterId};
+use storage::{DamagedRange, ReadError, ReadRequest, Scrubbed, Wait};
+use tokio::sync::Notify;
+
+use super::{Partition, State, Waiting};
+use crate::errors::Refusal;
+
+/// The fetch result of one partition.
+pub(crate) struct Slice {
+    pub(crate) records: Bytes,
+    pub(crate) ends: Option<LogEnds>,
+    /// Nothing was read, because the read would have blocked on the disk.
+    pub(crate) on_disk: bool,
+    /// Committed records follow: the read stopped at a size limit or at the end of a segment.
+    pub(crate) has_more: bool,
+}
+
+/// The result of a ListOffsets lookup.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FoundOffset {
+    pub(crate) offset: Offset,
+    pub(crate) time: Option<Timestamp>,
+    pub(crate) leader_epoch: Option<LeaderEpoch>,
+}
+
+impl Partition {
+    /// Reads whole batches starting at `from`, up to the high watermark.
+    pub(crate) fn read(&self, from: Offset, bytes_max: usize, first: bool, wait: Wait) -> Result<Slice, Refusal> {
+        self.read_range(from..self.ends().high_watermark, bytes_max, first, wait)
+    }
+
+    /// Like [`Partition::read`], for a range that may include uncommitted records.
+    pub(crate) fn read_range(
+        &self,
+        range: Range<Offset>,
+        bytes_max: usize,
+        first: bool,
+        wait: Wait,
+    ) -> Result<Slice, Refusal> {
+        if self.is_offline() {
+            return Err(ErrorCode::KafkaStorageError.into());
+        }
+        let ends = self.ends();
+        let request = ReadRequest {
+            from: range.start,
+            max_bytes: bytes_max,
+            up_to: range.end,
+            min_one: first,
+            wait,
+        };
+        match self.current_log.load().reader.read(request) {
+            Ok(read) => Ok(Slice {
+                records: read.bytes,
+                ends: Some(ends),
+                on_disk: false,
+                has_more: read.next_offset < range.end,
+            }),
+            Err(storage::ReadError::WouldBlock) => Ok(Slice {
+                records: Bytes::new(),
+                ends: Some(ends),
+                on_disk: true,
+                has_more: false,
+            }),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the known corrupt ranges.
+    pub(crate) fn damage(&self) -> Arc<Vec<DamagedRange>> {
+        self.current_log.load().reader.damage()
+    }
+
+    /// As [`LogReader::scrub`].
+    pub(crate) fn scrub(
+        &self,
+        from: Offset,
+        pace: impl FnMut(usize) -> ControlFlow<()>,
+    ) -> Result<Option<Scrubbed>, ReadError> {
+        self.current_log.load().reader.scrub(from, pace)
+    }
+
+    /// As [`replication::Replica::latest_offset`].
+    pub(crate) fn latest_offset(&self) -> Result<Offset, ErrorCode> {
+        self.lock().replica.latest_offset()
+    }
+
+    /// Adds the leader epoch to an offset.
+    pub(crate) fn with_epoch(&self, offset: Offset) -> FoundOffset {
+        FoundOffset {
+            offset,
+            time: None,
+            leader_epoch: self.current_log.load().reader.epoch_of(offset),
+        }
+    }
+
+    /// Finds the first committed record with a timestamp of `time` or later.
+    pub(crate) fn offset_at(&self, time: Timestamp) -> Result<Option<FoundOffset>, Refusal> {
+        let found =
+            self.current_log
+                .load()
+                .reader
+                .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
+        Ok(self.committed(found))
+    }
+
+    /// Finds the first committed record with the largest timestamp.
+    pub(crate) fn offset_of_greatest_time(&self) -> Result<Option<FoundOffset>, Refusal> {
+        let found = self
+            .current_log
+            .load()
+            .reader
+            .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)?;
+        Ok(self.committed(found))
+    }
+
+    /// Returns the highest known epoch that is not above `epoch`, and its end offset.
+    pub(crate) fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        self.current_log
+            .load()
+            .reader
+            .end_of_epoch(epoch)
+            .map(|end| (end.epoch, end.end_offset))
+    }
+
+    /// Registers for a wake-up when the high watermark has passed `seen`; `None` if it has, or never will.
+    pub(crate) fn wait_for_more(self: &Arc<Self>, seen: Offset, grown: &Arc<Notify>) -> Option<WaiterId> {
+        if self.is_offline() {
+            return None;
+        }
+        let mut state = self.lock();
+        let State {
+            replica,
+            waiting,
+            effects,
+            ..
+        } = &mut *state;
+        let waiter = replica.wait_for_more(seen, effects)?;
+        waiting.insert(waiter, Waiting::Consumer(grown.clone()));
+        self.carry_out(state);
+        Some(waiter)
+    }
+
+    /// Waits until all records in the log are committed. Returns false if this broker stops leading first.
+    pub(crate) async fn until_committed(self: &Arc<Self>) -> bool {
+        let grown = Arc::new(Notify::new());
+        while self.is_leader() && self.has_uncommitted() {
+            let seen = self.ends().high_watermark;
+            if seen < self.log_end_offset() && self.wait_for_more(seen, &grown).is_some() {
+                grown.notified().await;
+            }
+        }
+        self.is_leader() && self.ends().high_watermark >= self.log_end_offset()
+    }
+
+    /// Unregisters a waiter.
+    pub(crate) fn forget(&self, waiter: WaiterId) {
+        let mut state = self.lock();
+        state.waiting.remove(&waiter);
+        state.replica.forget(waiter);
+    }
+
+    fn committed(&self, found: Option<storage::TimestampOffset>) -> Option<FoundOffset> {
+        let end = self.ends().high_watermark;
+        found.filter(|found| found.offset < end).map(|found| FoundOffset {
+            offset: found.offset,
+            time: Some(found.timestamp),
+            leader_epoch: found.leader_epoch,
+        })
+    }
+}

@@ -1,0 +1,139 @@
+//! A partition's part in replication: it serves followers as a leader, and applies fetched records as a follower.
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use model::{BrokerId, ErrorCode, Monotonic, Offset, Timestamp};
+use replication::{FetchPosition, Fetched, FollowError, FollowerIdentity, FollowerStatus, SessionRead};
+use storage::Wait;
+use tracing::{info, warn};
+
+use super::{Committed, Partition, State, Waiting};
+use crate::partitions::PartitionQueue;
+
+/// A follower's fetch session that wants to know when the partition changes.
+#[derive(Clone)]
+pub(crate) struct Watcher {
+    pub(crate) changed: Weak<PartitionQueue>,
+    /// Consumers read from the follower, so a new high watermark must reach it at once.
+    pub(crate) serves_consumers: bool,
+}
+
+/// A follower's fetch, as far as it is the same for all its partitions.
+pub(crate) struct FollowerFetch {
+    pub(crate) follower: FollowerIdentity,
+    pub(crate) watcher: Watcher,
+    pub(crate) now: Monotonic,
+    pub(crate) wait: Wait,
+}
+
+impl Partition {
+    /// Returns the answer to a follower and whether more records follow, or `None` if the read would have to wait for
+    /// the disk. A throttled follower gets no records.
+    pub(crate) fn serve_follower(
+        self: &Arc<Self>,
+        fetch: &FollowerFetch,
+        read: &SessionRead,
+        is_throttled: bool,
+    ) -> Option<(Fetched, bool)> {
+        let mut state = self.lock();
+        let State {
+            replica,
+            effects,
+            watchers,
+            ..
+        } = &mut *state;
+        let accepted = replica.on_follower_fetch(fetch.follower, read, fetch.now, effects);
+        let leader_epoch = replica.state().leader_epoch;
+        if accepted.is_ok() && !watchers.iter().any(|it| it.changed.ptr_eq(&fetch.watcher.changed)) {
+            watchers.retain(|it| it.changed.strong_count() > 0);
+            watchers.push(fetch.watcher.clone());
+        }
+        self.carry_out(state);
+        let answer = match accepted {
+            Ok(accepted) if is_throttled => accepted.without_records(read),
+            Ok(accepted) => accepted.read(&self.current_log.load().reader, read, fetch.wait)?,
+            Err(answer) => (answer, false),
+        };
+        // The read took no lock. In a later epoch, this replica may have replaced the records.
+        Some(match self.assignment.load().check_leader_epoch(Some(leader_epoch)) {
+            Ok(()) => answer,
+            Err(code) => (Fetched::Refused(code), false),
+        })
+    }
+
+    /// Returns the followers, or none if this broker does not lead.
+    pub(crate) fn followers(&self) -> Vec<FollowerStatus> {
+        self.lock().replica.followers().collect()
+    }
+
+    /// Checks for lagging followers, and drops the waiters of requests that have timed out.
+    pub(crate) fn tick(self: &Arc<Self>, lag_max: Duration, now: Monotonic) {
+        let mut state = self.lock();
+        let State {
+            replica,
+            effects,
+            waiting,
+            ..
+        } = &mut *state;
+        let abandoned = waiting.extract_if(.., |_, it| matches!(it, Waiting::Result(sender) if sender.is_closed()));
+        abandoned.for_each(|(waiter, _)| replica.forget(waiter));
+        replica.on_tick(lag_max, now, effects);
+        self.carry_out(state);
+    }
+
+    /// Returns the position to fetch from `leader`, or `None` if this replica cannot fetch from it now.
+    pub(crate) fn fetch_position(&self, leader: BrokerId) -> Option<FetchPosition> {
+        self.lock().replica.fetch_position(leader)
+    }
+
+    /// Applies the leader's answer. Blocks on the disk. Returns a receiver if a sync must end before the next fetch.
+    /// `lower_checkpoints` is dropped before the partition is unlocked.
+    pub(crate) fn apply_fetched(
+        self: &Arc<Self>,
+        asked: FetchPosition,
+        fetched: &Fetched,
+        now: Timestamp,
+        mut lower_checkpoints: impl FnMut(Offset) -> io::Result<()>,
+    ) -> Result<Option<Committed>, FollowError> {
+        if fetched.size_bytes() > 0 && !self.has_room(self.internal) {
+            return Err(FollowError::DiskFull);
+        }
+        let mut state = self.lock();
+        let State { replica, effects, .. } = &mut *state;
+        let (old_end, committed) = (replica.log().log_end_offset(), replica.high_watermark());
+        let applied = replica.on_fetched(asked, fetched, now, &mut lower_checkpoints, effects);
+        let offset = replica.log().log_end_offset();
+        self.high_watermark.fetch_min(offset.get(), Ordering::AcqRel);
+        drop(lower_checkpoints);
+        let synced = applied.map(|waiter| waiter.map(|waiter| state.await_result(waiter)));
+        self.appended_bytes
+            .fetch_add(fetched.size_bytes() as u64, Ordering::AcqRel);
+        self.carry_out(state);
+        let (topic, partition) = (&self.topic, self.index);
+        if offset < committed {
+            warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks");
+            self.cleaning_state().cleaned_to = None;
+        } else if offset < old_end {
+            info!(%topic, %partition, %offset, %old_end, "truncated the log to match the leader's epochs");
+        }
+        synced
+    }
+
+    /// Returns how many committed records this follower lacks.
+    pub(crate) fn lag(&self) -> i64 {
+        self.lock().replica.lag()
+    }
+
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER unless every in-sync follower has fetched within `period`. One that has is not the leader.
+    pub(crate) fn check_followed(&self, period: Duration, now: Monotonic) -> Result<(), ErrorCode> {
+        let follows = |it: &FollowerStatus| it.last_fetch.is_some_and(|(_, at)| now.since(at) <= period);
+        match self.followers().iter().filter(|it| it.is_in_sync).all(follows) {
+            true => Ok(()),
+            false => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+}

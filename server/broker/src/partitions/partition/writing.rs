@@ -1,0 +1,92 @@
+//! The changes that only a leader makes to a partition: appends and DeleteRecords.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use model::{ErrorCode, Offset, Timestamp};
+use replication::Produced;
+use storage::{Appended, Origin};
+
+use super::{Committed, Partition, State};
+use crate::errors::Refusal;
+
+impl Partition {
+    /// Appends one batch. With `wait_for_all`, also returns a receiver that resolves on commit, unless the batch is
+    /// already committed.
+    pub(crate) fn append(
+        self: &Arc<Self>,
+        batch: &[u8],
+        origin: Origin,
+        now: Timestamp,
+        wait_for_all: bool,
+    ) -> Result<(Appended, Option<Committed>), Refusal> {
+        if wait_for_all {
+            self.check_in_sync_replicas()?;
+        }
+        let produced = Produced {
+            batch: batch.into(),
+            wait: wait_for_all,
+        };
+        let mut outcomes = self.append_all(&[produced], origin, now);
+        outcomes.pop().expect("each batch has an outcome")
+    }
+
+    /// Like [`Partition::append`] for several batches, which are written together if possible. The caller must call
+    /// [`Partition::check_in_sync_replicas`] for batches that wait for their commit.
+    pub(crate) fn append_all(
+        self: &Arc<Self>,
+        produced: &[Produced<'_>],
+        origin: Origin,
+        now: Timestamp,
+    ) -> Vec<Result<(Appended, Option<Committed>), Refusal>> {
+        let refuse_all = |code: ErrorCode| produced.iter().map(|_| Err(code.into())).collect();
+        if !self.is_writable() || !self.has_room(origin != Origin::Client) {
+            return refuse_all(ErrorCode::KafkaStorageError);
+        }
+        let mut state = self.lock();
+        let State { replica, effects, .. } = &mut *state;
+        let outcomes = match replica.append_all(produced, origin, now, effects) {
+            Ok(outcomes) => outcomes,
+            Err(code) => return refuse_all(code),
+        };
+        let mut size = 0;
+        let outcomes = outcomes.into_iter().map(|outcome| {
+            let (appended, waiter) = outcome?;
+            size += appended.size_bytes as u64;
+            Ok((appended, waiter.map(|waiter| state.await_result(waiter))))
+        });
+        let outcomes = outcomes.collect();
+        self.appended_bytes.fetch_add(size, Ordering::AcqRel);
+        self.carry_out(state);
+        outcomes
+    }
+
+    /// # Errors
+    /// NOT_ENOUGH_REPLICAS if fewer than `min.insync.replicas` replicas are in sync.
+    pub(crate) fn check_in_sync_replicas(&self) -> Result<(), Refusal> {
+        match self.assignment.load().has_enough_in_sync() {
+            true => Ok(()),
+            false => Err(ErrorCode::NotEnoughReplicas.into()),
+        }
+    }
+
+    /// Makes all records below `offset` unreadable. `None` means the high watermark. Returns a receiver if followers
+    /// have yet to do the same.
+    pub(crate) fn delete_records_before(
+        self: &Arc<Self>,
+        offset: Option<Offset>,
+    ) -> Result<Option<Committed>, Refusal> {
+        let mut state = self.lock();
+        let State { replica, effects, .. } = &mut *state;
+        // A new leader's high watermark may be too low to judge the offset. Admin clients retry on this code.
+        let offset = match (offset, replica.latest_offset()) {
+            (Some(offset), _) if offset <= replica.high_watermark() => offset,
+            (offset, Ok(latest)) => offset.unwrap_or(latest),
+            (_, Err(_)) => return Err(ErrorCode::LeaderNotAvailable.into()),
+        };
+        let waiter = replica.delete_records_before(offset, effects)?;
+        let deleted = waiter.map(|waiter| state.await_result(waiter));
+        self.carry_out(state);
+        Ok(deleted)
+    }
+}

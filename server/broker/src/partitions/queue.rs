@@ -1,0 +1,43 @@
+//! A set of partitions that need the attention of one task. A partition is in it at most once, which bounds its size.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
+use replication::PartitionKey;
+use tokio::sync::Notify;
+
+#[derive(Default)]
+pub(crate) struct PartitionQueue {
+    keys: Mutex<BTreeSet<PartitionKey>>,
+    added: Notify,
+}
+
+/// The queues through which partitions ask the broker's tasks for work.
+#[derive(Default)]
+pub(crate) struct Queues {
+    /// Partitions with unsynced data that no request waits for.
+    pub(crate) unsynced: PartitionQueue,
+    /// Leaders that propose new in-sync replicas.
+    pub(crate) proposing: PartitionQueue,
+}
+
+impl PartitionQueue {
+    pub(crate) fn add(&self, key: PartitionKey) {
+        self.add_quietly(key);
+        self.added.notify_one();
+    }
+
+    /// Adds a partition without waking the task.
+    pub(crate) fn add_quietly(&self, key: PartitionKey) {
+        self.keys.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
+    }
+
+    /// Waits for the next [`PartitionQueue::add`], unless there was one since the last wait.
+    pub(crate) async fn added(&self) {
+        self.added.notified().await;
+    }
+
+    pub(crate) fn take(&self) -> BTreeSet<PartitionKey> {
+        std::mem::take(&mut *self.keys.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}

@@ -1,0 +1,57 @@
+//! Connections from this broker to other brokers, on the inter-broker listener.
+
+use std::time::Duration;
+
+use model::{BrokerId, ErrorCode};
+use network::{CallError, Peer};
+use protocol::messages::fetch_request::FetchRequest;
+use protocol::messages::fetch_response::FetchResponse;
+use protocol::{ApiKey, Response};
+use tokio::time::timeout;
+
+use crate::node::Broker;
+
+/// The replica id with which a request may read from any replica, up to its log end.
+pub(crate) const DEBUGGING_REPLICA_ID: i32 = -2;
+/// A new attempt gets through a healed network sooner than the retransmissions of an old one.
+const CONNECT_WAIT_MAX: Duration = Duration::from_secs(2);
+const FIRST_FETCH_WITH_REPLICA_STATE: i16 = 15;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PeerError {
+    #[error("the broker has not registered a listener named {0} (inter.broker.listener.name)")]
+    NoListener(String),
+    #[error("the broker does not respond")]
+    Silent,
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("the broker refused the request: {0}")]
+    Refused(ErrorCode),
+}
+
+/// Connects to broker `to`. `purpose` ends the client id.
+pub(crate) async fn connect(broker: &Broker, to: BrokerId, purpose: &str) -> Result<Peer, PeerError> {
+    let (settings, image) = (broker.settings(), broker.view().image);
+    let listener = &settings.listeners.inter_broker_name;
+    let endpoint = image.cluster.broker(to).and_then(|it| it.endpoint(listener));
+    let endpoint = endpoint.ok_or_else(|| PeerError::NoListener(listener.clone()))?;
+    let address = match endpoint.host.contains(':') {
+        true => format!("[{}]:{}", endpoint.host, endpoint.port),
+        false => format!("{}:{}", endpoint.host, endpoint.port),
+    };
+    let client_id = format!("broker-{}-{purpose}", broker.id());
+    let connected = timeout(CONNECT_WAIT_MAX, Peer::connect(&address, &client_id)).await;
+    Ok(connected.map_err(|_| PeerError::Silent)??)
+}
+
+/// Sends a fetch whose sender is named in `replica_state`.
+pub(crate) async fn fetch(peer: &Peer, mut request: FetchRequest, wait: Duration) -> Result<FetchResponse, PeerError> {
+    let version = peer.version(ApiKey::Fetch, i16::MAX)?;
+    if version < FIRST_FETCH_WITH_REPLICA_STATE {
+        request.replica_id = std::mem::take(&mut request.replica_state).replica_id;
+    }
+    match peer.call_version(request.into(), version, wait).await? {
+        Response::Fetch(response) => Ok(response),
+        _ => Err(PeerError::Refused(ErrorCode::UnknownServerError)),
+    }
+}

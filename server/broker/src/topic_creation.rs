@@ -1,0 +1,76 @@
+//! Creates topics that clients need but have not asked for.
+
+use std::time::Duration;
+
+use model::{ErrorCode, TopicName};
+use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use protocol::{Request, Response};
+use tracing::{info, warn};
+
+use crate::internal_topics::OFFSETS_TOPIC;
+use crate::node::Broker;
+use crate::view::View;
+
+/// The timeout for automatic topic creation.
+const CREATION_WAIT_MS: i32 = 30_000;
+/// The maximum time that a request waits for an automatically created topic to appear on this broker.
+const CREATION_FOLLOW_WAIT: Duration = Duration::from_secs(5);
+
+/// Asks the controller to create missing topics. Clients see the result when they retry.
+pub(crate) async fn create_missing_topics(broker: &Broker, names: Vec<TopicName>) {
+    create_topics(broker, names.iter().map(|name| with_defaults(name.as_str())).collect()).await;
+}
+
+/// Asks the controller to create the offsets topic and waits until it appears on this broker.
+pub(crate) async fn create_offsets_topic(broker: &Broker) {
+    if !create_topics(broker, vec![with_defaults(OFFSETS_TOPIC)]).await {
+        return;
+    }
+    let led = |view: &View| {
+        let topic = view.image.topics.by_name(OFFSETS_TOPIC);
+        topic.is_some_and(|topic| topic.partitions.values().all(|partition| partition.leader.is_some()))
+    };
+    broker.await_view(CREATION_FOLLOW_WAIT, led).await;
+}
+
+/// Creates topics. Returns whether all of them now exist on the controller.
+async fn create_topics(broker: &Broker, topics: Vec<CreatableTopic>) -> bool {
+    let request = CreateTopicsRequest {
+        topics,
+        timeout_ms: CREATION_WAIT_MS,
+        ..CreateTopicsRequest::default()
+    };
+    match broker.controller().call(Request::from(request)).await {
+        Ok(Response::CreateTopics(response)) => {
+            for topic in &response.topics {
+                match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
+                    ErrorCode::None => info!(topic = &*topic.name, "topic created automatically"),
+                    ErrorCode::TopicAlreadyExists => {}
+                    code => warn!(
+                        topic = &*topic.name,
+                        error = code.name(),
+                        reason = topic.error_message.as_deref(),
+                        "automatic topic creation failed"
+                    ),
+                }
+            }
+            let created = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
+            response.topics.iter().all(|topic| created.contains(&topic.error_code))
+        }
+        Ok(_) => false,
+        Err(error) => {
+            warn!(%error, "automatic topic creation failed");
+            false
+        }
+    }
+}
+
+/// Leaves all settings to the controller, which also knows those of the internal topics.
+fn with_defaults(name: &str) -> CreatableTopic {
+    CreatableTopic {
+        name: name.into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        ..CreatableTopic::default()
+    }
+}

@@ -1,0 +1,54 @@
+//! A broker's view of the cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use metadata::config_keys::Configs;
+use metadata::image::{BrokerRegistration, Image, PartitionImage};
+use model::BrokerId;
+use protocol::Text;
+
+/// A snapshot of the cluster metadata.
+#[derive(Clone, Default)]
+pub struct View {
+    pub image: Arc<Image>,
+}
+
+impl View {
+    /// The brokers that are not fenced.
+    pub(crate) fn live_brokers(&self) -> impl Iterator<Item = &BrokerRegistration> {
+        self.image
+            .cluster
+            .brokers
+            .values()
+            .map(AsRef::as_ref)
+            .filter(|registration| !registration.fenced)
+    }
+
+    /// Whether a broker's replica of a partition is in an online log directory.
+    pub(crate) fn has_online_replica(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
+        let directory = partition.directory_of(broker);
+        self.image.cluster.has_online_directory(broker, directory)
+    }
+
+    /// Whether this incarnation of a broker is unfenced. Once a broker sees itself unfenced, its logs are open.
+    pub(crate) fn shows(&self, id: BrokerId, epoch: i64) -> bool {
+        self.live_broker(id)
+            .is_some_and(|registration| registration.epoch.get() == epoch)
+    }
+
+    pub(crate) fn live_broker(&self, id: BrokerId) -> Option<&BrokerRegistration> {
+        self.image
+            .cluster
+            .broker(id)
+            .filter(|registration| !registration.fenced)
+    }
+}
+
+/// Converts a resource's configuration to the form that the key table uses.
+pub(crate) fn texts(values: &BTreeMap<Text, Text>) -> Configs {
+    values
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect()
+}

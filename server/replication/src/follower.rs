@@ -1,0 +1,157 @@
+//! The follower of one epoch: where it fetches from, and how the leader's answer changes its log.
+//!
+//! - A fetch acknowledges everything below its offset. With `fsync` durability, a follower therefore fetches only when
+//!   its log is synced.
+//! - A follower truncates only where the leader's epochs differ from its own, never to its high watermark, which may be
+//!   behind the leader's (KIP-101, KIP-279).
+//! - It takes the leader's high watermark only from an answer that confirms its log.
+
+use std::io;
+
+use model::record_batch::{BatchError, BatchHeader, Batches};
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use storage::{AppendAs, AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog};
+
+use crate::fetch::{FetchPosition, Fetched};
+use crate::high_watermark::counted;
+
+/// Durably lowers the log's checkpoints to an offset. It is called before records are removed from there on.
+pub(crate) type LowerCheckpoints<'a> = dyn FnMut(Offset) -> io::Result<()> + 'a;
+
+/// Why a follower made no progress. It fetches again after a delay.
+#[derive(Debug, thiserror::Error)]
+pub enum FollowError {
+    #[error("the leader refused the fetch: {0}")]
+    Refused(ErrorCode),
+    #[error("the log directory is full")]
+    DiskFull,
+    #[error("cannot append the leader's records")]
+    Append(#[from] AppendError),
+    #[error("cannot advance the log start offset")]
+    LogStart(#[from] DeleteRecordsError),
+    #[error("cannot truncate the log")]
+    Truncate(#[from] io::Error),
+}
+
+#[derive(Debug)]
+pub(crate) struct Follower {
+    leader_epoch: LeaderEpoch,
+    /// The leader's high watermark in its last answer that confirmed this log.
+    leader_high_watermark: Offset,
+}
+
+impl Follower {
+    pub(crate) fn new(leader_epoch: LeaderEpoch) -> Self {
+        Follower {
+            leader_epoch,
+            leader_high_watermark: Offset::ZERO,
+        }
+    }
+
+    pub(crate) fn leader_high_watermark(&self) -> Offset {
+        self.leader_high_watermark
+    }
+
+    /// Returns the position of the next fetch, or `None` until the log is synced.
+    pub(crate) fn position<D: Disk>(&self, log: &PartitionLog<D>) -> Option<FetchPosition> {
+        let offset = log.log_end_offset();
+        let is_durable = counted(log.options().durability, log.synced_offset(), offset) >= offset;
+        is_durable.then(|| FetchPosition {
+            leader_epoch: Some(self.leader_epoch),
+            offset,
+            last_epoch: Offset::from_wire(offset.get() - 1).and_then(|last| log.reader().epoch_of(last)),
+            log_start_offset: log.log_start_offset(),
+        })
+    }
+
+    /// Applies the answer to a fetch from `asked`. An answer for another epoch or offset is ignored.
+    pub(crate) fn on_fetched<D: Disk>(
+        &mut self,
+        log: &mut PartitionLog<D>,
+        asked: FetchPosition,
+        fetched: &Fetched,
+        now: Timestamp,
+        lower: &mut LowerCheckpoints<'_>,
+    ) -> Result<(), FollowError> {
+        if asked.leader_epoch != Some(self.leader_epoch) || asked.offset != log.log_end_offset() {
+            return Ok(());
+        }
+        match fetched {
+            Fetched::Records { records, ends } => {
+                self.append(log, records, now, lower)?;
+                self.leader_high_watermark = ends.high_watermark;
+                let committed = ends.high_watermark.min(log.log_end_offset());
+                log.delete_records_before(ends.log_start_offset.min(committed), committed)?;
+                Ok(())
+            }
+            Fetched::Diverged(leader_end) => {
+                let target = common_end(log, *leader_end);
+                lower(target)?;
+                log.truncate_to(target, now, lower)?;
+                Ok(())
+            }
+            // The leader has deleted all that this log holds.
+            Fetched::OutOfRange {
+                log_start_offset: Some(start),
+            } if *start > asked.offset || is_empty(log) => Ok(restart(log, *start, now, lower)?),
+            // The epochs do not explain the difference, so nothing is removed.
+            Fetched::OutOfRange { .. } => Err(FollowError::Refused(ErrorCode::OffsetOutOfRange)),
+            Fetched::Refused(code) => Err(FollowError::Refused(*code)),
+        }
+    }
+
+    fn append<D: Disk>(
+        &self,
+        log: &mut PartitionLog<D>,
+        records: &[u8],
+        now: Timestamp,
+        lower: &mut LowerCheckpoints<'_>,
+    ) -> Result<(), FollowError> {
+        let records = self.usable(records).map_err(AppendError::from)?;
+        let Ok(first) = BatchHeader::parse(records) else {
+            return Ok(());
+        };
+        // DeleteRecords can put the log start offset inside a batch.
+        if first.first_offset() < log.log_end_offset() && is_empty(log) {
+            restart(log, first.first_offset(), now, lower)?;
+        }
+        log.append(records, AppendAs::Follower, now)?;
+        Ok(())
+    }
+
+    /// Returns the leading batches that are complete and not from a later epoch. Kafka cuts an answer at its size limit,
+    /// and may send what it has copied from its successor (KAFKA-18723).
+    fn usable<'r>(&self, records: &'r [u8]) -> Result<&'r [u8], BatchError> {
+        let mut size = 0;
+        for batch in Batches::new(records) {
+            match batch {
+                Ok(batch) if batch.header.leader_epoch() <= Some(self.leader_epoch) => size += batch.bytes().len(),
+                Ok(_) | Err(BatchError::Truncated { .. }) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(&records[..size])
+    }
+}
+
+/// Returns an offset after which the two logs certainly differ. The next fetch checks the part before it.
+fn common_end<D: Disk>(log: &PartitionLog<D>, leader_end: EpochEnd) -> Offset {
+    let own = log.reader().end_of_epoch(leader_end.epoch);
+    let own_end = own.map_or(log.log_end_offset(), |own| own.end_offset);
+    own_end.min(leader_end.end_offset)
+}
+
+fn is_empty<D: Disk>(log: &PartitionLog<D>) -> bool {
+    log.log_start_offset() == log.log_end_offset()
+}
+
+fn restart<D: Disk>(
+    log: &mut PartitionLog<D>,
+    start: Offset,
+    now: Timestamp,
+    lower: &mut LowerCheckpoints<'_>,
+) -> io::Result<()> {
+    // A crash can leave any prefix of the segments, so no checkpoint may promise records.
+    lower(Offset::ZERO)?;
+    log.restart_at(start, now, lower).map(|_| ())
+}

@@ -1,0 +1,59 @@
+//! The inputs of a replica that follows.
+
+use model::{BrokerId, Timestamp};
+use storage::Disk;
+
+use super::{Effect, Replica, Role};
+use crate::fetch::{FetchPosition, Fetched};
+use crate::follower::{FollowError, LowerCheckpoints};
+use crate::waiters::WaiterId;
+
+impl<D: Disk> Replica<D> {
+    /// Returns the position to fetch from `leader`. Returns `None` if this replica does not follow that broker, is
+    /// offline or must sync first.
+    #[must_use]
+    pub fn fetch_position(&self, leader: BrokerId) -> Option<FetchPosition> {
+        match &self.role {
+            Role::Follower(follower) if self.state.leader == Some(leader) && !self.offline => {
+                follower.position(&self.log)
+            }
+            _ => None,
+        }
+    }
+
+    /// Applies the leader's answer to a fetch from `asked`. A truncation blocks on the disk. Before it,
+    /// `lower_checkpoints` must durably lower the log's checkpoints to the given offset.
+    ///
+    /// Returns a waiter if a sync must end before the next fetch.
+    ///
+    /// # Errors
+    /// If the leader refused the fetch or the log cannot be written.
+    pub fn on_fetched(
+        &mut self,
+        asked: FetchPosition,
+        fetched: &Fetched,
+        now: Timestamp,
+        lower_checkpoints: &mut LowerCheckpoints<'_>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Option<WaiterId>, FollowError> {
+        let (Role::Follower(follower), false) = (&mut self.role, self.offline) else {
+            return Ok(None);
+        };
+        let applied = follower.on_fetched(&mut self.log, asked, fetched, now, lower_checkpoints);
+        let log_end = self.log.log_end_offset();
+        self.high_watermark = self.high_watermark.min(log_end).max(self.log.log_start_offset());
+        self.advance(effects);
+        self.want_sync(effects);
+        applied?;
+        Ok((self.durable_end() < log_end).then(|| self.fetchers.add(log_end, &mut self.numbers)))
+    }
+
+    /// Returns how many committed records a follower lacked at the leader's last answer.
+    #[must_use]
+    pub fn lag(&self) -> i64 {
+        match &self.role {
+            Role::Follower(follower) => follower.leader_high_watermark().since(self.log.log_end_offset()).max(0),
+            Role::Leader(_) | Role::Idle => 0,
+        }
+    }
+}

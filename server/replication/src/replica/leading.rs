@@ -1,0 +1,235 @@
+//! The inputs of a replica that leads.
+
+use std::time::Duration;
+
+use model::{ErrorCode, Monotonic, Offset, Timestamp};
+use storage::{
+    AppendError, Appended, DeleteRecordsError, Disk, IncomingBatch, LogReader, Origin, ReadError, ReadRequest, Wait,
+};
+
+use super::{Effect, Replica, Role};
+use crate::fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds};
+use crate::fetch_session::SessionRead;
+use crate::in_sync_replicas::{Proposal, ProposalOutcome};
+use crate::leader::{FollowerStatus, Leader};
+use crate::waiters::WaiterId;
+
+/// A batch to append.
+#[derive(Clone, Copy, Debug)]
+pub struct Produced<'a> {
+    pub batch: IncomingBatch<'a>,
+    /// Whether to return a [`WaiterId`] that is reached when the records are committed. None is returned if they
+    /// already are.
+    pub wait: bool,
+}
+
+type AppendOutcome = Result<(Appended, Option<WaiterId>), AppendError>;
+
+/// An accepted follower fetch. Its records can be read without the replica.
+#[derive(Clone, Copy, Debug)]
+pub struct FollowerRead {
+    ends: LogEnds,
+    log_end: Offset,
+}
+
+impl<D: Disk> Replica<D> {
+    /// Appends batches from `origin`, in one write if possible. Returns the outcome of each.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER if this replica does not lead.
+    pub fn append_all(
+        &mut self,
+        produced: &[Produced<'_>],
+        origin: Origin,
+        now: Timestamp,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Vec<AppendOutcome>, ErrorCode> {
+        self.leader()?;
+        if self.offline {
+            return Ok(produced.iter().map(|_| Err(AppendError::Offline)).collect());
+        }
+        let batches = produced.iter().map(|produced| produced.batch);
+        let appended = self.log.append_all(batches, self.state.leader_epoch, origin, now);
+        let has_changed = appended.iter().any(Result::is_ok);
+        if has_changed {
+            self.wake_followers(effects);
+            self.advance(effects);
+        }
+        let outcomes = appended.into_iter().zip(produced).map(|(appended, produced)| {
+            let appended = appended?;
+            // A duplicate may have been committed long ago, or not yet.
+            let end = appended.last_offset.plus(1);
+            let waits = produced.wait && end > self.high_watermark;
+            Ok((appended, waits.then(|| self.producers.add(end, &mut self.numbers))))
+        });
+        let outcomes = outcomes.collect();
+        if has_changed {
+            self.want_sync(effects);
+        }
+        Ok(outcomes)
+    }
+
+    /// Returns the high watermark once it is at least as high as that of every earlier leader (KIP-207).
+    ///
+    /// # Errors
+    /// OFFSET_NOT_AVAILABLE until then. NOT_LEADER_OR_FOLLOWER if this replica does not lead.
+    pub fn latest_offset(&self) -> Result<Offset, ErrorCode> {
+        match self.high_watermark >= self.leader()?.epoch_start() {
+            true => Ok(self.high_watermark),
+            false => Err(ErrorCode::OffsetNotAvailable),
+        }
+    }
+
+    /// Advances the log start offset. Returns a waiter if an in-sync follower has yet to do the same.
+    ///
+    /// # Errors
+    /// If this replica does not lead, `offset` is above the high watermark or the disk fails.
+    pub fn delete_records_before(
+        &mut self,
+        offset: Offset,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Option<WaiterId>, ErrorCode> {
+        let low_watermark = self.leader()?.low_watermark(&self.state, offset);
+        match self.log.delete_records_before(offset, self.high_watermark) {
+            Ok(_) => self.wake_followers(effects),
+            Err(DeleteRecordsError::AboveHighWatermark { .. }) => return Err(ErrorCode::OffsetOutOfRange),
+            Err(DeleteRecordsError::Io(_)) => return Err(ErrorCode::KafkaStorageError),
+        }
+        Ok((low_watermark < offset).then(|| self.deletions.add(offset, &mut self.numbers)))
+    }
+
+    /// Checks a follower's position against the log and records its progress.
+    ///
+    /// # Errors
+    /// The answer for the follower, if it cannot continue from there.
+    pub fn on_follower_fetch(
+        &mut self,
+        follower: FollowerIdentity,
+        read: &SessionRead,
+        now: Monotonic,
+        effects: &mut Vec<Effect>,
+    ) -> Result<FollowerRead, Fetched> {
+        self.check_follower(follower, read.position).map_err(Fetched::Refused)?;
+        self.check_position(read.position)?;
+        let log_end = self.log.log_end_offset();
+        if let (Role::Leader(leader), true) = (&mut self.role, read.is_fresh) {
+            leader.on_fetch(&self.state, follower, read.position, self.high_watermark, log_end, now);
+            self.advance(effects);
+        }
+        Ok(FollowerRead {
+            ends: LogEnds {
+                log_start_offset: self.log.log_start_offset(),
+                high_watermark: self.high_watermark,
+            },
+            log_end,
+        })
+    }
+
+    /// Checks for followers that have lagged for `lag_max`. Call this several times a second.
+    pub fn on_tick(&mut self, lag_max: Duration, now: Monotonic, effects: &mut Vec<Effect>) {
+        // An offline leader refuses its followers. They must stay in sync to take over.
+        let is_online = !self.offline && !self.log.is_offline();
+        if let (Role::Leader(leader), true) = (&mut self.role, is_online) {
+            leader.on_tick(&self.state, self.log.log_end_offset(), lag_max, now);
+            self.advance(effects);
+        }
+    }
+
+    /// Returns the proposal to send, if any. The caller reports its outcome to [`Replica::on_proposal_outcome`].
+    pub fn take_proposal(&mut self) -> Option<Proposal> {
+        match &mut self.role {
+            Role::Leader(leader) => leader.take_proposal(),
+            Role::Follower(_) | Role::Idle => None,
+        }
+    }
+
+    pub fn on_proposal_outcome(&mut self, sent: &Proposal, outcome: ProposalOutcome, effects: &mut Vec<Effect>) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.on_proposal_outcome(sent, outcome);
+            self.advance(effects);
+        }
+    }
+
+    /// Returns the followers, or none if this replica does not lead.
+    pub fn followers(&self) -> impl Iterator<Item = FollowerStatus> {
+        self.leader()
+            .into_iter()
+            .flat_map(|leader| leader.followers(&self.state))
+    }
+
+    fn leader(&self) -> Result<&Leader, ErrorCode> {
+        match &self.role {
+            Role::Leader(leader) => Ok(leader),
+            Role::Follower(_) | Role::Idle => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+
+    fn check_follower(&self, follower: FollowerIdentity, position: FetchPosition) -> Result<(), ErrorCode> {
+        if self.offline {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        self.state.check_leader_epoch(position.leader_epoch)?;
+        match (self.leader()?.has_follower(follower.id), position.leader_epoch) {
+            (true, _) => Ok(()),
+            // The follower may know of a reassignment before this leader does.
+            (false, Some(_)) => Err(ErrorCode::UnknownLeaderEpoch),
+            (false, None) => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+
+    /// Two logs that have the same epoch at the same offset are equal up to there.
+    fn check_position(&self, position: FetchPosition) -> Result<(), Fetched> {
+        let start = self.log.log_start_offset();
+        let out_of_range = || Fetched::OutOfRange {
+            log_start_offset: Some(start),
+        };
+        if let Some(last_epoch) = position.last_epoch.filter(|_| position.offset >= start) {
+            let end = self.log.reader().end_of_epoch(last_epoch).ok_or_else(out_of_range)?;
+            if end.epoch < last_epoch || end.end_offset < position.offset {
+                return Err(Fetched::Diverged(end));
+            }
+        }
+        match (start..=self.log.log_end_offset()).contains(&position.offset) {
+            true => Ok(()),
+            false => Err(out_of_range()),
+        }
+    }
+}
+
+impl FollowerRead {
+    /// Reads up to the log end, including records that the leader is still syncing. Returns the answer and whether more
+    /// records follow, or `None` if the read would have to wait for the disk.
+    #[must_use]
+    pub fn read<D: Disk>(&self, reader: &LogReader<D>, read: &SessionRead, wait: Wait) -> Option<(Fetched, bool)> {
+        if read.position.offset == self.log_end || (read.bytes_max == 0 && !read.min_one) {
+            return Some(self.without_records(read));
+        }
+        let request = ReadRequest {
+            from: read.position.offset,
+            max_bytes: read.bytes_max,
+            up_to: self.log_end,
+            min_one: read.min_one,
+            wait,
+        };
+        let refusal = match reader.read(request) {
+            Ok(found) => {
+                let (records, ends) = (found.bytes, self.ends);
+                return Some((Fetched::Records { records, ends }, found.next_offset < self.log_end));
+            }
+            Err(ReadError::WouldBlock) => return None,
+            Err(ReadError::OutOfRange { log_start_offset, .. }) => Fetched::OutOfRange {
+                log_start_offset: Some(log_start_offset),
+            },
+            Err(ReadError::Corrupt(_)) => Fetched::Refused(ErrorCode::CorruptMessage),
+            Err(ReadError::Io(_)) => Fetched::Refused(ErrorCode::KafkaStorageError),
+        };
+        Some((refusal, false))
+    }
+
+    /// Like [`FollowerRead::read`], but leaves all records for later.
+    #[must_use]
+    pub fn without_records(&self, read: &SessionRead) -> (Fetched, bool) {
+        let (records, ends) = (bytes::Bytes::new(), self.ends);
+        (Fetched::Records { records, ends }, read.position.offset < self.log_end)
+    }
+}

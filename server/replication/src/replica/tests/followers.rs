@@ -1,0 +1,190 @@
+//! A leader and its followers, one fetch at a time. The simulator covers the interleavings.
+
+use std::time::Duration;
+
+use model::{PartitionIndex, Uuid};
+use storage::Wait;
+
+use super::*;
+use crate::{FollowerIdentity, ProposalOutcome, SessionRead};
+
+const LAG_MAX: Duration = Duration::from_secs(30);
+
+fn state(leader: i32, leader_epoch: i32, partition_epoch: i32, in_sync: &[i32]) -> PartitionState {
+    PartitionState {
+        leader: Some(BrokerId::new(leader)),
+        leader_epoch: LeaderEpoch::new(leader_epoch),
+        partition_epoch,
+        replicas: [1, 2, 3].map(BrokerId::new).to_vec(),
+        in_sync: in_sync.iter().copied().map(BrokerId::new).collect(),
+        in_sync_min: 2,
+        is_recovering: false,
+    }
+}
+
+fn tell(replica: &mut Replica<SimDisk>, state: PartitionState) -> Vec<Effect> {
+    let mut effects = Vec::new();
+    replica.on_state(state, Monotonic::default(), &mut effects);
+    effects
+}
+
+fn replicas(durability: Durability, in_sync: &[i32]) -> [Replica<SimDisk>; 3] {
+    [1, 2, 3].map(|id| {
+        let mut replica = idle(id, &SimDisk::new(1), durability);
+        tell(&mut replica, state(1, 0, 0, in_sync));
+        replica
+    })
+}
+
+/// Runs one fetch and returns the leader's effects.
+fn fetch(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDisk>) -> Vec<Effect> {
+    let read = SessionRead {
+        key: (Uuid::ZERO, PartitionIndex::new(0)),
+        position: follower.fetch_position(leader.broker).unwrap(),
+        bytes_max: 1 << 20,
+        min_one: true,
+        is_fresh: true,
+    };
+    let identity = FollowerIdentity {
+        id: follower.broker,
+        broker_epoch: Some(7),
+        may_join: true,
+    };
+    let mut effects = Vec::new();
+    let fetched = match leader.on_follower_fetch(identity, &read, Monotonic::default(), &mut effects) {
+        Ok(accepted) => accepted.read(&leader.log().reader(), &read, Wait::Allowed).unwrap().0,
+        Err(answer) => answer,
+    };
+    follower
+        .on_fetched(read.position, &fetched, NOW, &mut |_| Ok(()), &mut Vec::new())
+        .unwrap();
+    effects
+}
+
+fn members(replica: &mut Replica<SimDisk>) -> Vec<i32> {
+    replica
+        .take_proposal()
+        .unwrap()
+        .members
+        .iter()
+        .map(|(id, _)| id.get())
+        .collect()
+}
+
+#[test]
+fn a_commit_needs_the_disk_of_every_in_sync_replica() {
+    let [mut a, mut b, _] = replicas(Durability::Fsync, &[1, 2]);
+    let waiter = append(&mut a, &["x"], true).0.unwrap();
+    fetch(&mut b, &mut a);
+    assert_eq!(
+        b.fetch_position(a.broker),
+        None,
+        "a fetch would acknowledge the unsynced record"
+    );
+    let sync = b.begin_sync().unwrap();
+    finish(&mut b, sync);
+    assert_eq!(fetch(&mut b, &mut a), []);
+    let sync = a.begin_sync().unwrap();
+    assert_eq!(finish(&mut a, sync), [Effect::Reached(waiter)]);
+}
+
+#[test]
+fn a_former_leader_fails_its_producers_and_drops_what_the_new_leader_lacks() {
+    let [mut a, mut b, _] = replicas(Durability::Replicated, &[1, 2]);
+    append(&mut a, &["kept"], false);
+    fetch(&mut b, &mut a);
+    let waiter = append(&mut a, &["lost"], true).0.unwrap();
+    tell(&mut b, state(2, 1, 1, &[1, 2]));
+    append(&mut b, &["new"], false);
+    assert!(tell(&mut a, state(2, 1, 1, &[1, 2])).contains(&Effect::Failed(waiter, ErrorCode::NotLeaderOrFollower)));
+    fetch(&mut a, &mut b);
+    assert_eq!(a.log().log_end_offset(), Offset::new(1));
+    assert_eq!(b.latest_offset(), Err(ErrorCode::OffsetNotAvailable));
+    fetch(&mut a, &mut b);
+    assert_eq!(b.latest_offset(), Ok(Offset::new(1)));
+}
+
+#[test]
+fn a_lagging_follower_blocks_commits_until_the_metadata_shows_its_removal() {
+    let [mut a, mut b, _] = replicas(Durability::Replicated, &[1, 2, 3]);
+    let waiter = append(&mut a, &["x"], true).0.unwrap();
+    fetch(&mut b, &mut a);
+    fetch(&mut b, &mut a);
+    let mut effects = Vec::new();
+    a.on_tick(LAG_MAX, Monotonic::from_millis(30_000), &mut effects);
+    assert_eq!(effects, []);
+    a.on_tick(LAG_MAX, Monotonic::from_millis(30_001), &mut effects);
+    assert_eq!((effects, members(&mut a)), (vec![Effect::Propose], vec![1, 2]));
+    assert_eq!(tell(&mut a, state(1, 0, 1, &[1, 2])), [Effect::Reached(waiter)]);
+}
+
+#[test]
+fn nothing_is_committed_below_the_minimum_of_in_sync_replicas() {
+    let [mut a, ..] = replicas(Durability::Replicated, &[1, 2]);
+    let waiter = append(&mut a, &["x"], true).0.unwrap();
+    let failed = Effect::Failed(waiter, ErrorCode::NotEnoughReplicasAfterAppend);
+    assert_eq!(tell(&mut a, state(1, 0, 1, &[1])), [failed]);
+    assert_eq!(a.high_watermark(), Offset::ZERO);
+}
+
+#[test]
+fn a_refused_follower_counts_until_the_partition_epoch_rises() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
+    assert_eq!(fetch(&mut c, &mut a), [Effect::Propose]);
+    let proposal = a.take_proposal().unwrap();
+    assert_eq!(proposal.members[2], (c.broker, Some(7)));
+    a.on_proposal_outcome(&proposal, ProposalOutcome::Ineligible, &mut Vec::new());
+    assert_eq!(members(&mut a), [1, 2]);
+    a.on_tick(LAG_MAX, Monotonic::from_millis(1000), &mut Vec::new());
+    let waiter = append(&mut a, &["x"], true).0.unwrap();
+    fetch(&mut b, &mut a);
+    assert_eq!(fetch(&mut b, &mut a), []);
+    assert_eq!(tell(&mut a, state(1, 0, 1, &[1, 2])), [Effect::Reached(waiter)]);
+}
+
+#[test]
+fn a_follower_joins_although_the_others_are_always_one_fetch_ahead() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
+    for _ in 0..3 {
+        append(&mut a, &["x"], false);
+        fetch(&mut b, &mut a);
+        fetch(&mut b, &mut a);
+        fetch(&mut c, &mut a);
+    }
+    assert_eq!(members(&mut a), [1, 2, 3]);
+}
+
+#[test]
+fn followers_adopt_a_log_start_inside_a_batch() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
+    append(&mut a, &["x", "y", "z"], false);
+    fetch(&mut b, &mut a);
+    fetch(&mut b, &mut a);
+    let waiter = a
+        .delete_records_before(Offset::new(2), &mut Vec::new())
+        .unwrap()
+        .unwrap();
+    assert_eq!(fetch(&mut b, &mut a), []);
+    assert_eq!(fetch(&mut b, &mut a), [Effect::Reached(waiter)]);
+    fetch(&mut c, &mut a);
+    fetch(&mut c, &mut a);
+    assert_eq!(
+        (c.log().log_start_offset().get(), c.log().log_end_offset().get()),
+        (2, 3)
+    );
+}
+
+#[test]
+fn an_uncleanly_elected_leader_reports_its_recovery_until_it_gets_through() {
+    let [mut a, ..] = replicas(Durability::Fsync, &[1]);
+    let recovering = PartitionState {
+        is_recovering: true,
+        ..state(1, 1, 1, &[1])
+    };
+    assert!(tell(&mut a, recovering).contains(&Effect::Propose));
+    let proposal = a.take_proposal().unwrap();
+    a.on_proposal_outcome(&proposal, ProposalOutcome::Unknown, &mut Vec::new());
+    assert_eq!(a.take_proposal(), None);
+    a.on_tick(LAG_MAX, Monotonic::default(), &mut Vec::new());
+    assert_eq!(a.take_proposal(), Some(proposal));
+}
