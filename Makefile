@@ -11,11 +11,15 @@ TEST_SUITES ?=
 BUILD := $(if $(MILLSTREAM),,release)
 BINARY := $(or $(MILLSTREAM),$(CARGO_TARGET_DIR)/release/millstream)
 
-.PHONY: run release package plugins web-ui test check fmt suites
+.PHONY: run cluster release package plugins web-ui test check fmt suites
 
 # Start a node with the live demo.
 run: $(BUILD)
 	"$(BINARY)" demo $(ARGS)
+
+# Start three nodes on loopback, with the demo at three replicas.
+cluster: $(BUILD)
+	demo/cluster "$(BINARY)"
 
 release:
 	$(CARGO) build --locked --release --package millstream

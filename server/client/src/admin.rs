@@ -1,23 +1,41 @@
-//! Admin operations on the cluster, topics, configurations, offsets and groups.
+//! Admin operations on the cluster, its replicas and voters, topics, configurations, offsets and groups.
 //!
 //! Each call performs one operation and returns a typed result. Operations that are safe to repeat are retried on
 //! transient errors. An unknown topic or group fails immediately.
 
+mod brokers;
 mod cluster;
 mod configs;
 mod directories;
+mod elections;
 mod groups;
+mod health;
+mod moves;
 mod offsets;
+mod plan;
+mod probe;
+mod state;
+mod survey;
 #[cfg(test)]
 mod tests;
+mod throttles;
 mod topics;
+mod voters;
 
 pub(crate) use groups::commit_request;
 
 pub use cluster::Cluster;
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ConfigType};
+pub use elections::{Elected, Election};
 pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMemberDescription};
+pub use health::{ClusterFault, FaultKind};
+pub use moves::MoveOptions;
 pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
+pub use plan::{Destination, Move};
+pub use state::{
+    BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,
+    ReplicaLog, Selection,
+};
 pub use topics::{CreatedTopic, NewTopic};
 
 use model::ErrorCode;

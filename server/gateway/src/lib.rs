@@ -5,6 +5,7 @@
 //! changes deployments by writing records. [`Limits`] and named constants bound the cost of a request.
 
 mod bodies;
+pub mod cluster_documents;
 mod coders;
 mod compaction;
 mod cursor;

@@ -362,9 +362,11 @@ fn status_of(code: ErrorCode) -> StatusCode {
         | E::GroupIdNotFound
         | E::UnknownMemberId
         | E::ResourceNotFound
+        | E::VoterNotFound
         | E::TransactionalIdNotFound => StatusCode::NOT_FOUND,
         E::TopicAlreadyExists
         | E::DuplicateResource
+        | E::DuplicateVoter
         | E::NonEmptyGroup
         | E::GroupSubscribedToTopic
         | E::ReassignmentInProgress

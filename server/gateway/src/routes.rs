@@ -14,6 +14,7 @@ mod processor_spec;
 mod processor_status;
 mod processors;
 mod produce;
+mod replicas;
 mod stream;
 mod time_field;
 mod topic_plugins;
@@ -39,6 +40,15 @@ pub(crate) use processor_status::{TaskState, lag};
 pub(crate) fn documented() -> OpenApiRouter<Gateway> {
     let routes = [
         routes!(cluster::describe),
+        routes!(cluster::status),
+        routes!(cluster::health),
+        routes!(cluster::voters),
+        routes!(cluster::add_voter, cluster::remove_voter),
+        routes!(cluster::unregister),
+        routes!(replicas::moves, replicas::start, replicas::cancel),
+        routes!(replicas::clear_throttles),
+        routes!(replicas::drain, replicas::undrain),
+        routes!(replicas::elect),
         routes!(topics::list, topics::create),
         routes!(topics::describe, topics::delete),
         routes!(topics::add_partitions),

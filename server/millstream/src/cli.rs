@@ -56,7 +56,7 @@ pub(crate) enum Verb {
     /// Manage consumer groups and their offsets.
     #[command(subcommand)]
     Group(commands::group::Verb),
-    /// Show cluster information.
+    /// Inspect the cluster, move partitions, and manage brokers and voters.
     #[command(subcommand)]
     Cluster(commands::cluster::Verb),
     /// Show and change the configuration of topics, brokers and groups.

@@ -4,6 +4,7 @@ use model::BrokerId;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 
 use super::answer_of;
+use super::probe::node_from;
 use crate::{CallContext, Client, Error, Node, Target};
 
 /// The cluster's id, controller and brokers.
@@ -26,18 +27,7 @@ impl Client {
             Error::check(response.error_code, response.error_message.as_deref(), || {
                 "describing the cluster".to_owned()
             })?;
-            let mut brokers: Vec<Node> = response
-                .brokers
-                .iter()
-                .filter_map(|row| {
-                    Some(Node {
-                        id: BrokerId::from_wire(row.broker_id)?,
-                        host: row.host.to_string(),
-                        port: u16::try_from(row.port).ok()?,
-                        rack: row.rack.as_ref().map(ToString::to_string),
-                    })
-                })
-                .collect();
+            let mut brokers: Vec<Node> = response.brokers.iter().filter_map(node_from).collect();
             brokers.sort_by_key(|node| node.id);
             Ok(Cluster {
                 id: response.cluster_id.to_string(),

@@ -22,7 +22,7 @@ pub enum ConfigResource {
 }
 
 impl ConfigResource {
-    fn wire(&self) -> (i8, Text) {
+    pub(super) fn wire(&self) -> (i8, Text) {
         match self {
             ConfigResource::Topic(name) => (2, Text::from(name.as_str())),
             ConfigResource::Broker(id) => (4, Text::from(id.to_string())),
@@ -234,6 +234,22 @@ impl Client {
         changes: &[ConfigChange],
         validate_only: bool,
     ) -> Result<(), Error> {
+        let target = match resource {
+            ConfigResource::Broker(id) => Target::Broker(*id),
+            _ => Target::Controller,
+        };
+        self.alter_configs_at(context, target, resource, changes, validate_only)
+            .await
+    }
+
+    pub(super) async fn alter_configs_at(
+        &self,
+        context: &CallContext,
+        target: Target,
+        resource: &ConfigResource,
+        changes: &[ConfigChange],
+        validate_only: bool,
+    ) -> Result<(), Error> {
         let (resource_type, resource_name) = resource.wire();
         let altered = AlterConfigsResource {
             resource_type,
@@ -245,10 +261,6 @@ impl Client {
             resources: vec![altered],
             validate_only,
             ..Default::default()
-        };
-        let target = match resource {
-            ConfigResource::Broker(id) => Target::Broker(*id),
-            _ => Target::Controller,
         };
         self.administer(context, target, request, |response| {
             let response = answer_of!(response, IncrementalAlterConfigs);

@@ -19,6 +19,7 @@ use protocol::{ApiKey, Text};
 
 use super::answer_of;
 use crate::group_member::assigned_partitions;
+use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Target};
 
 /// The state that brokers before Kafka 4.0 report for an unknown group.
@@ -75,17 +76,25 @@ impl Client {
     /// # Errors
     /// An error from [`Client::call`] if the request to any broker fails.
     pub async fn list_groups(&self, context: &CallContext) -> Result<Vec<GroupListing>, Error> {
+        retrying(self.options().call_wait_max, || self.list_groups_once(context)).await
+    }
+
+    /// The groups of a failed broker move to the others, so each attempt asks all current brokers.
+    async fn list_groups_once(&self, context: &CallContext) -> Result<Vec<GroupListing>, Error> {
+        self.ask_metadata(context, Some(Vec::new()), false).await?;
         let mut groups = BTreeMap::new();
         for node in self.nodes(context).await? {
-            let target = Target::Broker(node.id);
-            let listed = self.administer(context, target, ListGroupsRequest::default(), |response| {
-                let response = answer_of!(response, ListGroups);
-                Error::check(response.error_code, None, || {
-                    format!("listing the groups of broker {}", node.id)
-                })?;
-                Ok(response.groups)
-            });
-            for row in listed.await? {
+            let request = ListGroupsRequest::default().into();
+            // A frozen broker must leave time for another attempt.
+            let wait = self.options().call_wait_max / 3;
+            let response = self
+                .call_within(context, Target::Broker(node.id), request, wait)
+                .await?;
+            let response = answer_of!(response, ListGroups);
+            Error::check(response.error_code, None, || {
+                format!("listing the groups of broker {}", node.id)
+            })?;
+            for row in response.groups {
                 let Some(id) = GroupId::new(&row.group_id) else {
                     continue;
                 };

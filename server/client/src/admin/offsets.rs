@@ -1,6 +1,7 @@
 //! Lists partition offsets and deletes records below an offset.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
@@ -8,6 +9,7 @@ use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsets
 use protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use protocol::{ApiKey, Text};
 use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
 
 use super::answer_of;
 use crate::{CallContext, Client, Error, Isolation, Target};
@@ -17,6 +19,8 @@ const NO_REPLICA: i32 = -1;
 /// The DeleteRecords offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
 const DELETE_WAIT_MS: i32 = 30_000;
+/// How long a description waits for a leader that does not answer.
+const DISPLAY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Selects the offset to look up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,6 +66,39 @@ impl Client {
         specs: &BTreeMap<TopicPartition, OffsetSpec>,
         isolation: Isolation,
     ) -> ListedOffsets {
+        let wait = self.options().call_wait_max;
+        let mut listed = self.list_once(context, specs, isolation, wait).await;
+        self.list_again(context, specs, isolation, wait, &mut listed).await;
+        listed
+    }
+
+    /// Like [`Client::list_offsets`], for descriptions that should appear promptly while a broker is down. A partition
+    /// without a leader fails at once, and one whose leader does not answer after a few seconds.
+    pub async fn list_available_offsets(
+        &self,
+        context: &CallContext,
+        specs: &BTreeMap<TopicPartition, OffsetSpec>,
+        isolation: Isolation,
+    ) -> ListedOffsets {
+        let start = Instant::now();
+        let mut listed = self.list_once(context, specs, isolation, DISPLAY_WAIT_MAX).await;
+        let mut led = specs.clone();
+        led.retain(
+            |name, _| !matches!(listed.get(name), Some(Err(error)) if error.code() == ErrorCode::LeaderNotAvailable),
+        );
+        let wait = DISPLAY_WAIT_MAX.saturating_sub(start.elapsed());
+        self.list_again(context, &led, isolation, wait, &mut listed).await;
+        listed
+    }
+
+    /// Asks each leader once. The partitions of a leader that does not answer within `wait` have no result.
+    async fn list_once(
+        &self,
+        context: &CallContext,
+        specs: &BTreeMap<TopicPartition, OffsetSpec>,
+        isolation: Isolation,
+        wait: Duration,
+    ) -> ListedOffsets {
         let mut listed = ListedOffsets::new();
         let mut by_leader: BTreeMap<BrokerId, Vec<(TopicPartition, OffsetSpec)>> = BTreeMap::new();
         for (partition, spec) in specs {
@@ -75,24 +112,25 @@ impl Client {
         let mut asked = JoinSet::new();
         for (leader, specs) in by_leader {
             let (client, context) = (self.clone(), context.clone());
-            asked.spawn(async move { client.list_of_leader(&context, leader, specs, isolation).await });
+            asked.spawn(async move { client.list_of_leader(&context, leader, specs, isolation, wait).await });
         }
         while let Some(answer) = asked.join_next().await {
             listed.extend(answer.unwrap_or_default());
         }
-        self.list_again(context, specs, isolation, &mut listed).await;
         listed
     }
 
     /// Retries partitions individually after a missing result or a transient error. Storage errors are not retried:
-    /// they persist and may affect many partitions.
+    /// they persist and may affect many partitions. All retries together take at most `wait`.
     async fn list_again(
         &self,
         context: &CallContext,
         specs: &BTreeMap<TopicPartition, OffsetSpec>,
         isolation: Isolation,
+        wait: Duration,
         listed: &mut ListedOffsets,
     ) {
+        let deadline = Instant::now() + wait;
         for (partition, spec) in specs {
             let again = match listed.get(partition) {
                 Some(Err(error)) if error.code() == ErrorCode::KafkaStorageError => false,
@@ -100,12 +138,23 @@ impl Client {
                 Some(Ok(_)) => false,
                 None => true,
             };
-            if again {
-                listed.insert(
-                    partition.clone(),
-                    self.list_one(context, partition, *spec, isolation).await,
-                );
+            if !again {
+                continue;
             }
+            if Instant::now() < deadline
+                && let Ok(found) = timeout_at(deadline, self.list_one(context, partition, *spec, isolation)).await
+            {
+                listed.insert(partition.clone(), found);
+            }
+            listed.entry(partition.clone()).or_insert_with(|| {
+                self.routing().forget_topic(&partition.topic);
+                let what = format!("looking up an offset of {partition}");
+                Err(Error::refused(
+                    ErrorCode::RequestTimedOut.code(),
+                    Some("its leader does not answer"),
+                    what,
+                ))
+            });
         }
     }
 
@@ -115,9 +164,12 @@ impl Client {
         leader: BrokerId,
         specs: Vec<(TopicPartition, OffsetSpec)>,
         isolation: Isolation,
+        wait: Duration,
     ) -> ListedOffsets {
         let target = Target::Broker(leader);
-        let response = self.call(context, target, request(&specs, isolation).into()).await;
+        let response = self
+            .call_within(context, target, request(&specs, isolation).into(), wait)
+            .await;
         let Ok(protocol::Response::ListOffsets(response)) = response else {
             return ListedOffsets::new();
         };

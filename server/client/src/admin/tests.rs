@@ -151,3 +151,23 @@ async fn a_partition_whose_log_directory_is_offline_is_not_waited_for() {
         .await;
     assert_eq!(found.unwrap(), Some(Offset::ZERO));
 }
+
+#[tokio::test(start_paused = true)]
+async fn partitions_without_a_leader_share_one_wait_and_a_description_has_none() {
+    let node = FakeNode::with_partitions(1);
+    node.add_topic("offline", 10);
+    node.state().topics.get_mut("offline").unwrap().leader = -1;
+    let (client, start) = (node.client(), tokio::time::Instant::now());
+    let specs = (0..10)
+        .map(|index| (partition("offline", index), OffsetSpec::Latest))
+        .collect();
+    let described = client
+        .list_available_offsets(&context(), &specs, Isolation::default())
+        .await;
+    assert!(start.elapsed().is_zero());
+    let awaited = client.list_offsets(&context(), &specs, Isolation::default()).await;
+    assert!(start.elapsed() < client.options().call_wait_max * 2);
+    let results = described.into_values().chain(awaited.into_values());
+    let codes: Vec<ErrorCode> = results.map(|result| result.unwrap_err().code()).collect();
+    assert_eq!(codes, [ErrorCode::LeaderNotAvailable; 20]);
+}

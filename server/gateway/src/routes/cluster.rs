@@ -1,11 +1,13 @@
-//! `GET /api/v1/cluster`.
+//! Routes to describe the cluster, check its health and change its members.
 
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
-use utoipa::ToSchema;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 
-use super::parameters::Caller;
+use super::parameters::{Caller, NamedNode, Parameters};
+use crate::cluster_documents::{ClusterHealth, ClusterStatus, QuorumStatus};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
@@ -29,6 +31,15 @@ pub(crate) struct Broker {
     port: u16,
     #[schema(required)]
     rack: Option<String>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct StatusParameters {
+    /// Include the replicas of every partition.
+    #[serde(default)]
+    partitions: bool,
 }
 
 /// Describe the cluster
@@ -59,4 +70,137 @@ pub(crate) async fn describe(
         brokers: brokers.collect(),
         version: gateway.build.version.clone(),
     }))
+}
+
+/// Describe the nodes, the quorum and the replicas
+///
+/// Works while nodes are down. A node that does not answer within 2 seconds is reported as unreachable.
+#[utoipa::path(
+    get,
+    path = "/api/v1/cluster/status",
+    tag = "cluster",
+    operation_id = "describe_cluster_status",
+    params(StatusParameters),
+    responses(
+        (status = 200, description = "The status", body = ClusterStatus),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn status(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    Parameters(wanted): Parameters<StatusParameters>,
+) -> Result<Json<ClusterStatus>, Problem> {
+    let state = gateway.client.cluster_state(&context).await?;
+    Ok(Json(ClusterStatus::new(&state, wanted.partitions)))
+}
+
+/// List the cluster's faults
+///
+/// The status is 200 also if there are faults. To check a single node, use `/health/ready`.
+#[utoipa::path(
+    get,
+    path = "/api/v1/cluster/health",
+    tag = "cluster",
+    operation_id = "check_cluster_health",
+    responses(
+        (status = 200, description = "The faults, if any", body = ClusterHealth),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn health(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+) -> Result<Json<ClusterHealth>, Problem> {
+    let state = gateway.client.cluster_state(&context).await?;
+    Ok(Json(ClusterHealth::from(&state)))
+}
+
+/// List the voters and observers of the controller quorum
+#[utoipa::path(
+    get,
+    path = "/api/v1/cluster/voters",
+    tag = "cluster",
+    operation_id = "list_voters",
+    responses(
+        (status = 200, description = "The quorum", body = QuorumStatus),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn voters(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+) -> Result<Json<QuorumStatus>, Problem> {
+    let quorum = gateway.client.describe_quorum(&context).await?;
+    Ok(Json(QuorumStatus::from(&quorum)))
+}
+
+/// Add a voter
+///
+/// The node must run with the controller role and follow the quorum. Afterwards, put `bootstrap_line` into the
+/// configuration of each controller that names no other.
+#[utoipa::path(
+    put,
+    path = "/api/v1/cluster/voters/{node}",
+    tag = "cluster",
+    operation_id = "add_voter",
+    params(("node" = i32, Path, description = "The node's id")),
+    responses(
+        (status = 200, description = "The new quorum", body = QuorumStatus),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn add_voter(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedNode(id): NamedNode,
+) -> Result<Json<QuorumStatus>, Problem> {
+    gateway.client.add_voter(&context, id).await?;
+    voters(State(gateway), Caller(context)).await
+}
+
+/// Remove a voter
+///
+/// Fails if the remaining voters would have no running majority.
+#[utoipa::path(
+    delete,
+    path = "/api/v1/cluster/voters/{node}",
+    tag = "cluster",
+    operation_id = "remove_voter",
+    params(("node" = i32, Path, description = "The node's id")),
+    responses(
+        (status = 204, description = "The voter was removed"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn remove_voter(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedNode(id): NamedNode,
+) -> Result<StatusCode, Problem> {
+    gateway.client.remove_voter(&context, id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Unregister a broker
+///
+/// The broker must be drained and stopped.
+#[utoipa::path(
+    delete,
+    path = "/api/v1/cluster/brokers/{node}",
+    tag = "cluster",
+    operation_id = "unregister_broker",
+    params(("node" = i32, Path, description = "The node's id")),
+    responses(
+        (status = 204, description = "The broker was unregistered"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn unregister(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedNode(id): NamedNode,
+) -> Result<StatusCode, Problem> {
+    gateway.client.unregister_broker(&context, id).await?;
+    Ok(StatusCode::NO_CONTENT)
 }

@@ -141,7 +141,7 @@ pub(crate) async fn describe(
         .iter()
         .map(|partition| ((*partition).clone(), OffsetSpec::Latest));
     let ends = client
-        .list_offsets(&context, &specs.collect(), Isolation::default())
+        .list_available_offsets(&context, &specs.collect(), Isolation::default())
         .await;
     let offsets: Vec<GroupOffset> = partitions
         .into_iter()

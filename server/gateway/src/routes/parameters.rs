@@ -4,7 +4,7 @@ use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use client::CallContext;
-use model::{GroupId, TopicName};
+use model::{BrokerId, GroupId, TopicName};
 use plugin::{Digest, ProcessorName};
 use serde::de::DeserializeOwned;
 
@@ -92,6 +92,20 @@ impl FromRequestParts<Gateway> for NamedGroup {
         let id = GroupId::new(&name);
         id.map(NamedGroup)
             .ok_or_else(|| Problem::invalid("the group name must not be empty"))
+    }
+}
+
+/// The node that the path names.
+pub(crate) struct NamedNode(pub(crate) BrokerId);
+
+impl FromRequestParts<Gateway> for NamedNode {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
+        let Named(name) = Named::from_request_parts(parts, gateway).await?;
+        let id = name.parse().ok().and_then(BrokerId::from_wire);
+        id.map(NamedNode)
+            .ok_or_else(|| Problem::invalid("the node id must be a number from 0 to 2147483647"))
     }
 }
 

@@ -500,3 +500,33 @@ async fn streams_are_bounded() {
     assert!(status == 503 && body.contains("overloaded"), "{body}");
     drop(first);
 }
+
+#[tokio::test]
+async fn an_ambiguous_change_of_replicas_is_refused_by_field() {
+    let server = TestServer::open(Limits::default()).await;
+    for (route, body, field) in [
+        ("moves", r#"{"topic":"one"}"#, "replicas"),
+        (
+            "moves",
+            r#"{"topic":"one","replicas":[1],"replication_factor":1}"#,
+            "replicas",
+        ),
+        ("moves", r#"{"topic":"one","replicas":[-1]}"#, "replicas"),
+        ("moves", r#"{"topic":"one","replicas":[1],"throttle":0}"#, "throttle"),
+        ("elections", r#"{"unclean":true,"partitions":[0]}"#, "topic"),
+        (
+            "elections",
+            r#"{"unclean":true,"topic":"one","partitions":[]}"#,
+            "partitions",
+        ),
+    ] {
+        let target = format!("/api/v1/cluster/{route}");
+        let (status, _, answer) = server
+            .call("POST", &target, "Content-Type: application/json\r\n", body)
+            .await;
+        assert!(
+            status == 422 && answer.contains(&format!(r#""field":"{field}""#)),
+            "{body}: {answer}"
+        );
+    }
+}

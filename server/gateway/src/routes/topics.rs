@@ -82,7 +82,7 @@ pub(crate) struct CreateTopic<'a> {
 pub(crate) struct ChangeParameters {
     /// Validate the request without applying it.
     #[serde(default)]
-    validate_only: bool,
+    pub(super) validate_only: bool,
 }
 
 /// A topic that was created.
@@ -284,7 +284,9 @@ async fn bounds(
 ) -> BTreeMap<PartitionIndex, Offset> {
     let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
     let specs = led.map(|partition| (of(&topic.name, partition.index), spec)).collect();
-    let listed = client.list_offsets(context, &specs, Isolation::default()).await;
+    let listed = client
+        .list_available_offsets(context, &specs, Isolation::default())
+        .await;
     let found = listed
         .into_iter()
         .filter_map(|(partition, found)| Some((partition.partition, found.ok().flatten()?.offset)));

@@ -189,7 +189,7 @@ async fn progress(
         .collect();
     let mut ends = session
         .client
-        .list_offsets(&session.context, &specs, Isolation::ReadUncommitted)
+        .list_available_offsets(&session.context, &specs, Isolation::ReadUncommitted)
         .await;
     let rows = partitions.into_iter().map(|partition| Progress {
         committed: offsets.get(&partition).map(|committed| committed.offset),

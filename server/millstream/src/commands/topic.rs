@@ -133,7 +133,7 @@ pub(crate) struct CreateArgs {
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     partitions: Option<u32>,
     /// Replication factor. Default: the cluster's default.replication.factor.
-    #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(short, long, visible_alias = "replication-factor", value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     replicas: Option<u16>,
     /// Topic configuration value (repeatable).
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
@@ -367,7 +367,7 @@ async fn offsets(session: &Session, topic: &Topic, spec: OffsetSpec) -> Offsets 
         .collect();
     let listed = session
         .client
-        .list_offsets(&session.context, &specs, Isolation::ReadUncommitted)
+        .list_available_offsets(&session.context, &specs, Isolation::ReadUncommitted)
         .await;
     let found = listed.into_iter().filter_map(|(partition, listed)| match listed {
         Ok(listed) => Some((partition.partition, listed?.offset.get())),

@@ -1,0 +1,73 @@
+//! Preferred and unclean leader elections (KIP-460).
+
+use std::collections::BTreeMap;
+
+use model::{ErrorCode, TopicPartition};
+use protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
+
+use super::answer_of;
+use super::probe::partition_from;
+use super::state::Selection;
+use crate::{CallContext, Client, Error, Target};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Election {
+    /// Makes the first replica the leader if it is in sync.
+    Preferred = 0,
+    /// Gives a partition without a leader any live replica. Committed records may be lost.
+    Unclean = 1,
+}
+
+/// The result for each partition that needed an election.
+pub type Elected = BTreeMap<TopicPartition, Result<(), Error>>;
+
+impl Client {
+    /// Holds an election for the selected partitions, or for all.
+    ///
+    /// # Errors
+    /// If a partition is unknown, or an error from [`Client::call`].
+    pub async fn elect_leaders(
+        &self,
+        context: &CallContext,
+        election: Election,
+        selection: Option<&Selection>,
+    ) -> Result<Elected, Error> {
+        let mut request = ElectLeadersRequest {
+            election_type: election as i8,
+            topic_partitions: None,
+            ..Default::default()
+        };
+        if let Some(selection) = selection {
+            let state = self.layout(context).await?;
+            request.topic_partitions = Some(vec![TopicPartitions {
+                topic: selection.topic.as_str().into(),
+                partitions: state
+                    .select(selection)?
+                    .keys()
+                    .map(|name| name.partition.get())
+                    .collect(),
+                ..Default::default()
+            }]);
+        }
+        self.administer(context, Target::AnyBroker, request, |response| {
+            let response = answer_of!(response, ElectLeaders);
+            Error::check(response.error_code, None, || "electing leaders".to_owned())?;
+            let mut elected = Elected::new();
+            for topic in &response.replica_election_results {
+                let needed = topic
+                    .partition_result
+                    .iter()
+                    .filter(|row| row.error_code != ErrorCode::ElectionNotNeeded.code());
+                elected.extend(needed.filter_map(|row| {
+                    let name = partition_from(&topic.topic, row.partition_id)?;
+                    let result = Error::check(row.error_code, row.error_message.as_deref(), || {
+                        format!("electing a leader of {name}")
+                    });
+                    Some((name, result))
+                }));
+            }
+            Ok(elected)
+        })
+        .await
+    }
+}

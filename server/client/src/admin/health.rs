@@ -1,0 +1,373 @@
+//! The rules that find faults in a [`ClusterState`]. Each fault says what is wrong and what to do.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{BrokerId, TopicPartition};
+
+use super::state::{BrokerState, ClusterState, NodeSettings, PartitionState, Quorum, QuorumMember, except};
+
+/// A disk is full if less than a hundredth of it is free, and less than this.
+const FULL_BELOW_BYTES: u64 = 1 << 30;
+const LOCAL_HOSTS: [&str; 4] = ["localhost", "127.0.0.1", "0.0.0.0", "[::1]"];
+
+/// The kinds of faults, worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum FaultKind {
+    NoQuorum,
+    OfflinePartitions,
+    UnderMinInSync,
+    OfflineDirectory,
+    FullDisk,
+    FencedBroker,
+    UnreachableBroker,
+    UnderReplicated,
+    ReplacedVoter,
+    LaggingVoter,
+    StandaloneConfiguration,
+}
+
+impl FaultKind {
+    /// The stable name for programs.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
+        match self {
+            FaultKind::NoQuorum => "no_quorum",
+            FaultKind::OfflinePartitions => "offline_partitions",
+            FaultKind::UnderMinInSync => "under_min_isr_partitions",
+            FaultKind::OfflineDirectory => "offline_directory",
+            FaultKind::FullDisk => "full_disk",
+            FaultKind::FencedBroker => "fenced_broker",
+            FaultKind::UnreachableBroker => "unreachable_broker",
+            FaultKind::UnderReplicated => "under_replicated_partitions",
+            FaultKind::ReplacedVoter => "replaced_voter",
+            FaultKind::LaggingVoter => "lagging_voter",
+            FaultKind::StandaloneConfiguration => "standalone_configuration",
+        }
+    }
+
+    /// Whether requests fail now. Other faults reduce the margin for the next failure.
+    #[must_use]
+    pub fn is_critical(self) -> bool {
+        self <= FaultKind::UnderMinInSync
+    }
+}
+
+/// Something that needs an operator's attention.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClusterFault {
+    pub kind: FaultKind,
+    /// What is wrong, and why.
+    pub detail: String,
+    pub remedy: String,
+    /// The nodes that cause it.
+    pub nodes: Vec<BrokerId>,
+    pub partitions: Vec<TopicPartition>,
+}
+
+impl ClusterFault {
+    fn new(kind: FaultKind, nodes: &[BrokerId], detail: String, remedy: impl Into<String>) -> Self {
+        ClusterFault {
+            kind,
+            detail,
+            remedy: remedy.into(),
+            nodes: nodes.to_vec(),
+            partitions: Vec::new(),
+        }
+    }
+}
+
+impl ClusterState {
+    /// The faults, worst first. A healthy cluster has none.
+    #[must_use]
+    pub fn faults(&self) -> Vec<ClusterFault> {
+        let mut faults = self.partition_faults();
+        faults.extend(self.brokers.values().flat_map(broker_faults));
+        match &self.quorum {
+            Some(quorum) => {
+                for voter in &quorum.voters {
+                    faults.extend(voter_fault(quorum, voter));
+                    faults.extend(
+                        self.settings
+                            .get(&voter.id)
+                            .and_then(|it| standalone_fault(quorum, voter, it)),
+                    );
+                }
+            }
+            None => faults.push(ClusterFault::new(
+                FaultKind::NoQuorum,
+                &[],
+                "No active controller answers. Failed leaders are not replaced, and this report may be out of date."
+                    .to_owned(),
+                "Start a majority of the voters, and check that all nodes reach their controller listeners.",
+            )),
+        }
+        faults.sort_by_key(|fault| fault.kind);
+        faults
+    }
+
+    /// One fault for each kind, with all its partitions.
+    fn partition_faults(&self) -> Vec<ClusterFault> {
+        let mut found: BTreeMap<FaultKind, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
+        for (name, partition) in &self.partitions {
+            if let Some((kind, missing)) = diagnose(partition) {
+                let (nodes, partitions) = found.entry(kind).or_default();
+                nodes.extend(missing);
+                partitions.push(name.clone());
+            }
+        }
+        let faults = found.into_iter().map(|(kind, (nodes, partitions))| {
+            let nodes: Vec<BrokerId> = nodes.into_iter().collect();
+            let subject = match partitions.len() {
+                1 => "1 partition is".to_owned(),
+                count => format!("{count} partitions are"),
+            };
+            let condition = match kind {
+                FaultKind::OfflinePartitions => "offline, so reads and writes fail. The committed records are on",
+                FaultKind::UnderMinInSync => {
+                    "below min.insync.replicas, so writes with acks=all fail. Replicas are out of sync on"
+                }
+                _ => "under-replicated. Replicas are out of sync on",
+            };
+            let detail = format!("{subject} {condition} {}.", brokers(&nodes));
+            ClusterFault {
+                kind,
+                detail,
+                remedy: self.partition_remedy(kind, &nodes, &partitions),
+                nodes,
+                partitions,
+            }
+        });
+        faults.collect()
+    }
+
+    fn partition_remedy(&self, kind: FaultKind, nodes: &[BrokerId], partitions: &[TopicPartition]) -> String {
+        let (running, down): (Vec<BrokerId>, Vec<BrokerId>) = nodes.iter().partition(|id| self.is_running(**id));
+        let mut steps = Vec::new();
+        if !down.is_empty() {
+            steps.push(format!("Start {}.", brokers(&down)));
+        }
+        if kind == FaultKind::OfflinePartitions {
+            if !running.is_empty() {
+                steps.push(format!("Restore the log directories of {}.", brokers(&running)));
+            }
+            steps.push("If that data is gone, `millstream cluster elect --unclean` elects another replica and loses the records that it lacks.".to_owned());
+        } else if !running.is_empty() {
+            steps.push(format!(
+                "Wait for {} to catch up. If the lag does not fall, check disks and network.",
+                brokers(&running)
+            ));
+            if partitions.iter().any(|name| self.partitions[name].throttled) {
+                steps.push(
+                    "A throttle is set: `millstream cluster moves --wait` removes it after the last move.".to_owned(),
+                );
+            }
+        }
+        steps.join(" ")
+    }
+}
+
+/// A partition's worst fault, and the replicas that it lacks. Replicas that a move adds are expected to be behind.
+fn diagnose(partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
+    let original = partition.original();
+    if partition.leader.is_none() {
+        let awaited = if partition.awaited.is_empty() {
+            original
+        } else {
+            partition.awaited.clone()
+        };
+        return Some((FaultKind::OfflinePartitions, awaited));
+    }
+    let kind = match partition.in_sync.len() {
+        count if count >= original.len() => return None,
+        count if partition.min_in_sync.is_some_and(|minimum| count < minimum) => FaultKind::UnderMinInSync,
+        _ => FaultKind::UnderReplicated,
+    };
+    Some((kind, except(&original, &partition.in_sync)))
+}
+
+fn broker_faults(broker: &BrokerState) -> Vec<ClusterFault> {
+    let id = broker.node.id;
+    if broker.fenced {
+        let detail = format!("Broker {id} is fenced: it is stopped, starting, or cut off from the controller.");
+        let remedy = format!(
+            "Start it. If it is gone for good, run `millstream cluster drain {id} --wait`, then `millstream cluster unregister {id}`."
+        );
+        return vec![ClusterFault::new(FaultKind::FencedBroker, &[id], detail, remedy)];
+    }
+    let Some(directories) = &broker.directories else {
+        let detail = format!("Broker {id} does not answer at {}.", broker.node.address());
+        let remedy = "Check its process, its advertised.listeners and the network.";
+        return vec![ClusterFault::new(FaultKind::UnreachableBroker, &[id], detail, remedy)];
+    };
+    let faults = directories.iter().filter_map(|directory| {
+        let (kind, condition, remedy) = if directory.offline {
+            (
+                FaultKind::OfflineDirectory,
+                "is offline",
+                "Repair or replace the disk, then restart the broker.",
+            )
+        } else if directory.usable_bytes? < FULL_BELOW_BYTES.min(directory.total_bytes? / 100) {
+            (
+                FaultKind::FullDisk,
+                "has less than 1% free space",
+                "Lower retention, move partitions away or enlarge the disk.",
+            )
+        } else {
+            return None;
+        };
+        let detail = format!("Log directory {} of broker {id} {condition}.", directory.path);
+        Some(ClusterFault::new(kind, &[id], detail, remedy))
+    });
+    faults.collect()
+}
+
+fn voter_fault(quorum: &Quorum, voter: &QuorumMember) -> Option<ClusterFault> {
+    let id = voter.id;
+    if quorum.is_replaced(voter) {
+        let detail = format!("Controller {id} has a new disk and no vote. The vote belongs to its old directory.");
+        let remedy = format!("Run `millstream cluster voters remove {id}`, then `millstream cluster voters add {id}`.");
+        return Some(ClusterFault::new(FaultKind::ReplacedVoter, &[id], detail, remedy));
+    }
+    let detail = match voter.since_caught_up {
+        _ if !voter.is_lagging() => return None,
+        Some(since) => format!(
+            "Voter {id} has been behind the active controller for {} s.",
+            since.as_secs()
+        ),
+        None => format!("Voter {id} has not caught up since the active controller was elected."),
+    };
+    let remedy = format!(
+        "Start it, or check its disk and network. If it is gone for good, run `millstream cluster voters remove {id}`."
+    );
+    Some(ClusterFault::new(FaultKind::LaggingVoter, &[id], detail, remedy))
+}
+
+/// An empty controller founds a cluster if its own keys name no other controller.
+fn standalone_fault(quorum: &Quorum, voter: &QuorumMember, settings: &NodeSettings) -> Option<ClusterFault> {
+    let (id, endpoint) = (voter.id, voter.endpoint.as_ref()?);
+    let is_own = |address: &String| {
+        *address == endpoint.address()
+            || LOCAL_HOSTS
+                .iter()
+                .any(|host| *address == format!("{host}:{}", endpoint.port))
+            || settings
+                .listeners
+                .iter()
+                .any(|listener| listener.ends_with(&format!("://{address}")))
+    };
+    let names_only_itself = settings.bootstrap_servers.iter().all(is_own)
+        && settings.voters.iter().all(|entry| entry.starts_with(&format!("{id}@")));
+    (names_only_itself && quorum.voters.len() > 1).then(|| {
+        let detail = format!("The configuration of controller {id} names no other controller. With an empty disk it would found a second cluster.");
+        let action = if settings.voters.is_empty() { "Add" } else { "Remove controller.quorum.voters and add" };
+        let remedy = format!("{action} this line, which takes effect at its next start: {}", quorum.bootstrap_line());
+        ClusterFault::new(FaultKind::StandaloneConfiguration, &[id], detail, remedy)
+    })
+}
+
+/// `broker 1` or `brokers 1, 2`.
+fn brokers(ids: &[BrokerId]) -> String {
+    let shown: Vec<String> = ids.iter().map(ToString::to_string).collect();
+    format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, shown.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::admin::state::LogDirectory;
+    use crate::admin::state::fixture::{cluster, ids};
+
+    fn found(state: &ClusterState) -> Vec<String> {
+        state
+            .faults()
+            .iter()
+            .map(|fault| format!("{} {:?}", fault.kind.code(), fault.nodes))
+            .collect()
+    }
+
+    #[test]
+    fn a_partition_has_only_its_worst_fault_and_a_move_is_none() {
+        for (in_sync, adding, expected) in [
+            (&[1, 2, 3][..], &[][..], ""),
+            (&[1], &[2, 3], ""),
+            (&[1, 2], &[], "under_replicated_partitions [3]"),
+            (&[1], &[], "under_min_isr_partitions [2, 3]"),
+            (&[], &[], "offline_partitions [2]"),
+        ] {
+            let mut state = cluster("aaa", &[&[1, 2, 3]]);
+            let partition = state.partitions.values_mut().next().unwrap();
+            (partition.in_sync, partition.adding, partition.awaited) = (ids(in_sync), ids(adding), ids(&[2]));
+            (partition.leader, partition.min_in_sync) = (partition.in_sync.first().copied(), Some(2));
+            assert_eq!(found(&state).concat(), expected);
+        }
+    }
+
+    #[test]
+    fn faults_of_nodes_come_worst_first() {
+        let mut state = cluster("aaa", &[]);
+        let disk = |offline, free| LogDirectory {
+            offline,
+            total_bytes: Some(1000),
+            usable_bytes: Some(free),
+            ..Default::default()
+        };
+        let mut brokers = state.brokers.values_mut();
+        brokers.next().unwrap().directories = None;
+        brokers.next().unwrap().fenced = true;
+        brokers.next().unwrap().directories = Some(vec![disk(false, 9), disk(false, 10), disk(true, 10)]);
+        state.quorum = None;
+        assert_eq!(
+            found(&state),
+            [
+                "no_quorum []",
+                "offline_directory [3]",
+                "full_disk [3]",
+                "fenced_broker [2]",
+                "unreachable_broker [1]"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_voter_is_replaced_only_if_its_other_directory_fetched_later() {
+        for (seconds, expected) in [(1, "replaced_voter [2]"), (100, "lagging_voter [2]")] {
+            let mut state = cluster("aaa", &[]);
+            let quorum = state.quorum.as_mut().unwrap();
+            quorum.voters[1].since_fetch = Some(Duration::from_secs(10));
+            quorum.voters[1].since_caught_up = Some(Duration::from_secs(10));
+            let since_fetch = Some(Duration::from_secs(seconds));
+            quorum.observers.push(QuorumMember {
+                directory: model::DirectoryId::ONE,
+                since_fetch,
+                ..quorum.voters[1].clone()
+            });
+            assert_eq!(found(&state), [expected]);
+        }
+    }
+
+    #[test]
+    fn a_controller_of_a_larger_quorum_must_name_another() {
+        for (nodes, voters, servers, is_fault) in [
+            ("a", "", "h1:9093", false),
+            ("aa", "", "h1:9093", true),
+            ("aa", "", "127.0.0.1:9093", true),
+            ("aa", "1@h1:9093", "", true),
+            ("aa", "", "h1:9093 h2:9093", false),
+            ("aa", "1@h1:9093 2@h2:9093", "", false),
+        ] {
+            let mut state = cluster(nodes, &[]);
+            let list = |text: &str| text.split_whitespace().map(str::to_owned).collect();
+            let settings = NodeSettings {
+                voters: list(voters),
+                bootstrap_servers: list(servers),
+                ..Default::default()
+            };
+            state.settings.insert(BrokerId::new(1), settings);
+            let line = "controller.quorum.bootstrap.servers=h1:9093,h2:9093";
+            let has_line = state.faults().first().map(|fault| fault.remedy.ends_with(line));
+            assert_eq!(has_line, is_fault.then_some(true), "{voters} {servers}");
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Single requests to a node that may be dead or frozen.
+//!
+//! A probe has its own connection and a short deadline. A forwarded request that waits for a controller therefore
+//! delays no other request, and an unresponsive node delays nothing for long.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
+use network::Peer;
+use protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use protocol::{Request, Response, Text};
+use tokio::time::timeout;
+
+use super::configs::ConfigResource;
+use crate::call::Route;
+use crate::{CallContext, Client, Node};
+
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The non-empty configuration values of a resource, by key.
+pub(super) type Values = BTreeMap<String, String>;
+
+impl Client {
+    /// Returns `None` if the node does not answer in time.
+    pub(super) async fn probe(&self, context: &CallContext, route: &Route, request: Request) -> Option<Response> {
+        let Route::Remote(address) = route else {
+            return self.exchange(context, route, request, PROBE_WAIT_MAX).await.ok();
+        };
+        let call = async {
+            let peer = Peer::connect(address, &self.options().client_id).await?;
+            peer.call(request, PROBE_WAIT_MAX).await
+        };
+        let answer = timeout(PROBE_WAIT_MAX, call).await.ok()?;
+        answer.inspect_err(|error| tracing::debug!(%error, "probe failed")).ok()
+    }
+
+    pub(super) fn route_to(&self, broker: &Node) -> Route {
+        if self.local_id() == Some(broker.id) {
+            Route::Local
+        } else {
+            Route::Remote(broker.address())
+        }
+    }
+}
+
+/// A request for some keys of several resources.
+pub(super) fn values_request(resources: impl IntoIterator<Item = ConfigResource>, keys: &[&str]) -> Request {
+    let resources = resources.into_iter().map(|resource| {
+        let (resource_type, resource_name) = resource.wire();
+        DescribeConfigsResource {
+            resource_type,
+            resource_name,
+            configuration_keys: Some(keys.iter().map(|key| Text::from(*key)).collect()),
+            ..Default::default()
+        }
+    });
+    DescribeConfigsRequest {
+        resources: resources.collect(),
+        ..Default::default()
+    }
+    .into()
+}
+
+/// The values in the response to [`values_request`], by resource name. Resources with an error are left out.
+pub(super) fn values_from(response: Response) -> BTreeMap<String, Values> {
+    let Response::DescribeConfigs(response) = response else {
+        return BTreeMap::new();
+    };
+    let rows = response.results.iter().filter(|row| row.error_code == 0).map(|row| {
+        let values = row
+            .configs
+            .iter()
+            .filter_map(|it| Some((it.name.to_string(), it.value.as_deref()?.trim().to_owned())));
+        (
+            row.resource_name.to_string(),
+            values.filter(|(_, value)| !value.is_empty()).collect(),
+        )
+    });
+    rows.collect()
+}
+
+pub(super) fn node_from(row: &DescribeClusterBroker) -> Option<Node> {
+    Some(Node {
+        id: BrokerId::from_wire(row.broker_id)?,
+        host: row.host.to_string(),
+        port: u16::try_from(row.port).ok()?,
+        rack: row.rack.as_ref().map(ToString::to_string),
+    })
+}
+
+pub(super) fn partition_from(topic: &str, index: i32) -> Option<TopicPartition> {
+    Some(TopicPartition {
+        topic: TopicName::new(topic).ok()?,
+        partition: PartitionIndex::from_wire(index)?,
+    })
+}
+
+pub(super) fn ids_from(ids: &[i32]) -> Vec<BrokerId> {
+    ids.iter().copied().filter_map(BrokerId::from_wire).collect()
+}

@@ -1,0 +1,335 @@
+//! Collects the [`ClusterState`].
+//!
+//! One broker supplies the brokers and partitions. Everything else comes from probes that run at the same time, and is
+//! left out if a node does not answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{BrokerId, TopicName, TopicPartition};
+use network::CallError;
+use protocol::Response;
+use protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use protocol::messages::describe_topic_partitions_request::{DescribeTopicPartitionsRequest, TopicRequest};
+use protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use protocol::messages::metadata_request::MetadataRequest;
+use tokio::task::JoinSet;
+
+use super::answer_of;
+use super::configs::ConfigResource;
+use super::moves::moves_from;
+use super::plan::Move;
+use super::probe::{Values, ids_from, node_from, partition_from, values_from, values_request};
+use super::state::{BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, ReplicaLog, except};
+use super::throttles::THROTTLED_REPLICAS;
+use super::voters::{quorum_from, quorum_request};
+use crate::call::Route;
+use crate::{CallContext, Client, Error, Target};
+
+pub(super) const CORDONED: &str = "cordoned.log.dirs";
+const MIN_IN_SYNC: &str = "min.insync.replicas";
+const NODE_KEYS: [&str; 5] = [
+    "process.roles",
+    CORDONED,
+    "listeners",
+    "controller.quorum.voters",
+    "controller.quorum.bootstrap.servers",
+];
+
+/// What one broker said about itself.
+struct BrokerReport {
+    id: BrokerId,
+    settings: Option<NodeSettings>,
+    directories: Option<Vec<DescribeLogDirsResult>>,
+}
+
+impl Client {
+    /// Describes the nodes, the quorum and all replicas. Works without a controller and while brokers are down.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub async fn cluster_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
+        let mut state = self.layout(context).await?;
+        let entry = self.any_broker().await?;
+        let (reports, (quorum, settings), moves, configs, awaited) = tokio::join!(
+            self.broker_reports(context, &state),
+            self.probe_quorum(context, &entry, &state),
+            self.probe(context, &entry, ListPartitionReassignmentsRequest::default().into()),
+            self.configs_of_lagging(context, &entry, &state),
+            self.awaited_replicas(context, &entry, &state),
+        );
+        (state.quorum, state.settings) = (quorum, settings);
+        add_moves(&mut state, moves.and_then(|it| moves_from(it).ok()).unwrap_or_default());
+        add_reports(&mut state, reports);
+        for (name, partition) in &mut state.partitions {
+            if let Some(values) = configs.get(name.topic.as_str()) {
+                partition.min_in_sync = values.get(MIN_IN_SYNC).and_then(|text| text.parse().ok());
+                partition.throttled = THROTTLED_REPLICAS.iter().any(|key| values.contains_key(*key));
+            }
+            partition.awaited = awaited.get(name).cloned().unwrap_or_default();
+        }
+        Ok(state)
+    }
+
+    /// The state that a move is planned on. It waits for the controller, because a plan must know the moves under way.
+    pub(super) async fn planning_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
+        let moves = self.list_moves(context).await?;
+        let mut state = self.layout(context).await?;
+        let reports = self.broker_reports(context, &state).await;
+        add_moves(&mut state, moves);
+        add_reports(&mut state, reports);
+        Ok(state)
+    }
+
+    /// The brokers and partitions alone.
+    pub(super) async fn layout(&self, context: &CallContext) -> Result<ClusterState, Error> {
+        let mut state = match self.registered_brokers(context, true).await {
+            // Kafka lists fenced brokers only since 4.0.
+            Err(Error::Call {
+                source: CallError::Encode { .. },
+                ..
+            }) => self.registered_brokers(context, false).await?,
+            found => found?,
+        };
+        let request = MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
+        let topics = self.administer(context, Target::AnyBroker, request, |it| {
+            Ok(answer_of!(it, Metadata).topics)
+        });
+        for topic in topics.await? {
+            state.partitions.extend(topic.partitions.iter().filter_map(|row| {
+                let partition = PartitionState {
+                    leader: BrokerId::from_wire(row.leader_id),
+                    replicas: ids_from(&row.replica_nodes),
+                    in_sync: ids_from(&row.isr_nodes),
+                    ..PartitionState::default()
+                };
+                Some((partition_from(topic.name.as_deref()?, row.partition_index)?, partition))
+            }));
+        }
+        Ok(state)
+    }
+
+    async fn registered_brokers(
+        &self,
+        context: &CallContext,
+        include_fenced_brokers: bool,
+    ) -> Result<ClusterState, Error> {
+        let request = DescribeClusterRequest {
+            include_fenced_brokers,
+            ..Default::default()
+        };
+        self.administer(context, Target::AnyBroker, request, |response| {
+            let response = answer_of!(response, DescribeCluster);
+            Error::check(response.error_code, response.error_message.as_deref(), || {
+                "describing the cluster".to_owned()
+            })?;
+            let brokers = response.brokers.iter().filter_map(|row| {
+                let node = node_from(row)?;
+                Some((
+                    node.id,
+                    BrokerState {
+                        node,
+                        fenced: row.is_fenced,
+                        directories: None,
+                    },
+                ))
+            });
+            Ok(ClusterState {
+                id: response.cluster_id.to_string(),
+                brokers: brokers.collect(),
+                ..ClusterState::default()
+            })
+        })
+        .await
+    }
+
+    async fn broker_reports(&self, context: &CallContext, state: &ClusterState) -> Vec<BrokerReport> {
+        let mut asked = JoinSet::new();
+        for broker in state.brokers.values().filter(|broker| !broker.fenced) {
+            let (client, context) = (self.clone(), context.clone());
+            let (id, route) = (broker.node.id, self.route_to(&broker.node));
+            asked.spawn(async move {
+                let request = DescribeLogDirsRequest {
+                    topics: None,
+                    ..Default::default()
+                };
+                let (settings, answer) = tokio::join!(
+                    client.node_settings(&context, &route, id),
+                    client.probe(&context, &route, request.into())
+                );
+                let directories = match answer {
+                    Some(Response::DescribeLogDirs(response)) => Some(response.results),
+                    _ => None,
+                };
+                BrokerReport {
+                    id,
+                    settings,
+                    directories,
+                }
+            });
+        }
+        asked.join_all().await
+    }
+
+    /// The quorum, and the settings of the voters that are not brokers.
+    async fn probe_quorum(
+        &self,
+        context: &CallContext,
+        entry: &Route,
+        state: &ClusterState,
+    ) -> (Option<Quorum>, BTreeMap<BrokerId, NodeSettings>) {
+        let quorum = self
+            .probe(context, entry, quorum_request())
+            .await
+            .and_then(|it| quorum_from(it).ok());
+        let mut asked = JoinSet::new();
+        for voter in quorum.iter().flat_map(|quorum| &quorum.voters) {
+            if let Some(endpoint) = &voter.endpoint
+                && !voter.is_lagging()
+                && !state.brokers.contains_key(&voter.id)
+            {
+                let (client, context) = (self.clone(), context.clone());
+                let (id, route) = (voter.id, Route::Remote(endpoint.address()));
+                asked.spawn(async move { Some((id, client.node_settings(&context, &route, id).await?)) });
+            }
+        }
+        let settings = asked.join_all().await;
+        (quorum, settings.into_iter().flatten().collect())
+    }
+
+    async fn node_settings(&self, context: &CallContext, route: &Route, id: BrokerId) -> Option<NodeSettings> {
+        let request = values_request([ConfigResource::Broker(id)], &NODE_KEYS);
+        let (_, values) = values_from(self.probe(context, route, request).await?).pop_first()?;
+        let [roles, cordoned, listeners, voters, bootstrap_servers] = NODE_KEYS.map(|key| {
+            let entries = values.get(key).into_iter().flat_map(|text| text.split(','));
+            entries.map(|entry| entry.trim().to_owned()).collect::<Vec<String>>()
+        });
+        Some(NodeSettings {
+            is_controller: roles.iter().any(|role| role == "controller"),
+            cordoned: cordoned == ["*"],
+            listeners,
+            voters,
+            bootstrap_servers,
+        })
+    }
+
+    async fn configs_of_lagging(
+        &self,
+        context: &CallContext,
+        entry: &Route,
+        state: &ClusterState,
+    ) -> BTreeMap<String, Values> {
+        let topics = topics_where(state, |it| it.in_sync.len() < it.replicas.len());
+        if topics.is_empty() {
+            return BTreeMap::new();
+        }
+        let [leaders, followers] = THROTTLED_REPLICAS;
+        let request = values_request(
+            topics.into_iter().map(ConfigResource::Topic),
+            &[MIN_IN_SYNC, leaders, followers],
+        );
+        self.probe(context, entry, request)
+            .await
+            .map(values_from)
+            .unwrap_or_default()
+    }
+
+    /// The replicas that could lead each leaderless partition. One page of partitions is enough for a diagnosis.
+    async fn awaited_replicas(
+        &self,
+        context: &CallContext,
+        entry: &Route,
+        state: &ClusterState,
+    ) -> BTreeMap<TopicPartition, Vec<BrokerId>> {
+        let mut request = DescribeTopicPartitionsRequest::default();
+        for name in topics_where(state, |it| it.leader.is_none()) {
+            request.topics.push(TopicRequest {
+                name: name.as_str().into(),
+                ..Default::default()
+            });
+        }
+        let mut awaited = BTreeMap::new();
+        if !request.topics.is_empty()
+            && let Some(Response::DescribeTopicPartitions(response)) = self.probe(context, entry, request.into()).await
+        {
+            for topic in &response.topics {
+                awaited.extend(
+                    topic
+                        .partitions
+                        .iter()
+                        .filter(|row| row.leader_id < 0)
+                        .filter_map(|row| {
+                            let sets = [
+                                Some(&row.isr_nodes),
+                                row.eligible_leader_replicas.as_ref(),
+                                row.last_known_elr.as_ref(),
+                            ];
+                            let ids = sets.into_iter().flatten().find(|ids| !ids.is_empty())?;
+                            Some((
+                                partition_from(topic.name.as_deref()?, row.partition_index)?,
+                                ids_from(ids),
+                            ))
+                        }),
+                );
+            }
+        }
+        awaited
+    }
+}
+
+fn topics_where(state: &ClusterState, concerned: fn(&PartitionState) -> bool) -> BTreeSet<TopicName> {
+    state
+        .partitions
+        .iter()
+        .filter(|(_, it)| concerned(it))
+        .map(|(name, _)| name.topic.clone())
+        .collect()
+}
+
+fn add_moves(state: &mut ClusterState, moves: Vec<Move>) {
+    for Move { partition, from, to } in moves {
+        if let Some(partition) = state.partitions.get_mut(&partition) {
+            (partition.adding, partition.removing) = (except(&to, &from), except(&from, &to));
+            partition.replicas = [&to[..], &partition.removing].concat();
+        }
+    }
+}
+
+fn add_reports(state: &mut ClusterState, reports: Vec<BrokerReport>) {
+    let count = |value: i64| u64::try_from(value).ok();
+    for BrokerReport {
+        id,
+        settings,
+        directories,
+    } in reports
+    {
+        state.settings.extend(settings.map(|settings| (id, settings)));
+        let (Some(directories), Some(broker)) = (directories, state.brokers.get_mut(&id)) else {
+            continue;
+        };
+        let described = directories.iter().map(|row| LogDirectory {
+            path: row.log_dir.to_string(),
+            offline: row.error_code != 0,
+            total_bytes: count(row.total_bytes),
+            usable_bytes: count(row.usable_bytes),
+        });
+        broker.directories = Some(described.collect());
+        for topic in directories.iter().flat_map(|row| &row.topics) {
+            for row in topic.partitions.iter().filter(|row| !row.is_future_key) {
+                let name = partition_from(&topic.name, row.partition_index);
+                if let Some(partition) = name.and_then(|name| state.partitions.get_mut(&name)) {
+                    let log = ReplicaLog {
+                        size_bytes: count(row.partition_size).unwrap_or(0),
+                        lag: count(row.offset_lag).unwrap_or(0),
+                    };
+                    partition.logs.insert(id, log);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! `cluster elect`: preferred and unclean leader elections.
+
+use clap::Args;
+use client::admin::Election;
+use gateway::cluster_documents::LeaderElections;
+use serde_json::json;
+
+use super::arguments::FilterArgs;
+use crate::cli::{ConfirmArgs, OutputArgs, Session};
+use crate::output::{counted, ignore_closed_pipe, print_json, tell};
+
+/// Return leadership to the preferred replicas, or force a leader for offline partitions.
+#[derive(Args, Debug)]
+pub(crate) struct ElectArgs {
+    #[command(flatten)]
+    filter: FilterArgs,
+    /// Give partitions without a leader any live replica. This can lose committed records.
+    #[arg(long)]
+    unclean: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(super) async fn run(Session { client, context }: &Session, args: ElectArgs) -> anyhow::Result<()> {
+    let election = if args.unclean {
+        args.confirm
+            .confirm("electing leaders that may lack committed records")?;
+        Election::Unclean
+    } else {
+        Election::Preferred
+    };
+    let elected = client
+        .elect_leaders(context, election, args.filter.selection().as_ref())
+        .await?;
+    if args.output.is_json() {
+        ignore_closed_pipe(print_json(&json!(LeaderElections::from(&elected))))?;
+    }
+    let failures: Vec<_> = elected.values().filter_map(|result| result.as_ref().err()).collect();
+    tell(&format!(
+        "{} elected",
+        counted(elected.len() - failures.len(), "leader")
+    ));
+    match failures.first() {
+        Some(first) => anyhow::bail!("{} failed; {first}", counted(failures.len(), "election")),
+        None => Ok(()),
+    }
+}
