@@ -1,34 +1,49 @@
 //! The broker's client for the active controller.
 //!
 //! The broker and quorum crates do not depend on each other. The binary supplies the channel, which is in-process when
-//! the node has both roles.
+//! this node is the active controller.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use model::Offset;
+use metadata::Image;
+use model::{ErrorCode, Offset};
+use network::RequestContext;
 use protocol::{Request, Response};
 
-/// The reason why the controller did not respond.
+/// The reason why the controller did not respond. The request may still have taken effect.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ControllerError {
     #[error("the controller is not active")]
     NotActive,
     #[error("the request to the controller timed out")]
     Timeout,
+    #[error("the controller cannot take the request: {0}")]
+    Rejected(ErrorCode),
     #[error("the controller is shutting down")]
     Stopped,
 }
 
 pub type ControllerFuture = Pin<Box<dyn Future<Output = Result<Response, ControllerError>> + Send>>;
 
-/// Sends requests of a given version to the active controller.
+/// Sends requests to the active controller, and repeats them for a bounded time while the controller changes.
 pub trait ControllerChannel: Send + Sync + 'static {
-    fn call(&self, request: Request, version: i16) -> ControllerFuture;
+    /// Sends a request of this broker in the highest version that the controller supports.
+    fn call(&self, request: Request) -> ControllerFuture;
+
+    /// Sends a client's request in the client's version and name.
+    fn forward(&self, request: Request, _client: &RequestContext) -> ControllerFuture {
+        self.call(request)
+    }
+
+    /// The latest committed metadata on this node. The broker may not have applied it yet.
+    fn committed_image(&self) -> Arc<Image> {
+        Arc::default()
+    }
 
     /// Returns the last known committed end offset of the metadata log, or `None` if it is unknown. The records of all
-    /// completed requests are below this offset.
+    /// forwarded requests that have completed are below this offset.
     fn committed_end(&self) -> Option<Offset>;
 }
 
@@ -42,10 +57,9 @@ impl ControllerClient {
         ControllerClient(channel)
     }
 
-    /// Sends a request of this broker, using the latest version.
+    /// As [`ControllerChannel::call`].
     pub(crate) async fn call(&self, request: Request) -> Result<Response, ControllerError> {
-        let version = *request.api_key().stable_versions().end();
-        self.0.call(request, version).await
+        self.0.call(request).await
     }
 
     /// As [`ControllerChannel::committed_end`].
@@ -53,8 +67,13 @@ impl ControllerClient {
         self.0.committed_end()
     }
 
-    /// Forwards a client's request, using the client's version.
-    pub(crate) async fn forward(&self, request: Request, version: i16) -> Result<Response, ControllerError> {
-        self.0.call(request, version).await
+    /// As [`ControllerChannel::committed_image`].
+    pub(crate) fn committed_image(&self) -> Arc<Image> {
+        self.0.committed_image()
+    }
+
+    /// As [`ControllerChannel::forward`].
+    pub(crate) async fn forward(&self, request: Request, client: &RequestContext) -> Result<Response, ControllerError> {
+        self.0.forward(request, client).await
     }
 }

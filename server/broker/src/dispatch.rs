@@ -34,29 +34,21 @@ impl BrokerDispatch {
             plain(ApiKey::Metadata, metadata::VERSIONS),
             plain(ApiKey::FindCoordinator, find_coordinator::VERSIONS),
             plain(ApiKey::ApiVersions, api_versions::VERSIONS),
-            plain(ApiKey::CreateTopics, forwarded::CREATE_TOPICS),
-            plain(ApiKey::DeleteTopics, forwarded::DELETE_TOPICS),
             plain(ApiKey::DeleteRecords, delete_records::VERSIONS),
             plain(ApiKey::InitProducerId, init_producer_id::VERSIONS),
             plain(ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch::VERSIONS),
             plain(ApiKey::DescribeConfigs, describe_configs::VERSIONS),
-            plain(ApiKey::CreatePartitions, forwarded::CREATE_PARTITIONS),
-            plain(ApiKey::IncrementalAlterConfigs, forwarded::INCREMENTAL_ALTER_CONFIGS),
-            plain(
-                ApiKey::AlterPartitionReassignments,
-                forwarded::ALTER_PARTITION_REASSIGNMENTS,
-            ),
-            plain(
-                ApiKey::ListPartitionReassignments,
-                forwarded::LIST_PARTITION_REASSIGNMENTS,
-            ),
-            plain(ApiKey::DescribeQuorum, forwarded::DESCRIBE_QUORUM),
             plain(ApiKey::DescribeCluster, describe_cluster::VERSIONS),
             plain(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::VERSIONS),
             plain(ApiKey::DescribeLogDirs, describe_log_dirs::VERSIONS),
             plain(ApiKey::DescribeTopicPartitions, describe_topic_partitions::VERSIONS),
         ];
         versions.extend(groups::VERSIONS.map(|(api_key, range)| plain(api_key, range)));
+        versions.extend(
+            ::metadata::FORWARDED_APIS
+                .iter()
+                .map(|(api_key, range)| plain(*api_key, range.clone())),
+        );
         versions.sort_by_key(|range| range.api_key.code());
         BrokerDispatch { workers, versions }
     }
@@ -100,13 +92,7 @@ impl BrokerDispatch {
             Request::AlterReplicaLogDirs(request) => alter_replica_log_dirs::handle(workers, request).await,
             Request::DescribeLogDirs(request) => describe_log_dirs::handle(broker, request).await,
             Request::DescribeTopicPartitions(request) => describe_topic_partitions::handle(broker, context, &request),
-            Request::CreateTopics(_)
-            | Request::DeleteTopics(_)
-            | Request::CreatePartitions(_)
-            | Request::IncrementalAlterConfigs(_)
-            | Request::AlterPartitionReassignments(_)
-            | Request::ListPartitionReassignments(_)
-            | Request::DescribeQuorum(_) => forwarded::handle(broker, context, request).await,
+            request if forwarded::is_forwarded(&request) => forwarded::handle(broker, context, request).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.
             request => groups::handle(workers, context, request).await,
         }

@@ -20,7 +20,7 @@ const DIRECTORY_ID: Uuid = Uuid::from_bytes([9; 16]);
 struct NoController;
 
 impl ControllerChannel for NoController {
-    fn call(&self, _: Request, _: i16) -> ControllerFuture {
+    fn call(&self, _: Request) -> ControllerFuture {
         Box::pin(std::future::ready(Err(ControllerError::NotActive)))
     }
 

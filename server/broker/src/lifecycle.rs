@@ -7,12 +7,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ErrorCode, Uuid};
+use metadata::config_keys::Address;
+use metadata::{Image, mark_millstream_broker};
+use model::{BrokerId, ErrorCode, Uuid};
+use network::Peer;
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
 use protocol::{Request, Response, Text};
-use tokio::time::{Instant, sleep};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use crate::node::Broker;
@@ -20,9 +24,12 @@ use crate::node::Broker;
 /// The heartbeat interval until the broker has caught up with the metadata log.
 const CATCH_UP_BEAT: Duration = Duration::from_millis(10);
 /// The delay before a failed registration or heartbeat is retried.
-const RETRY_WAIT: Duration = Duration::from_secs(2);
-/// `initial.broker.registration.timeout.ms`
-const REGISTRATION_WAIT_MAX: Duration = Duration::from_secs(60);
+const RETRY_WAIT: Duration = Duration::from_millis(200);
+/// The maximum wait for another broker with the same id to respond.
+const DUPLICATE_WAIT_MAX: Duration = Duration::from_secs(1);
+/// The maximum wait for one response during a shutdown. It is enough for an election. After it the quorum is taken to be
+/// gone, as it is for the last nodes when a whole cluster stops.
+const SHUTDOWN_SILENCE_MAX: Duration = Duration::from_secs(3);
 /// The maximum wait for the controller to approve a shutdown. The broker then stops without approval.
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -50,13 +57,22 @@ pub struct Registration {
     pub previous_broker_epoch: Option<i64>,
 }
 
-/// The reason why a broker cannot join its cluster.
+/// The reason why a broker cannot join or stay in its cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistrationError {
     #[error("the controller rejected the registration of broker {broker_id}: {code}")]
     Refused { broker_id: i32, code: ErrorCode },
-    #[error("the controller did not register broker {broker_id} within {} s", REGISTRATION_WAIT_MAX.as_secs())]
-    Timeout { broker_id: i32 },
+    #[error(
+        "the controller rejected broker {broker_id} with UNSUPPORTED_VERSION: the cluster uses feature levels that this \
+         broker does not serve: {features}"
+    )]
+    Features { broker_id: i32, features: String },
+    #[error("duplicate node.id: broker {broker_id} is already running at {address}; give this node another id")]
+    Duplicate { broker_id: i32, address: String },
+    #[error("the controller did not register broker {broker_id} within {} s", wait.as_secs())]
+    Timeout { broker_id: i32, wait: Duration },
+    #[error("broker {broker_id} was unregistered, or another process has registered with its node.id")]
+    Replaced { broker_id: i32 },
 }
 
 /// Registers the broker and returns its epoch.
@@ -64,41 +80,84 @@ pub enum RegistrationError {
 /// # Errors
 /// If the controller returns a non-retriable error, or registration times out.
 pub(crate) async fn register(broker: &Arc<Broker>, registration: &Registration) -> Result<i64, RegistrationError> {
-    let broker_id = broker.id().get();
-    let deadline = Instant::now() + REGISTRATION_WAIT_MAX;
+    let (broker_id, wait) = (
+        broker.id().get(),
+        broker.settings().heartbeat.initial_registration_timeout,
+    );
+    let deadline = Instant::now() + wait;
+    let mut request = registration_request(broker, registration);
+    mark_millstream_broker(&mut request);
+    let mut duplicate_since = None;
     loop {
-        match broker
-            .controller()
-            .call(Request::from(registration_request(broker, registration)))
-            .await
-        {
-            Ok(Response::BrokerRegistration(response)) => match ErrorCode::from_code(response.error_code) {
-                Some(ErrorCode::None) => {
-                    info!(broker_id, broker_epoch = response.broker_epoch, "registered");
-                    return Ok(response.broker_epoch);
-                }
-                // The session of the previous incarnation may have to expire first.
-                Some(ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
-                    warn!(broker_id, code = response.error_code, "registration postponed");
-                }
-                code => {
-                    let code = code.unwrap_or(ErrorCode::UnknownServerError);
-                    return Err(RegistrationError::Refused { broker_id, code });
-                }
-            },
-            Ok(_) => {
-                return Err(RegistrationError::Refused {
-                    broker_id,
-                    code: ErrorCode::UnknownServerError,
-                });
+        let code = match broker.controller().call(request.clone().into()).await {
+            Ok(Response::BrokerRegistration(response)) if response.error_code == ErrorCode::None.code() => {
+                info!(broker_id, broker_epoch = response.broker_epoch, "registered");
+                return Ok(response.broker_epoch);
             }
-            Err(error) => warn!(broker_id, %error, "registration failed"),
+            Ok(Response::BrokerRegistration(response)) => ErrorCode::from_code(response.error_code),
+            Ok(_) => None,
+            Err(error) => {
+                warn!(broker_id, %error, "registration failed");
+                Some(ErrorCode::RequestTimedOut)
+            }
+        };
+        match code.unwrap_or(ErrorCode::UnknownServerError) {
+            ErrorCode::DuplicateBrokerRegistration => {
+                let since = duplicate_since.get_or_insert_with(|| {
+                    warn!(
+                        broker_id,
+                        "another process is registered with this node.id; checking whether it has ended"
+                    );
+                    Instant::now()
+                });
+                check_duplicate(broker, since.elapsed()).await?;
+            }
+            ErrorCode::NotController | ErrorCode::RequestTimedOut => {}
+            ErrorCode::UnsupportedVersion => {
+                let features = unserved_features(registration, &broker.controller().committed_image());
+                return Err(RegistrationError::Features { broker_id, features });
+            }
+            code => return Err(RegistrationError::Refused { broker_id, code }),
         }
-        if Instant::now() + RETRY_WAIT > deadline {
-            return Err(RegistrationError::Timeout { broker_id });
+        if Instant::now() >= deadline {
+            return Err(RegistrationError::Timeout { broker_id, wait });
         }
         sleep(RETRY_WAIT).await;
     }
+}
+
+/// Fails if the process that is registered with this broker's id is alive: it responds, or it keeps renewing its session.
+/// This broker does not respond yet, so it cannot mistake itself for the other.
+async fn check_duplicate(broker: &Broker, waited: Duration) -> Result<(), RegistrationError> {
+    let (image, settings) = (broker.controller().committed_image(), broker.settings());
+    let other = image.cluster.broker(broker.id());
+    let endpoint = other.and_then(|it| {
+        it.endpoint(&settings.listeners.inter_broker_name)
+            .or(it.endpoints.first())
+    });
+    let Some(endpoint) = endpoint else { return Ok(()) };
+    let address = Address {
+        host: endpoint.host.to_string(),
+        port: endpoint.port,
+    }
+    .to_string();
+    let connected = timeout(DUPLICATE_WAIT_MAX, Peer::connect(&address, &broker.id().to_string())).await;
+    // A new controller starts all sessions again, so one session timeout is not proof enough.
+    if matches!(connected, Ok(Ok(_))) || waited > 3 * settings.heartbeat.session_timeout {
+        return Err(RegistrationError::Duplicate {
+            broker_id: broker.id().get(),
+            address,
+        });
+    }
+    Ok(())
+}
+
+fn unserved_features(registration: &Registration, image: &Image) -> String {
+    let unserved = registration.features.iter().filter_map(|(name, least, greatest)| {
+        let level = image.features.level(name);
+        (!(*least..=*greatest).contains(&level)).then(|| format!("{name}={level}"))
+    });
+    unserved.collect::<Vec<_>>().join(", ")
 }
 
 fn registration_request(broker: &Arc<Broker>, registration: &Registration) -> BrokerRegistrationRequest {
@@ -131,91 +190,113 @@ fn registration_request(broker: &Arc<Broker>, registration: &Registration) -> Br
 
 /// Sends heartbeats until the broker has applied the metadata log up to its registration, and then until it is
 /// unfenced.
-pub(crate) async fn catch_up(broker: &Arc<Broker>) {
+pub(crate) async fn catch_up(broker: &Arc<Broker>) -> Result<(), RegistrationError> {
+    let mut is_caught_up = false;
     loop {
-        let caught_up = beat(broker, true, false)
-            .await
-            .is_some_and(|response| response.is_caught_up);
-        if caught_up && broker.metadata_offset() >= broker.epoch() {
-            break;
+        match beat(broker, !is_caught_up, false).await? {
+            Some(response) if !response.is_fenced => return Ok(()),
+            Some(response) if response.is_caught_up && !is_caught_up => is_caught_up = true,
+            Some(_) => sleep(CATCH_UP_BEAT).await,
+            None => sleep(RETRY_WAIT).await,
         }
-        sleep(CATCH_UP_BEAT).await;
-    }
-    while beat(broker, false, false)
-        .await
-        .is_none_or(|response| response.is_fenced)
-    {
-        sleep(CATCH_UP_BEAT).await;
     }
 }
 
-/// Sends heartbeats until the task is aborted.
-pub(crate) async fn send_heartbeats(broker: Arc<Broker>) {
+/// Sends heartbeats until the task is aborted. Reports to `fail` if the registration is no longer valid.
+pub(crate) async fn send_heartbeats(broker: Arc<Broker>, fail: watch::Sender<Option<String>>) {
+    let mut views = broker.views();
+    let mut was_running = true;
     loop {
-        sleep(broker.settings().heartbeat.interval).await;
-        if beat(&broker, false, false)
-            .await
-            .is_none_or(|response| response.is_fenced)
-        {
-            warn!(
-                broker_id = broker.id().get(),
-                "the broker is fenced or cannot reach the controller"
-            );
+        let (sent_at, known) = (Instant::now(), broker.view().image);
+        let is_running = match beat(&broker, false, false).await {
+            Ok(response) => response.is_some_and(|response| !response.is_fenced),
+            Err(error) => return drop(fail.send_replace(Some(error.to_string()))),
+        };
+        if was_running && !is_running {
+            warn!(broker_id = %broker.id(), "the broker is fenced or cannot reach the controller");
         }
+        was_running = is_running;
+        let interval = if is_running {
+            broker.settings().heartbeat.interval
+        } else {
+            RETRY_WAIT
+        };
+        sleep(CATCH_UP_BEAT).await;
+        let news = views.wait_for(|view| calls_for_heartbeat(&known, &view.image, broker.id()));
+        let _is_early = timeout_at(sent_at + interval, news).await.is_ok();
     }
+}
+
+/// Whether a change of the metadata should not wait for the next regular heartbeat: there is a new controller, this
+/// broker's registration has changed, or another broker may stop only after this one has reported the change.
+fn calls_for_heartbeat(before: &Image, now: &Image, id: BrokerId) -> bool {
+    let is_awaited = now
+        .cluster
+        .brokers
+        .values()
+        .any(|other| other.in_controlled_shutdown && !other.fenced);
+    now.epoch != before.epoch
+        || now.cluster.broker(id) != before.cluster.broker(id)
+        || is_awaited && now.end_offset > before.end_offset
 }
 
 /// Sends heartbeats until the controller has received the list of failed directories.
 pub(crate) async fn report_failed_directories(broker: &Arc<Broker>) {
-    while beat(broker, false, false).await.is_none() {
+    while !matches!(beat(broker, false, false).await, Ok(Some(_))) {
         sleep(RETRY_WAIT).await;
     }
 }
 
-/// Requests a controlled shutdown and waits a limited time for approval.
+/// Requests a controlled shutdown, if that is enabled, and waits a limited time for approval.
 pub(crate) async fn leave(broker: &Arc<Broker>) {
-    let deadline = Instant::now() + SHUTDOWN_WAIT_MAX;
-    while Instant::now() < deadline {
-        match beat(broker, false, true).await {
-            Some(response) if response.should_shut_down => return,
-            Some(_) => sleep(CATCH_UP_BEAT).await,
-            None => return,
-        }
+    if !broker.settings().controlled_shutdown {
+        return;
     }
+    let deadline = Instant::now() + SHUTDOWN_WAIT_MAX;
+    while Instant::now() < deadline
+        && let Ok(Ok(Some(response))) = timeout(SHUTDOWN_SILENCE_MAX, beat(broker, false, true)).await
+    {
+        if response.should_shut_down {
+            return;
+        }
+        sleep(CATCH_UP_BEAT).await;
+    }
+    warn!(broker_id = %broker.id(), "stopping without the controller's approval");
 }
 
-/// Sends one heartbeat. Returns `None` if it failed or was rejected.
-async fn beat(broker: &Arc<Broker>, want_fence: bool, want_shut_down: bool) -> Option<BrokerHeartbeatResponse> {
+/// Sends one heartbeat. Returns `None` if it failed and may be repeated.
+async fn beat(
+    broker: &Arc<Broker>,
+    want_fence: bool,
+    want_shut_down: bool,
+) -> Result<Option<BrokerHeartbeatResponse>, RegistrationError> {
+    let broker_id = broker.id().get();
+    let version = broker.view().image.features.metadata_version();
+    let has_cordons = version.is_some_and(|version| version.has_cordoned_directories());
     let request = BrokerHeartbeatRequest {
-        broker_id: broker.id().get(),
+        broker_id,
         broker_epoch: broker.epoch(),
         current_metadata_offset: broker.metadata_offset(),
         want_fence,
         want_shut_down,
         offline_log_dirs: broker.directories().offline_ids(),
-        cordoned_log_dirs: (!want_fence).then(Vec::new),
+        cordoned_log_dirs: (!want_fence && has_cordons).then(Vec::new),
         ..Default::default()
     };
     let sent_at = broker.clock().monotonic();
     match broker.controller().call(Request::from(request)).await {
-        Ok(Response::BrokerHeartbeat(response)) if response.error_code == ErrorCode::None.code() => {
-            if !response.is_fenced {
-                broker.renew_lease(sent_at);
+        Ok(Response::BrokerHeartbeat(response)) => match ErrorCode::from_code(response.error_code) {
+            Some(ErrorCode::None) => {
+                if !response.is_fenced {
+                    broker.renew_lease(sent_at);
+                }
+                return Ok(Some(response));
             }
-            Some(response)
-        }
-        Ok(Response::BrokerHeartbeat(response)) => {
-            warn!(
-                broker_id = broker.id().get(),
-                code = response.error_code,
-                "heartbeat rejected"
-            );
-            None
-        }
-        Ok(_) => None,
-        Err(error) => {
-            warn!(broker_id = broker.id().get(), %error, "heartbeat failed");
-            None
-        }
+            Some(ErrorCode::StaleBrokerEpoch) => return Err(RegistrationError::Replaced { broker_id }),
+            _ => warn!(broker_id, code = response.error_code, "heartbeat rejected"),
+        },
+        Ok(_) => {}
+        Err(error) => warn!(broker_id, %error, "heartbeat failed"),
     }
+    Ok(None)
 }

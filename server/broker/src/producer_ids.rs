@@ -115,7 +115,7 @@ mod tests {
     struct Controller(AtomicI64);
 
     impl ControllerChannel for Controller {
-        fn call(&self, request: Request, _version: i16) -> ControllerFuture {
+        fn call(&self, request: Request) -> ControllerFuture {
             let answer = match request {
                 Request::AllocateProducerIds(_) => Ok(Response::AllocateProducerIds(AllocateProducerIdsResponse {
                     producer_id_start: self.0.fetch_add(BLOCK.into(), Ordering::Relaxed),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use metadata::{Delta, Image};
 use model::Uuid;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::{info, warn};
 
@@ -40,6 +40,7 @@ pub struct RunningBroker {
     broker: Arc<Broker>,
     workers: Arc<Workers>,
     tasks: JoinSet<()>,
+    heartbeats: AbortHandle,
     /// The reason for a fatal failure: the log directories failed, or the metadata stream ended.
     failed: watch::Receiver<Option<String>>,
 }
@@ -64,14 +65,14 @@ pub async fn start(
         updates,
         fail.clone(),
     ));
-    tasks.spawn(directory_watch::keep_watch(broker.clone(), fail));
+    tasks.spawn(directory_watch::keep_watch(broker.clone(), fail.clone()));
     let epoch = lifecycle::register(&broker, &registration).await?;
     broker.set_epoch(epoch);
     tokio::select! {
-        () = lifecycle::catch_up(&broker) => {}
+        caught_up = lifecycle::catch_up(&broker) => caught_up?,
         why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
-    tasks.spawn(lifecycle::send_heartbeats(broker.clone()));
+    let heartbeats = tasks.spawn(lifecycle::send_heartbeats(broker.clone(), fail));
     tasks.spawn(in_sync_changes::watch_followers(broker.clone()));
     tasks.spawn(in_sync_changes::send_proposals(broker.clone()));
     tasks.spawn(assignments::report_to_controller(
@@ -93,6 +94,7 @@ pub async fn start(
         broker,
         workers,
         tasks,
+        heartbeats,
         failed,
     })
 }
@@ -161,6 +163,8 @@ impl RunningBroker {
 
     /// Requests a controlled shutdown. Clients may still be served in the meantime.
     pub async fn leave(&self) {
+        // A regular heartbeat would unfence the broker again.
+        self.heartbeats.abort();
         lifecycle::leave(&self.broker).await;
     }
 

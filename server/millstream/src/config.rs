@@ -59,9 +59,6 @@ impl NodeConfig {
             warn!("{notice}");
         }
         let mut settings = BrokerSettings::resolve(&loaded.configs)?;
-        if !settings.roles.broker || !settings.roles.controller {
-            bail!("process.roles must be broker,controller: single-role nodes are not supported yet");
-        }
         if let Some(left_out) = args
             .data_dir
             .as_deref()
@@ -84,7 +81,6 @@ impl NodeConfig {
             loaded = properties.with_controller_port(port).load()?;
             settings = BrokerSettings::resolve(&loaded.configs)?;
         }
-        warn_about_replication(&settings);
         Ok(NodeConfig {
             static_configs: loaded.configs.static_values,
             settings,
@@ -143,7 +139,7 @@ fn holds_data(log_directory: &Path) -> bool {
 }
 
 /// A file from a larger cluster asks for replicas that one node cannot provide.
-fn warn_about_replication(settings: &BrokerSettings) {
+pub(crate) fn warn_about_replication(settings: &BrokerSettings, static_configs: &Configs) {
     for (key, factor, affected) in [
         (
             "default.replication.factor",
@@ -156,8 +152,10 @@ fn warn_about_replication(settings: &BrokerSettings) {
             "the offsets topic for consumer groups",
         ),
     ] {
-        if factor > 1 {
-            warn!("{key} is {factor}, but the cluster has one broker: {affected} cannot be created; set it to 1");
+        if factor > 1 && static_configs.contains_key(key) {
+            warn!(
+                "{key} is {factor}, but the cluster has one broker: {affected} cannot be created; set it to 1 or add brokers"
+            );
         }
     }
 }

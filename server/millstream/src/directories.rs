@@ -32,7 +32,7 @@ pub(crate) struct Directories {
 }
 
 impl Directories {
-    /// Opens the directories. If none is formatted yet, calls `format` to create a new cluster.
+    /// Opens the directories. If none is formatted yet, calls `format`.
     pub(crate) fn open(
         settings: &BrokerSettings,
         format: impl FnOnce(&[PathBuf], &Path) -> anyhow::Result<()>,
@@ -102,6 +102,13 @@ impl Directories {
             metadata_disk: metadata_disk.context("the metadata directory is not open")?,
         })
     }
+}
+
+/// Reads the cluster id of a formatted node. Unlike opening a directory, this changes nothing in it.
+pub(crate) fn stored_cluster_id(settings: &BrokerSettings) -> Option<String> {
+    MetaProperties::read(&RealDisk, Path::new(&settings.log.metadata_directory))
+        .ok()?
+        .cluster_id
 }
 
 /// Rejects the data of a ZooKeeper-mode broker before anything in it changes: opening would upgrade `meta.properties`.

@@ -1,7 +1,7 @@
 //! The node's listeners. They are bound early, so that a port conflict is reported before anything is written, and
 //! accept connections later.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -13,6 +13,7 @@ use metadata::config_keys::{
 use network::{ConnectionLimits, Listener, ListenerLimits, SocketOptions};
 use rustix::system::uname;
 use tokio::net::TcpListener;
+use tracing::warn;
 
 use crate::connection_quotas;
 
@@ -50,18 +51,48 @@ impl AdvertisedEndpoints {
 impl Listeners {
     pub(crate) async fn bind(settings: &BrokerSettings) -> anyhow::Result<Self> {
         let limits = limits(&settings.connections).await;
-        Ok(Listeners {
+        // The HTTP API is served by brokers.
+        let http = if settings.roles.broker {
+            &settings.http_listeners[..]
+        } else {
+            &[]
+        };
+        let listeners = Listeners {
             broker: bind(&settings.listeners.broker, &limits).await?,
             controller: bind(&settings.listeners.controller, &limits).await?,
-            http: bind_http(&settings.http_listeners).await?,
-        })
+            http: bind_http(http).await?,
+        };
+        let protocol = settings.listeners.controller_protocol;
+        if protocol != SecurityProtocol::Plaintext {
+            bail!("the controller listener uses {protocol:?}: only PLAINTEXT is supported");
+        }
+        let addresses = listeners
+            .controller
+            .iter()
+            .filter_map(|listener| listener.local_address().ok());
+        for address in addresses.filter(|address| !address.ip().is_loopback()) {
+            warn!(
+                %address,
+                "the controller listener is reachable beyond loopback and has no authentication: anyone who can \
+                 connect to it controls the cluster"
+            );
+        }
+        Ok(listeners)
     }
 
     /// Returns the advertised addresses, with system-assigned ports and the host name filled in.
     pub(crate) fn advertised(&self, settings: &BrokerSettings) -> anyhow::Result<AdvertisedEndpoints> {
+        let mut controller = settings.listeners.advertised_controller.clone();
+        // Other nodes cannot connect to a wildcard. A listed voter is reached at the host in its entry.
+        let listed = settings.quorum.voters.iter().find(|voter| voter.id == settings.node_id);
+        for Endpoint { address, .. } in &mut controller {
+            if address.host.is_empty() || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+                address.host = listed.map(|voter| voter.address.host.clone()).unwrap_or_default();
+            }
+        }
         Ok(AdvertisedEndpoints {
             broker: advertise(&settings.listeners.advertised, &self.broker)?,
-            controller: advertise(&settings.listeners.advertised_controller, &self.controller)?,
+            controller: advertise(&controller, &self.controller)?,
         })
     }
 

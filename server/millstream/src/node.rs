@@ -1,21 +1,21 @@
-//! The controller role of a node: formats its storage and starts its single-voter quorum.
+//! A node's part in the controller quorum: formats its storage and starts it as a voter or an observer.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use broker::{Advertised, LogDisk};
-use metadata::config_keys::{BrokerSettings, Configs};
+use metadata::config_keys::{Address, BrokerSettings, Configs, QuorumSettings};
 use metadata::image::Endpoint;
 use metadata::{ControllerOptions, Entropy};
 use model::{Timestamp, Uuid};
 use protocol::Text;
 use quorum::{FormatRequest, MetadataLogOptions, NodeOptions, Quorum};
-use raft::VoterEndpoint;
+use raft::{Tuning, VoterEndpoint};
 use storage::RealDisk;
 use tracing::info;
 
-use crate::directories::draw;
+use crate::membership::Membership;
 
 /// Entropy of the operating system.
 struct SystemEntropy;
@@ -26,20 +26,17 @@ impl Entropy for SystemEntropy {
     }
 }
 
-/// Formats empty directories as a new single-node cluster.
+/// Formats empty directories. A controller that names no other becomes the only voter of a new cluster.
 pub(crate) fn format(
     settings: &BrokerSettings,
+    membership: &Membership,
     directories: &[PathBuf],
     metadata_directory: &Path,
     endpoints: &[Advertised],
     now: Timestamp,
 ) -> anyhow::Result<()> {
-    if settings.quorum.voters.iter().any(|voter| voter.id != settings.node_id) {
-        bail!(
-            "controller.quorum.voters lists other nodes, but Millstream runs as a single node: list only this node, or remove the key"
-        );
-    }
-    let cluster_id = draw()?.to_string();
+    let cluster_id = membership.new_cluster_id(settings)?;
+    let is_founder = membership.founds_alone(settings);
     let endpoints = endpoints.iter().map(|endpoint| VoterEndpoint {
         name: Text::from(endpoint.name.as_str()),
         host: Text::from(endpoint.host.as_str()),
@@ -50,11 +47,15 @@ pub(crate) fn format(
         node_id: settings.node_id,
         log_directories: directories,
         metadata_directory,
-        controller_endpoints: Some(endpoints.collect()),
+        controller_endpoints: is_founder.then(|| endpoints.collect()),
         now,
     };
     quorum::format(&RealDisk, &request, &mut SystemEntropy).context("cannot format the log directories")?;
-    info!(cluster_id, node_id = %settings.node_id, "formatted a new cluster of one node");
+    if is_founder {
+        info!(cluster_id, node_id = %settings.node_id, "formatted a new cluster of one node");
+    } else {
+        info!(cluster_id, node_id = %settings.node_id, "formatted the log directories");
+    }
     Ok(())
 }
 
@@ -67,10 +68,12 @@ pub(crate) struct QuorumParts<'a> {
     pub(crate) disk: LogDisk,
     pub(crate) metadata_directory: &'a Path,
     pub(crate) directory_id: Uuid,
+    pub(crate) incarnation_id: Uuid,
     pub(crate) endpoints: &'a [Advertised],
+    pub(crate) membership: &'a Membership,
 }
 
-/// Reads the metadata log and leads the quorum. Blocks while it reads.
+/// Reads the metadata log and joins the quorum. Blocks while it reads.
 pub(crate) fn start_quorum(parts: QuorumParts<'_>) -> anyhow::Result<Quorum> {
     let QuorumParts {
         settings,
@@ -79,7 +82,9 @@ pub(crate) fn start_quorum(parts: QuorumParts<'_>) -> anyhow::Result<Quorum> {
         disk,
         metadata_directory,
         directory_id,
+        incarnation_id,
         endpoints,
+        membership,
     } = parts;
     let controller = ControllerOptions {
         cluster_id: cluster_id.to_owned(),
@@ -90,7 +95,7 @@ pub(crate) fn start_quorum(parts: QuorumParts<'_>) -> anyhow::Result<Quorum> {
         topic_deletion_enabled: settings.delete_topics,
         min_in_sync_replicas: i32::try_from(settings.topic_defaults.min_insync_replicas).unwrap_or(i32::MAX),
         static_configs,
-        local_broker: Some(settings.node_id),
+        local_broker: settings.roles.broker.then_some(settings.node_id),
         ..ControllerOptions::default()
     };
     let quorum = &settings.quorum;
@@ -108,13 +113,46 @@ pub(crate) fn start_quorum(parts: QuorumParts<'_>) -> anyhow::Result<Quorum> {
     });
     let options = NodeOptions {
         endpoints: endpoints.collect(),
+        listener: settings
+            .listeners
+            .controller_names
+            .first()
+            .map(Text::from)
+            .unwrap_or_default(),
+        listed_voters: quorum
+            .voters
+            .iter()
+            .map(|voter| (voter.id, address(&voter.address)))
+            .collect(),
+        bootstrap_servers: membership.others.iter().map(address).collect(),
+        tuning: tuning(quorum),
         log,
         snapshot_after_bytes: quorum.snapshot_after_bytes,
         snapshot_after: quorum.snapshot_interval.unwrap_or(Duration::MAX),
         no_op_interval: quorum.idle_interval_max.unwrap_or(Duration::MAX),
-        ..NodeOptions::new(controller, directory_id, draw()?)
+        ..NodeOptions::new(controller, directory_id, incarnation_id)
     };
     quorum::start(disk, metadata_directory, options).context("cannot start the controller quorum")
+}
+
+fn address(address: &Address) -> raft::Address {
+    raft::Address {
+        host: address.host.as_str().into(),
+        port: address.port,
+    }
+}
+
+fn tuning(quorum: &QuorumSettings) -> Tuning {
+    Tuning {
+        election_timeout: quorum.election_timeout,
+        election_backoff_max: quorum.election_backoff_max,
+        fetch_timeout: quorum.fetch_timeout,
+        request_timeout: quorum.request_timeout,
+        retry_backoff: quorum.retry_backoff,
+        fetch_bytes_max: quorum.fetch_bytes_max as usize,
+        fetch_snapshot_bytes_max: quorum.fetch_snapshot_bytes_max as usize,
+        auto_join: quorum.auto_join,
+    }
 }
 
 fn millis(duration: Duration) -> i64 {

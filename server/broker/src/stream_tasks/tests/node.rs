@@ -47,7 +47,7 @@ static NEXT_PRODUCER_ID: AtomicI64 = AtomicI64::new(0);
 struct Controller;
 
 impl ControllerChannel for Controller {
-    fn call(&self, request: Request, _version: i16) -> ControllerFuture {
+    fn call(&self, request: Request) -> ControllerFuture {
         Box::pin(async move {
             match request {
                 Request::AllocateProducerIds(_) => Ok(Response::AllocateProducerIds(AllocateProducerIdsResponse {

@@ -45,6 +45,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("The providers that resolve placeholders in the static configuration: env, file and directory."),
     boolean("controlled.shutdown.enable")
         .default("true")
+        .in_effect()
         .doc("Whether a broker transfers partition leadership before it shuts down."),
     list("controller.listener.names")
         .required()
@@ -69,45 +70,54 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     boolean("controller.quorum.auto.join.enable")
         .default("false")
         .low()
+        .in_effect()
         .doc("Whether a controller adds itself to the voters."),
     list("controller.quorum.bootstrap.servers")
         .default("")
         .check(Check::BootstrapServers)
         .high()
+        .in_effect()
         .doc("The addresses used to discover the controller quorum, as host:port."),
     int("controller.quorum.election.backoff.max.ms")
         .default("1000")
         .at_least(0)
         .high()
+        .in_effect()
         .doc("The maximum delay before a failed election is retried."),
     int("controller.quorum.election.timeout.ms")
         .default("1000")
         .at_least(0)
         .high()
+        .in_effect()
         .doc("How long a candidate waits for votes."),
     int("controller.quorum.fetch.max.bytes")
         .default("1048576")
         .at_least(1)
         .low()
+        .in_effect()
         .doc("The maximum number of metadata log bytes in one fetch."),
     int("controller.quorum.fetch.snapshot.max.bytes")
         .default("1048576")
         .at_least(1)
         .low()
+        .in_effect()
         .doc("The maximum number of snapshot bytes in one fetch."),
     int("controller.quorum.fetch.timeout.ms")
         .default("2000")
         .at_least(0)
         .high()
+        .in_effect()
         .doc("How long a voter waits for a response from the leader before it starts an election."),
     int("controller.quorum.request.timeout.ms")
         .default("2000")
         .at_least(0)
+        .in_effect()
         .doc("The timeout for requests within the controller quorum."),
     int("controller.quorum.retry.backoff.ms")
         .default("20")
         .at_least(0)
         .low()
+        .in_effect()
         .doc("The delay before a failed request within the controller quorum is retried."),
     list("controller.quorum.voters")
         .default("")
@@ -115,8 +125,8 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .high()
         .in_effect()
         .doc(
-            "The voters of a static controller quorum, as id@host:port. The older alternative to \
-             controller.quorum.bootstrap.servers.",
+            "The controllers that found a new cluster together, as id@host:port. Other nodes use them to discover the \
+             quorum.",
         ),
     int("controller.socket.timeout.ms")
         .default("30000")
@@ -141,6 +151,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("Whether topics can be deleted."),
     int("initial.broker.registration.timeout.ms")
         .default("60000")
+        .in_effect()
         .doc("How long a starting broker tries to register before it gives up."),
     long("internal.metadata.delete.delay.millis")
         .default("60000")

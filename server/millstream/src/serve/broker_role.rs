@@ -1,0 +1,189 @@
+//! The broker role of a node, with its plugins and the HTTP API.
+
+use std::sync::Arc;
+
+use broker::{
+    BrokerDispatch, BrokerParts, Clock, ControllerClient, LogDirectories, Plugins, PluginsParts, Registration,
+    RunningBroker,
+};
+use client::Client;
+use gateway::{Build, GatewayParts, Limits};
+use metadata::image::FeaturesImage;
+use model::Uuid;
+use network::Listener;
+use quorum::{ControllerHandle, ImageStream};
+use tokio::sync::mpsc;
+use tracing::error;
+
+use super::file_limit;
+use super::running_listeners::RunningListeners;
+use crate::config::NodeConfig;
+use crate::controller_channel::QuorumChannel;
+use crate::listeners::{AdvertisedEndpoints, Listeners, allowed_hosts};
+use crate::plugin_host::LazyHost;
+use crate::{connection_quotas, figures};
+
+/// The maximum number of metadata updates queued for the broker. The quorum merges further updates into one.
+const METADATA_UPDATES_MAX: usize = 1;
+/// The subdirectory of the data directory for the compiled code of modules.
+const COMPILED_FOLDER: &str = "compiled";
+/// The source commit, if it was set at build time.
+const COMMIT: Option<&str> = option_env!("MILLSTREAM_COMMIT");
+
+/// What the node has prepared before its broker starts.
+pub(super) struct Prepared {
+    pub(super) config: NodeConfig,
+    pub(super) clock: Clock,
+    pub(super) incarnation_id: Uuid,
+    pub(super) listeners: Listeners,
+    pub(super) advertised: AdvertisedEndpoints,
+    pub(super) directories: Arc<LogDirectories>,
+}
+
+/// A broker that serves clients.
+pub(super) struct BrokerRole {
+    pub(super) broker: RunningBroker,
+    plugins: Plugins,
+    open: RunningListeners,
+}
+
+impl BrokerRole {
+    pub(super) async fn start(prepared: Prepared, quorum: ControllerHandle) -> anyhow::Result<Self> {
+        let Prepared {
+            config,
+            clock,
+            incarnation_id,
+            listeners,
+            advertised,
+            directories,
+        } = prepared;
+        tokio::spawn(connection_quotas::follow(
+            quorum.subscribe(),
+            config.settings.node_id,
+            config.static_configs.clone(),
+            config.command_line_keys.clone(),
+            listeners.broker.iter().map(Listener::admission).collect(),
+        ));
+        let counted = directories.clone();
+        // The check lists every partition directory, so it runs in the background.
+        tokio::task::spawn_blocking(move || file_limit::check(&counted));
+        if let Some(known) = directories.known_time(clock.now()) {
+            clock.resume_from(known);
+        }
+        let registration = Registration {
+            incarnation_id,
+            listeners: advertised.broker.clone(),
+            features: FeaturesImage::SERVED.to_vec(),
+            rack: config.settings.rack.clone(),
+            log_directories: directories.ids(),
+            previous_broker_epoch: directories.previous_broker_epoch(),
+        };
+        let (sender, updates) = mpsc::channel(METADATA_UPDATES_MAX);
+        tokio::spawn(forward_images(quorum.subscribe(), sender));
+        let parts = BrokerParts {
+            cluster_id: quorum.cluster_id().to_owned(),
+            clock,
+            static_configs: config.static_configs.clone(),
+            settings: config.settings.clone(),
+            controller: ControllerClient::new(Arc::new(QuorumChannel::new(quorum))),
+            directories,
+        };
+        let broker = broker::start(parts, registration, updates).await?;
+        Ok(Self::serve(broker, config, listeners, &advertised))
+    }
+
+    fn serve(
+        broker: RunningBroker,
+        config: NodeConfig,
+        listeners: Listeners,
+        advertised: &AdvertisedEndpoints,
+    ) -> Self {
+        let NodeConfig {
+            settings,
+            data_directory,
+            ..
+        } = config;
+        let allowed_hosts = allowed_hosts(&settings, advertised);
+        let limits = Limits {
+            idle_max: settings.http_idle_max,
+            ..Limits::default()
+        };
+        let mut open = RunningListeners::new();
+        let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone()));
+        open.serve(listeners.broker, &broker_dispatch);
+        let listener = settings.listeners.inter_broker_name.as_str().into();
+        let client = Client::in_process(
+            broker_dispatch,
+            settings.node_id,
+            client::Options {
+                listener,
+                ..client::Options::default()
+            },
+        );
+        let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER)));
+        let plugins = Plugins::start(
+            broker.broker(),
+            PluginsParts {
+                client: client.clone(),
+                host: host.clone(),
+                data_directory,
+            },
+        );
+        open.serve_http(
+            listeners.http,
+            GatewayParts {
+                client,
+                plugins: plugins.running(),
+                host,
+                figures: figures::of(broker.workers()),
+                compaction: figures::compaction(broker.workers()),
+                build: Build {
+                    version: env!("CARGO_PKG_VERSION").to_owned(),
+                    commit: COMMIT.unwrap_or("unknown").to_owned(),
+                },
+                readiness: open.readiness.subscribe(),
+                limits,
+                allowed_hosts,
+            },
+        );
+
+        BrokerRole { broker, plugins, open }
+    }
+
+    /// Leaves the cluster and closes the logs. Returns the broker epoch.
+    pub(super) async fn stop(mut self) -> anyhow::Result<i64> {
+        self.plugins.stop().await;
+        self.broker.leave().await;
+        self.open.close().await;
+        let closed = self.broker.stop().await;
+        if closed.is_err() {
+            error!("the logs were not closed cleanly; they will be recovered at the next startup");
+        }
+        Ok(closed?)
+    }
+}
+
+/// Returns the startup banner: the node's addresses and example HTTP commands to produce and read a record.
+pub(super) fn greeting(bootstrap: &str, http_url: Option<&str>) -> String {
+    let mut text = format!("Kafka clients: {bootstrap}");
+    if let Some(url) = http_url {
+        let topics = format!("{url}/api/v1/topics");
+        let json = "-H 'content-type: application/json'";
+        text.push_str(&format!(
+            "\nHTTP: {url}, API reference at {url}/docs\nWeb UI: {url}/ui/\n\n  \
+             curl {json} -d '{{\"name\":\"hello\",\"partitions\":3}}' {topics}\n  \
+             curl {json} -d '{{\"records\":[{{\"key\":\"a\",\"value\":{{\"n\":1}}}}]}}' {topics}/hello/records\n  \
+             curl '{topics}/hello/records?from=earliest&limit=10'\n"
+        ));
+    }
+    text
+}
+
+/// Forwards each committed image to the broker.
+async fn forward_images(mut images: ImageStream, broker: mpsc::Sender<broker::MetadataUpdate>) {
+    while let Some(published) = images.next().await {
+        if broker.send((published.delta, published.image)).await.is_err() {
+            return;
+        }
+    }
+}
