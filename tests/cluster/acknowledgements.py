@@ -115,4 +115,5 @@ def waiting_write_fails_when_in_sync_replicas_fall_below_the_minimum(cluster, ad
     request = topic.send(leader, batch("waiting"))
     topic.expect_stored([leader], ["committed", "waiting"])
     follower.kill()
+    # Apache Kafka 4.4.0 lets this request time out instead.
     equal(Error.NOT_ENOUGH_REPLICAS_AFTER_APPEND, produce_result(request)["ErrorCode"], "the waiting write")

@@ -65,7 +65,7 @@ def e4_preferred_leaders_return_at_the_next_check(cluster, admin):
 
 @scenario
 def e6_stale_replica_leads_only_after_an_unclean_election(cluster, admin):
-    x, y, _ = cluster.form(controllers=1, brokers=2, settings={"unclean.leader.election.interval.ms": 100})
+    x, y, _ = cluster.form(controllers=1, brokers=2)
     topics = waiting, by_command, by_config = [admin.create(it, [1, 2]) for it in ("waiting", "command", "config")]
     for value, node in (("a", y), ("b", x)):
         for topic in topics:

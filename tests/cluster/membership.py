@@ -73,6 +73,9 @@ def directory_of_another_cluster_is_refused(cluster, admin):
     member.start()
     stranger.settings["millstream.cluster.id"] = cluster.id
     contains(refusal(stranger), other_id, cluster.id)
+    # Without the key, only the controller's answer reveals the mistake.
+    stranger.settings["millstream.cluster.id"] = None
+    contains(refusal(stranger), other_id, cluster.id)
     equal({1}, set(registrations(member)), "registered brokers")
     member.stop()
     stranger.settings = own_settings

@@ -1,0 +1,188 @@
+"""Every verb of `millstream cluster`, once on the command line and once over HTTP."""
+
+from cluster import BROKER, COMBINED, until, until_equal
+from steps import quorum
+from steps.admin import config_on
+from steps.operator import CommandLine, Http, expect_refusal
+from steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
+from steps.topic import NO_LEADER, all_topics, numbered
+
+
+def both(node):
+    return CommandLine(node), Http(node)
+
+
+def expect_faults(operator, **nodes_by_code):
+    """Waits for exactly these faults and returns them."""
+    health = until(
+        operator.health,
+        f"the faults are {nodes_by_code}",
+        lambda it: {fault["code"]: fault["nodes"] for fault in it["faults"]} == nodes_by_code,
+    )
+    equal(not nodes_by_code, health["healthy"], "healthy")
+    return health["faults"]
+
+
+def replica_states(status, topic):
+    (partition,) = next(it for it in status["topics"] if it["name"] == topic.name)["partitions"]
+    return [(it["broker"], it["in_sync"], it["lag"], it["size_bytes"]) for it in partition["replicas"]]
+
+
+@scenario
+def describe_shows_nodes_quorum_and_replicas(cluster, admin):
+    first, second, controller = cluster.form(controllers=1, brokers=2, racks="ab")
+    topic = admin.create("described", [2, 1])
+    topic.write("one", "two")
+    size = len(topic.stored_bytes(first))
+    nodes = [
+        [1, ["broker"], "a", first.bootstrap],
+        [2, ["broker"], "b", second.bootstrap],
+        [101, ["controller"], None, controller.controller_address],
+    ]
+    for operator in both(first):
+        replicas = [(2, True, 0, size), (1, True, 0, size)]
+        until_equal(replicas, lambda: replica_states(operator.describe(), topic), "the list of replicas")
+        status = until(operator.describe, "all nodes answer", lambda it: not it["faults"])
+        equal(nodes, [[it[key] for key in ("id", "roles", "rack", "address")] for it in status["nodes"]], "nodes")
+        equal(cluster.id, status["cluster_id"], "the cluster id")
+        equal((101, quorum.describe(cluster).epoch), (status["quorum"]["leader"], status["quorum"]["epoch"]), "quorum")
+        equal([1, 2], [it["id"] for it in status["quorum"]["observers"]], "observers")
+    contains(CommandLine(second).run("describe"), cluster.id, first.bootstrap, second.bootstrap)
+    contains(CommandLine(second).run("info"), cluster.id, first.bootstrap, second.bootstrap)
+    contains(CommandLine(second).run("voters"), "active controller 101", controller.controller_address)
+
+
+@scenario
+def health_names_the_faults_of_a_lost_broker(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1)
+    admin.create("offline", [2])
+    admin.create("strict", [1, 2], configs={"min.insync.replicas": 2})
+    admin.create("lenient", [1, 2])
+    second.kill()
+    codes = ("offline_partitions", "under_min_isr_partitions", "fenced_broker", "under_replicated_partitions")
+    for operator in both(first):
+        faults = expect_faults(operator, **dict.fromkeys(codes, [2]))
+        named = [[name for name in it["partitions"] if not name.startswith("__")] for it in faults]
+        equal([["offline-0"], ["strict-0"], [], ["lenient-0"]], named, "the partitions of each fault")
+    expect_refusal("Start broker 2.", CommandLine(first).run, "health")
+    second.start()
+    for operator in both(second):
+        expect_faults(operator)
+
+
+@extended_scenario
+def health_answers_with_a_frozen_broker_and_without_a_quorum(cluster, _admin):
+    first, second, controller = cluster.form(controllers=1, brokers=2, settings=NO_TIMEOUTS)
+    second.freeze()
+    for operator in both(first):
+        expect_faults(operator, unreachable_broker=[2])
+    second.thaw()
+    controller.kill()
+    for operator in both(first):
+        expect_faults(operator, no_quorum=[])
+
+
+@scenario
+def moves_are_planned_throttled_cancelled_and_awaited(cluster, admin):
+    first, second, _ = nodes = cluster.form(combined=1, brokers=2, settings={"replica.fetch.max.bytes": 2500})
+    values = numbered(10, size=2000)
+    for operator in both(second):
+        topic = admin.create(type(operator).__name__, [1], [2])
+        topic.write(*values)
+        expect_refusal("broker 9 is not registered", operator.move, topic, replicas=[9])
+        expect_refusal("between 1 and 3", operator.move, topic, replication_factor=4)
+        planned = [{"topic": topic.name, "partition": 0, "original_replicas": [1], "target_replicas": [3]}]
+        equal(planned, operator.move(topic, partitions=[0], replicas=[3], dry_run=True), "planned moves")
+        equal(planned, operator.move(topic, partitions=[0], replicas=[3], throttle=10), "started moves")
+        until_equal(planned, operator.moves, "the list of moves")
+        equal(planned, operator.cancel_moves(topic), "cancelled moves")
+        until_equal([[1], [2]], lambda: [it.replicas for it in topic.partitions()], "the list of replicas")
+        operator.move(topic, replication_factor=3, throttle=10**8, wait=True)
+        equal({}, admin.reassignments(), "reassignments after waiting")
+        topic.expect(isr={1, 2, 3})
+        topic.expect_stored(nodes, values)
+        key = "leader.replication.throttled.replicas"
+        until_equal("", lambda: config_on(first, "topics", topic.name, key), "the throttle")
+
+
+@scenario
+def broker_is_drained_and_unregistered(cluster, admin):
+    _, second = cluster.form(combined=1, brokers=1)
+    for node_id, operator in enumerate(both(second), start=3):
+        leaving = cluster.add(node_id, BROKER)
+        cluster.start(leaving)
+        topic = admin.create(f"drained-{node_id}", [node_id, 1], [2, node_id])
+        topic.write("record")
+        expect_refusal("drain it first", operator.unregister, leaving)
+        operator.drain(leaving, wait=True)
+        topic.expect(isr={1, 2})
+        admin.create(f"avoiding-{node_id}", partitions=3, replication_factor=2).expect(isr={1, 2})
+        operator.undrain(leaving)
+        admin.create(f"wide-{node_id}", partitions=1, replication_factor=3)
+        expect_refusal("reduce replication", operator.drain, leaving)
+        operator.drain(leaving, reduce_replication=True)
+        operator.wait_for_moves()
+        for each in all_topics(cluster):
+            each.wait(lambda it: node_id not in it.replicas, f"has no replica on {leaving}")
+        expect_refusal("stop it first", operator.unregister, leaving)
+        leaving.stop()
+        expect_faults(operator, fenced_broker=[node_id])
+        operator.unregister(leaving)
+        expect_faults(operator)
+        equal(["record"], topic.read(), "records")
+
+
+@scenario
+def elect_restores_preferred_leaders_and_forces_unclean_ones(cluster, admin):
+    first, second, third = cluster.form(combined=1, brokers=2)
+    topics = {operator: admin.create(type(operator).__name__, [2, 3]) for operator in both(first)}
+    third.stop()
+    second.stop()
+    third.start()
+    for operator, topic in topics.items():
+        topic.expect(leader=NO_LEADER)
+        equal([topic.name], [it["topic"] for it in operator.elect(topic, unclean=True)], "elections")
+        topic.expect(leader=3)
+    second.start()
+    for operator, topic in topics.items():
+        topic.expect(leader=3, isr={2, 3})
+        operator.elect(topic)
+        topic.expect(leader=2)
+        equal([], operator.elect(topic), "elections that are not needed")
+
+
+def grow_quorum_and_replace_a_disk(cluster, operator_kind):
+    nodes = first, second, third = [cluster.add(node_id, COMBINED) for node_id in (1, 2, 3)]
+    broker = cluster.add(4, BROKER)
+    cluster.start()
+    operator = operator_kind(broker)
+    for node in (second, third):
+        line = operator.add_voter(node)
+    key, addresses = "controller.quorum.bootstrap.servers", ",".join(node.controller_address for node in nodes)
+    equal(f"{key}={addresses}", line, "the line to add")
+    equal([1, 2, 3], [it["id"] for it in operator.voters()["voters"]], "voters")
+    expect_refusal("it is a voter already", operator.add_voter, second)
+    expect_refusal("it is not a controller", operator.add_voter, broker)
+    expect_refusal("it is not a voter", operator.remove_voter, broker)
+    (fault,) = expect_faults(operator, standalone_configuration=[1])
+    contains(fault["remedy"], line)
+    # With that line, the founder joins its old cluster even with an empty disk.
+    first.stop()
+    first.wipe()
+    first.settings[key] = addresses
+    cluster.start()
+    expect_faults(operator, replaced_voter=[1])
+    operator.remove_voter(first)
+    operator.add_voter(first)
+    quorum.expect_voters(cluster, nodes)
+    expect_faults(operator)
+
+
+@scenario
+def voters_are_managed_on_the_command_line(cluster, _admin):
+    grow_quorum_and_replace_a_disk(cluster, CommandLine)
+
+
+@scenario
+def voters_are_managed_over_http(cluster, _admin):
+    grow_quorum_and_replace_a_disk(cluster, Http)
