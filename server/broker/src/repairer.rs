@@ -80,11 +80,31 @@ impl Repairer {
                 let count = earlier.get(&partition.key()).map_or(1, |count| count + 1);
                 checks.insert(partition.key(), count);
                 let is_due = count.is_power_of_two() || count.is_multiple_of(CHECKS_SKIPPED_MAX);
+                self.settle_torn_tail(&partition);
                 if is_due && partition.cleaning_state().claim() {
                     self.repair(runtime, &partition);
                     partition.cleaning_state().busy = false;
+                    self.settle_torn_tail(&partition);
                 }
             }
+        }
+    }
+
+    fn settle_torn_tail(&self, partition: &Arc<Partition>) {
+        let clock = self.broker.clock();
+        let settled = partition.drive(|replica, effects| {
+            let mut lower = self.broker.directories().checkpoint_lowering(partition);
+            let old_end = replica.log().log_end_offset();
+            replica.settle_torn_tail(clock.now(), clock.monotonic(), &mut lower, effects)?;
+            std::io::Result::Ok((replica.log().log_end_offset(), old_end))
+        });
+        let (topic, partition) = (partition.topic(), partition.index());
+        match settled {
+            Ok((offset, old_end)) if offset < old_end => {
+                info!(%topic, %partition, %offset, %old_end, "truncated the log at records that a crash left corrupt")
+            }
+            Ok(_) => {}
+            Err(error) => warn!(%topic, %partition, %error, "cannot truncate corrupt records"),
         }
     }
 

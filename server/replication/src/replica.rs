@@ -8,6 +8,7 @@
 
 mod following;
 mod leading;
+mod torn_tail;
 
 use std::io;
 
@@ -53,6 +54,8 @@ pub struct Replica<D: Disk> {
     state: PartitionState,
     role: Role,
     high_watermark: Offset,
+    /// The start of corruption that may or may not have hit committed records.
+    torn_from: Option<Offset>,
     /// Wait for the high watermark to pass their records.
     producers: Waiters,
     /// Wait for the high watermark to move.
@@ -76,6 +79,7 @@ impl<D: Disk> Replica<D> {
     /// # Errors
     /// If the disk fails.
     pub fn open(broker: BrokerId, mut log: PartitionLog<D>, high_watermark: Offset) -> io::Result<Self> {
+        let torn_from = torn_tail::find(&log);
         if !log.is_synced() {
             log.sync_now()?;
         }
@@ -83,6 +87,7 @@ impl<D: Disk> Replica<D> {
             broker,
             high_watermark: high_watermark.min(log.log_end_offset()).max(log.log_start_offset()),
             log,
+            torn_from,
             state: PartitionState::default(),
             role: Role::Idle,
             producers: Waiters::default(),

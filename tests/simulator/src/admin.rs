@@ -14,8 +14,9 @@ use raft::{Address, ReplicaKey, RoleName};
 
 use crate::event::{Event, Outcome, Sender};
 use crate::node::Node;
-use crate::quorum_half::Surroundings;
 use crate::scenario::{LISTENER, Membership, Scenario, address_of};
+use crate::surroundings::Surroundings;
+use crate::topic_admin;
 
 /// The numbers of the writes lie above all node ids.
 const FIRST_WRITE: i32 = 1000;
@@ -38,6 +39,15 @@ impl Admin {
             .filter_map(Node::quorum)
             .filter(|it| it.raft().role() == RoleName::Leader)
         {
+            if let Some(request) = topic_admin::next_request(leader.image(), scenario, world) {
+                around.network.send(
+                    world,
+                    Sender::Admin(None),
+                    leader.raft().node().id,
+                    Box::new(request),
+                    TIMEOUT,
+                );
+            }
             let (write, request) =
                 if scenario.membership == Membership::ByOperator && !world.is_healed && world.random.percent(30) {
                     let key = nodes[&world.random.pick(&scenario.ids()[..scenario.controllers as usize])].key;

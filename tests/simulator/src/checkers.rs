@@ -2,6 +2,10 @@
 
 mod acknowledged_metadata;
 mod committed_prefix;
+mod committed_records;
+mod electable_replicas;
+mod group_offset;
+mod high_watermark;
 pub(crate) mod liveness;
 mod metadata_high_watermark;
 mod one_leader;
@@ -9,21 +13,69 @@ mod one_vote;
 mod one_voter_change;
 mod synced_majority;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use metadata::Image;
+use model::{BrokerId, Offset, PartitionIndex};
+use replication::Replica;
 use storage::SimDisk;
 
 use crate::event::ProcessId;
+use crate::scenario::{GROUPS_PARTITION, PARTITIONS};
+use committed_records::CommittedRecords;
 
 #[derive(Default)]
 pub(crate) struct Checkers {
     pub(crate) acknowledged_metadata: acknowledged_metadata::AcknowledgedMetadata,
     pub(crate) committed_prefix: committed_prefix::CommittedPrefix,
     pub(crate) one_vote: one_vote::OneVote,
+    pub(crate) group_offset: group_offset::GroupOffset,
+    /// The newest image that any node has seen committed.
+    pub(crate) image: Arc<Image>,
+    records: BTreeMap<PartitionIndex, CommittedRecords>,
+    electable: electable_replicas::ElectableReplicas,
     high_watermark: metadata_high_watermark::MetadataHighWatermark,
     one_leader: one_leader::OneLeader,
     synced_majority: synced_majority::SyncedMajority,
 }
 
 impl Checkers {
+    pub(crate) fn on_image(&mut self, node: BrokerId, image: &Arc<Image>) {
+        self.committed_prefix.on_image(node, image);
+        if image.end_offset > self.image.end_offset {
+            self.image = image.clone();
+        }
+    }
+
+    pub(crate) fn records(&mut self, index: PartitionIndex) -> &mut CommittedRecords {
+        self.records.entry(index).or_default()
+    }
+
+    /// Returns, for each partition, a number that changes with every acknowledgement.
+    pub(crate) fn acknowledgements(&mut self) -> Vec<u64> {
+        let counts = (0..PARTITIONS).map(PartitionIndex::new).map(|index| match index {
+            GROUPS_PARTITION => self.group_offset.acknowledged.1 as u64,
+            _ => self.records(index).acknowledgements,
+        });
+        counts.collect()
+    }
+
+    /// Checks a replica after an input. `checked` is its high watermark at the previous check.
+    pub(crate) fn after_replica_step(
+        &mut self,
+        index: PartitionIndex,
+        replica: &Replica<SimDisk>,
+        checked: &mut Offset,
+    ) -> anyhow::Result<()> {
+        let records = self.records.entry(index).or_default();
+        let before = std::mem::replace(checked, replica.high_watermark());
+        records.check(replica, before)?;
+        high_watermark::check(replica, before, records);
+        self.electable.check(index, replica, records.end, &self.image);
+        Ok(())
+    }
+
     /// Checks a quorum node after an input.
     pub(crate) fn after_step(&mut self, process: ProcessId, node: &quorum::Node<SimDisk>) {
         let before = self.high_watermark.advance(process, node.high_watermark());

@@ -12,8 +12,9 @@ use crate::event::{Event, Input, Sender};
 use crate::faults::Faults;
 use crate::network::Network;
 use crate::node::Node;
-use crate::quorum_half::Surroundings;
 use crate::scenario::Scenario;
+use crate::surroundings::Surroundings;
+use crate::workload::Workload;
 use crate::world::{Trace, World};
 
 const FAULT_PERIOD: Duration = Duration::from_secs(30);
@@ -62,6 +63,8 @@ impl Cluster {
         let around = Surroundings {
             network: Network::new(&mut world.random),
             checkers: Checkers::default(),
+            workload: Workload::default(),
+            readers: BTreeMap::new(),
             world,
         };
         Cluster {
@@ -135,11 +138,14 @@ impl Cluster {
         let deadline = self.around.world.now.plus(RECOVERY_MAX);
         let committed = self.around.checkers.committed_prefix.end();
         let acknowledged = self.around.checkers.acknowledged_metadata.clone();
+        let before = self.around.checkers.acknowledgements();
         loop {
             self.run_for(RECOVERY_CHECK_INTERVAL);
             let nodes: Vec<_> = self.nodes.values().filter_map(Node::quorum).collect();
             let has_new_write = self.around.checkers.acknowledged_metadata != acknowledged;
-            match liveness::check(&nodes, &self.scenario, committed, has_new_write) {
+            let now = self.around.checkers.acknowledgements();
+            let partitions = liveness::check_partitions(&self.around.checkers.image, &before, &now);
+            match liveness::check(&nodes, &self.scenario, committed, has_new_write).and(partitions) {
                 Ok(()) => return nodes.iter().for_each(|node| acknowledged.check(node)),
                 Err(problem) => assert!(self.around.world.now < deadline, "no recovery: {problem}"),
             }

@@ -3,6 +3,7 @@
 use model::BrokerId;
 use protocol::{Request, Response};
 use raft::{CallId, RequestId, SendError};
+use replication::PartitionKey;
 
 pub(crate) type Outcome = Result<Box<Response>, SendError>;
 
@@ -34,6 +35,18 @@ pub(crate) enum Input {
     Request(CallId, Box<Request>),
     Response(Part, Outcome),
     Quorum(QuorumInput),
+    Broker(BrokerInput),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum BrokerInput {
+    Tick,
+    Client,
+    ApplyImage,
+    Synced(PartitionKey),
+    /// The fetcher for this leader may send its next request.
+    Fetch(BrokerId),
+    FetchWaitOver(BrokerId, CallId),
 }
 
 #[derive(Debug)]
@@ -55,6 +68,14 @@ pub(crate) struct ProcessId {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Part {
     Quorum(RequestId),
+    Broker(BrokerCall),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum BrokerCall {
+    Lifecycle,
+    AlterPartition,
+    Fetch(BrokerId),
 }
 
 /// The sender of a request.

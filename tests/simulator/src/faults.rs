@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use metadata::Entropy;
 use model::BrokerId;
+use storage::Durability;
 
 use crate::event::{Event, Input, QuorumInput};
 use crate::node::Node;
-use crate::quorum_half::Surroundings;
 use crate::scenario::{Membership, Scenario};
+use crate::surroundings::Surroundings;
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -71,16 +72,25 @@ impl Faults {
         match (fault, &mut node.process) {
             (Fault::Kill, Some(_)) => node.kill(around),
             (Fault::Shutdown, Some(process)) => {
-                let (process, delay) = (process.id, world.random.millis(0..50));
-                world.schedule(delay, Event::Exit(process));
-                node.handle(process, Input::Quorum(QuorumInput::Shutdown), around);
+                let resigns = world.random.millis(0..300);
+                let exits = resigns + world.random.millis(0..50);
+                world.schedule(resigns, Event::Input(process.id, Input::Quorum(QuorumInput::Shutdown)));
+                world.schedule(exits, Event::Exit(process.id));
+                process.broker.wants_shutdown = true;
+                process.broker.keep_session(around);
+            }
+            // This mode does not promise to survive the loss of the page cache.
+            (Fault::PowerLoss | Fault::PowerLossAtDiskCall | Fault::PowerLossEverywhere, _)
+                if scenario.durability == Durability::Replicated =>
+            {
+                node.kill(around)
             }
             (Fault::Pause, Some(process)) => process.paused_until = world.now.plus(world.random.millis(50..6000)),
-            (Fault::PowerLoss, _) => node.lose_power(world),
+            (Fault::PowerLoss, _) => node.lose_power(around),
             (Fault::PowerLossAtDiskCall, _) => node
                 .disk
                 .crash_at_call(node.disk.calls() + 1 + world.random.next_u64() % 150),
-            (Fault::PowerLossEverywhere, _) => nodes.values_mut().for_each(|node| node.lose_power(world)),
+            (Fault::PowerLossEverywhere, _) => nodes.values_mut().for_each(|node| node.lose_power(around)),
             (Fault::ReplaceDisk, _) if self.may_replace_disk(scenario) => {
                 self.has_replaced_disk = true;
                 node.replace_disk(scenario, around);
@@ -100,9 +110,12 @@ impl Faults {
         }
     }
 
-    /// A quorum survives the loss of a minority of its disks only.
+    /// A quorum survives the loss of a minority of its disks only, and a record needs a second copy.
     fn may_replace_disk(&self, scenario: &Scenario) -> bool {
-        !self.has_replaced_disk && scenario.membership == Membership::AutoJoin && scenario.founders >= 3
+        !self.has_replaced_disk
+            && scenario.membership == Membership::AutoJoin
+            && scenario.founders >= 3
+            && scenario.in_sync_min > 1
     }
 }
 

@@ -4,6 +4,8 @@
 //! work again. A violated rule is a panic.
 
 mod admin;
+mod batches;
+mod broker_half;
 mod checkers;
 mod cluster;
 mod event;
@@ -13,6 +15,9 @@ mod node;
 mod quorum_half;
 mod random;
 mod scenario;
+mod surroundings;
+mod topic_admin;
+mod workload;
 mod world;
 
 use std::process::ExitCode;

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use metadata::Entropy;
 use model::{BrokerId, Monotonic};
-use quorum::{FormatRequest, NodeError};
+use protocol::Request;
+use quorum::FormatRequest;
 use raft::{Address, ReplicaKey, VoterEndpoint};
 use storage::{Disk, SimDisk};
 
-use crate::event::{Event, Input, Part, ProcessId, QuorumInput};
-use crate::quorum_half::{QuorumHalf, Surroundings};
+use crate::broker_half::{BrokerHalf, Step};
+use crate::event::{BrokerInput, Event, Input, Part, ProcessId, QuorumInput};
+use crate::quorum_half::QuorumHalf;
 use crate::scenario::{CLUSTER_ID, LISTENER, LOG_DIRECTORY, Scenario, address_of};
+use crate::surroundings::Surroundings;
 use crate::world::World;
 
 pub(crate) struct Node {
@@ -26,27 +29,39 @@ pub(crate) struct Node {
 pub(crate) struct Process {
     pub(crate) id: ProcessId,
     pub(crate) quorum: QuorumHalf,
+    pub(crate) broker: BrokerHalf,
     /// The process handles no input before this time.
     pub(crate) paused_until: Monotonic,
 }
 
 impl Process {
-    fn handle(&mut self, input: Input, around: &mut Surroundings) -> Result<(), NodeError> {
+    fn handle(&mut self, input: Input, around: &mut Surroundings) -> Step {
         match input {
-            Input::Request(call, request) => self.quorum.on_request(call, *request, around),
+            Input::Broker(input) => return self.broker.on_input(input, around),
+            Input::Response(Part::Broker(call), outcome) => {
+                return self.broker.on_response(call, outcome.ok().map(|it| *it), around);
+            }
+            Input::Request(call, request) => match *request {
+                // Only a broker's fetch has a broker epoch.
+                Request::Fetch(fetch) if fetch.replica_state.replica_epoch >= 0 => {
+                    return self.broker.on_fetch(call, &fetch, around);
+                }
+                request => self.quorum.on_request(call, request, around)?,
+            },
             Input::Response(Part::Quorum(id), outcome) => {
                 self.quorum
                     .node
-                    .on_response(id, outcome.map(|it| *it), around.world.moment())
+                    .on_response(id, outcome.map(|it| *it), around.world.moment())?
             }
-            Input::Quorum(input) => self.quorum.on_input(&input, &mut around.world),
+            Input::Quorum(input) => self.quorum.on_input(&input, &mut around.world)?,
         }
-    }
-
-    fn flush(&mut self, around: &mut Surroundings) {
-        for (_delta, image) in self.quorum.flush(around) {
-            around.checkers.committed_prefix.on_image(self.id.node, &image);
+        anyhow::ensure!(!self.quorum.disk.has_crashed(), "the power has failed");
+        for (_, image) in self.quorum.flush(around) {
+            around.checkers.on_image(self.id.node, &image);
+            self.broker.on_image(image, &mut around.world);
         }
+        self.broker.controller = self.quorum.node.raft().leader().map(|(id, _)| id);
+        Ok(())
     }
 }
 
@@ -54,7 +69,8 @@ impl Node {
     /// Creates a machine with a formatted disk.
     pub(crate) fn new(id: BrokerId, scenario: &Scenario, world: &mut World) -> Self {
         let disk = SimDisk::new(world.random.next_u64());
-        disk.reorder_on_crash(world.random.percent(50));
+        // A leader that commits alone keeps the corrupt range that reordered writes leave.
+        disk.reorder_on_crash(scenario.in_sync_min > 1 && world.random.percent(50));
         let Address { host, port } = address_of(id);
         let is_only_founder = scenario.founders == 1 && id.get() == 1;
         let request = FormatRequest {
@@ -101,16 +117,26 @@ impl Node {
             node: self.key.id,
             run: self.runs,
         };
-        let options = scenario.options(self.key, world.random.uuid());
-        let opened = QuorumHalf::open(id, self.disk.clone(), options, world).map(|quorum| {
-            self.process = Some(Process {
-                id,
-                quorum,
-                paused_until: world.now,
-            });
-            world.schedule(Duration::ZERO, Event::Input(id, Input::Quorum(QuorumInput::Tick)));
+        let opened = self.open(id, scenario, world);
+        self.check(opened, around);
+    }
+
+    fn open(&mut self, id: ProcessId, scenario: &Scenario, world: &mut World) -> Step {
+        let incarnation = world.random.uuid();
+        self.process = Some(Process {
+            id,
+            broker: BrokerHalf::open(id, *scenario, incarnation, self.disk.clone())?,
+            quorum: QuorumHalf::open(id, self.disk.clone(), scenario.options(self.key, incarnation), world)?,
+            paused_until: world.now,
         });
-        self.check(opened, world);
+        for input in [
+            Input::Quorum(QuorumInput::Tick),
+            Input::Broker(BrokerInput::Tick),
+            Input::Broker(BrokerInput::Client),
+        ] {
+            world.schedule(Duration::ZERO, Event::Input(id, input));
+        }
+        Ok(())
     }
 
     pub(crate) fn handle(&mut self, id: ProcessId, input: Input, around: &mut Surroundings) {
@@ -122,16 +148,13 @@ impl Node {
             return around.world.schedule(pause, Event::Input(id, input));
         }
         let handled = process.handle(input, around);
-        if handled.is_ok() && !self.disk.has_crashed() {
-            process.flush(around);
-        }
-        self.check(handled, &mut around.world);
+        self.check(handled, around);
     }
 
     /// A process may fail only because the power did.
-    fn check(&mut self, result: Result<(), NodeError>, world: &mut World) {
+    fn check(&mut self, result: Step, around: &mut Surroundings) {
         if self.disk.has_crashed() {
-            self.lose_power(world);
+            self.lose_power(around);
         } else if let Err(error) = result {
             panic!("node {} failed: {error:?}", self.key.id);
         }
@@ -140,7 +163,8 @@ impl Node {
     /// Completes a clean shutdown.
     pub(crate) fn exit(&mut self, id: ProcessId, around: &mut Surroundings) {
         if let Some(process) = self.process.take_if(|process| process.id == id) {
-            self.check(process.quorum.stop(&around.world), &mut around.world);
+            let stopped = process.quorum.stop(&around.world).map_err(Into::into);
+            self.check(stopped.and_then(|()| process.broker.stop(around)), around);
             self.kill(around);
         }
     }
@@ -148,11 +172,14 @@ impl Node {
     /// Ends the process. Its unsynced writes stay in the page cache.
     pub(crate) fn kill(&mut self, around: &mut Surroundings) {
         self.process = None;
+        around.readers.retain(|(_, node), _| *node != self.key.id);
         around.network.reset(&mut around.world, self.key.id);
         self.start_later(&mut around.world);
     }
 
-    pub(crate) fn lose_power(&mut self, world: &mut World) {
+    pub(crate) fn lose_power(&mut self, around: &mut Surroundings) {
+        around.readers.retain(|(_, node), _| *node != self.key.id);
+        let world = &mut around.world;
         world.note(format_args!("node {} loses power", self.key.id));
         self.process = None;
         self.has_power = false;

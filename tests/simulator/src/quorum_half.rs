@@ -13,23 +13,15 @@ use quorum::{Call, NodeError, NodeOptions, Output, SnapshotJob};
 use raft::{CallId, SendError};
 use storage::{SimDisk, SyncHandle};
 
-use crate::checkers::Checkers;
 use crate::event::{Event, Input, Part, ProcessId, QuorumInput, Sender};
-use crate::network::Network;
 use crate::scenario::{LOG_DIRECTORY, node_at};
+use crate::surroundings::Surroundings;
 use crate::world::World;
-
-/// Everything outside a node.
-pub(crate) struct Surroundings {
-    pub(crate) world: World,
-    pub(crate) network: Network,
-    pub(crate) checkers: Checkers,
-}
 
 pub(crate) struct QuorumHalf {
     pub(crate) node: quorum::Node<SimDisk>,
     process: ProcessId,
-    disk: SimDisk,
+    pub(crate) disk: SimDisk,
     request_timeout: Duration,
     /// The sync and the snapshot that are running. They reach the disk when they end.
     sync: Option<SyncHandle<SimDisk>>,
@@ -119,6 +111,7 @@ impl QuorumHalf {
             world,
             network,
             checkers,
+            ..
         } = around;
         let (raft, log) = (self.node.raft(), self.node.log());
         let key = raft.node();

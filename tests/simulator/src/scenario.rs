@@ -4,15 +4,24 @@ use std::time::Duration;
 
 use metadata::ControllerOptions;
 use metadata::image::Endpoint;
-use model::{BrokerId, Uuid};
+use model::{BrokerId, PartitionIndex, Uuid};
 use quorum::NodeOptions;
 use raft::{Address, ReplicaKey};
+use replication::FetcherOptions;
+use storage::{Durability, LogOptions};
 
 use crate::random::Random;
 
 pub(crate) const CLUSTER_ID: &str = "BdapmVWEy080AAdoE0wltw";
 pub(crate) const LISTENER: &str = "CONTROLLER";
 pub(crate) const LOG_DIRECTORY: &str = "/data";
+pub(crate) const TOPIC: &str = "events";
+pub(crate) const PARTITIONS: i32 = 3;
+/// This partition holds a group coordinator's records. Producers write to the others.
+pub(crate) const GROUPS_PARTITION: PartitionIndex = PartitionIndex::new(2);
+/// These two are shorter than the defaults, so that many faults outlast them.
+pub(crate) const LAG_MAX: Duration = Duration::from_millis(1800);
+const SESSION_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// How the voters change. A run has one kind, because together they could take away the majority for good.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,6 +39,9 @@ pub(crate) struct Scenario {
     pub(crate) controllers: i32,
     pub(crate) nodes: i32,
     pub(crate) membership: Membership,
+    pub(crate) in_sync_min: usize,
+    pub(crate) durability: Durability,
+    pub(crate) deletes_records: bool,
     snapshot_after_bytes: u64,
     fetch_bytes_max: usize,
 }
@@ -42,6 +54,13 @@ impl Scenario {
             controllers,
             nodes,
             membership: random.pick(&[Membership::ByOperator, Membership::AutoJoin]),
+            in_sync_min: random.pick(&[1, 2, 2, 2]),
+            durability: if random.percent(85) {
+                Durability::Fsync
+            } else {
+                Durability::Replicated
+            },
+            deletes_records: random.percent(40),
             snapshot_after_bytes: random.pick(&[1500, 6000, 1 << 20]),
             fetch_bytes_max: random.pick(&[300, 1 << 20]),
         }
@@ -51,10 +70,31 @@ impl Scenario {
         (1..=self.nodes).map(BrokerId::new).collect()
     }
 
+    pub(crate) fn log_options(&self) -> LogOptions {
+        LogOptions {
+            durability: self.durability,
+            segment_size_bytes: 2048,
+            index_interval_bytes: 256,
+            ..LogOptions::default()
+        }
+    }
+
+    pub(crate) fn fetcher_options(&self) -> FetcherOptions {
+        FetcherOptions {
+            partition_bytes_max: self.fetch_bytes_max as u32 / 2,
+            response_bytes_max: self.fetch_bytes_max as u32,
+            bytes_min: 1,
+            wait_max: Duration::from_millis(500),
+            backoff_max: Duration::from_secs(1),
+        }
+    }
+
     pub(crate) fn options(&self, key: ReplicaKey, incarnation_id: Uuid) -> NodeOptions {
         let controller = ControllerOptions {
             cluster_id: CLUSTER_ID.to_owned(),
             node_id: key.id,
+            session_timeout: SESSION_TIMEOUT,
+            min_in_sync_replicas: self.in_sync_min as i32,
             local_broker: Some(key.id),
             ..Default::default()
         };

@@ -10,11 +10,13 @@ use crate::waiters::WaiterId;
 
 impl<D: Disk> Replica<D> {
     /// Returns the position to fetch from `leader`. Returns `None` if this replica does not follow that broker, is
-    /// offline or must sync first.
+    /// offline or must first sync or settle a torn tail.
     #[must_use]
     pub fn fetch_position(&self, leader: BrokerId) -> Option<FetchPosition> {
         match &self.role {
-            Role::Follower(follower) if self.state.leader == Some(leader) && !self.offline => {
+            Role::Follower(follower)
+                if self.state.leader == Some(leader) && !self.offline && self.torn_from().is_none() =>
+            {
                 follower.position(&self.log)
             }
             _ => None,

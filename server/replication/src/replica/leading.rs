@@ -104,13 +104,14 @@ impl<D: Disk> Replica<D> {
     /// The answer for the follower, if it cannot continue from there.
     pub fn on_follower_fetch(
         &mut self,
-        follower: FollowerIdentity,
+        mut follower: FollowerIdentity,
         read: &SessionRead,
         now: Monotonic,
         effects: &mut Vec<Effect>,
     ) -> Result<FollowerRead, Fetched> {
         self.check_follower(follower, read.position).map_err(Fetched::Refused)?;
         self.check_position(read.position)?;
+        follower.may_join &= self.torn_from().is_none();
         let log_end = self.log.log_end_offset();
         if let (Role::Leader(leader), true) = (&mut self.role, read.is_fresh) {
             leader.on_fetch(&self.state, follower, read.position, self.high_watermark, log_end, now);

@@ -135,6 +135,7 @@ impl<D: Disk> PartitionLog<D> {
         self.publish_segments(list);
         self.shared.forget_lost(end, Offset::MAX);
         self.shared.truncations.fetch_add(1, Ordering::AcqRel);
+        self.closed_at = None;
         self.reload_producers(end)
     }
 
@@ -177,6 +178,16 @@ impl<D: Disk> PartitionLog<D> {
             }
         }
         Ok(())
+    }
+
+    /// Rebuilds the producer state after the batches from `from` on have changed.
+    ///
+    /// # Errors
+    /// Returns any I/O error.
+    pub fn reload_producers_from(&mut self, from: Offset) -> io::Result<()> {
+        self.remove_snapshots(|offset| offset > from)?;
+        self.disk.sync_directory(&self.directory)?;
+        self.reload_producers(self.log_end_offset())
     }
 
     fn reload_producers(&mut self, end: Offset) -> io::Result<()> {

@@ -1,0 +1,79 @@
+//! Corruption that a crash left above the recovery point, with valid batches after it.
+//!
+//! Either the disk wrote unsynced pages out of order, or acknowledged records have rotted. Recovery cannot tell which
+//! and keeps everything. The other replicas settle the question:
+//! - A follower truncates. It left the in-sync replicas with its crash, and its leader has all committed records.
+//! - A leader admits no follower until the range is repaired, or until all followers have shown that they lack it too.
+//!   A commit that needs two replicas then never covered it, and the leader truncates.
+//! - A leader that commits alone passes the range at once. It is ordinary corruption from then on.
+
+use std::io;
+
+use model::{ErrorCode, Monotonic, Offset, Timestamp};
+use storage::{Disk, PartitionLog};
+
+use super::{Effect, Replica, Role, fail};
+use crate::follower::LowerCheckpoints;
+use crate::leader::Leader;
+
+/// Returns the start of the first corrupt range that was not known to be synced in a newly opened log.
+pub(super) fn find<D: Disk>(log: &PartitionLog<D>) -> Option<Offset> {
+    log.damage()
+        .iter()
+        .map(|range| range.from)
+        .find(|from| *from >= log.synced_offset())
+}
+
+impl<D: Disk> Replica<D> {
+    /// Truncates corrupt records if that is known to be safe. Call this before and after each attempt at a repair. It
+    /// blocks on the disk. `lower_checkpoints` is as for [`Replica::on_fetched`].
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn settle_torn_tail(
+        &mut self,
+        wall: Timestamp,
+        now: Monotonic,
+        lower_checkpoints: &mut LowerCheckpoints<'_>,
+        effects: &mut Vec<Effect>,
+    ) -> io::Result<()> {
+        let Some(torn_from) = self.torn_from().filter(|_| !self.offline) else {
+            return Ok(());
+        };
+        if let Some(end) = self.safe_end(torn_from) {
+            lower_checkpoints(end)?;
+            self.log.truncate_to(end, wall, lower_checkpoints)?;
+            if self.is_leader() {
+                fail(&mut self.producers, ErrorCode::NotEnoughReplicasAfterAppend, effects);
+                self.log.begin_epoch(self.state.leader_epoch);
+                self.role = Role::Leader(Leader::new(&self.state, self.log.log_end_offset(), now));
+            }
+        }
+        if self.log.damage().iter().all(|range| range.to <= torn_from) {
+            // Producers may retry the repaired batches, which recovery could not read.
+            self.log.reload_producers_from(torn_from)?;
+            self.torn_from = None;
+        }
+        self.advance(effects);
+        Ok(())
+    }
+
+    pub(super) fn torn_from(&self) -> Option<Offset> {
+        self.torn_from.filter(|from| *from >= self.high_watermark)
+    }
+
+    fn safe_end(&self, torn_from: Offset) -> Option<Offset> {
+        let replicated_end = match self.role {
+            Role::Idle => return None,
+            Role::Follower(_) => torn_from,
+            Role::Leader(_) => self
+                .followers()
+                .try_fold(torn_from, |end, it| Some(end.max(it.last_fetch?.0.offset)))?,
+        };
+        self.log
+            .damage()
+            .iter()
+            .find(|range| range.to > replicated_end)
+            .map(|range| range.from)
+    }
+}

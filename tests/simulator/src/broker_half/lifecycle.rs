@@ -1,0 +1,134 @@
+//! The broker's requests to the controller: registration, heartbeats, directories and in-sync replicas.
+
+use metadata::image::FeaturesImage;
+use model::Uuid;
+use protocol::Response;
+use protocol::messages::assign_replicas_to_dirs_request::{
+    AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
+};
+use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
+use replication::alter_partition;
+
+use super::BrokerHalf;
+use crate::event::BrokerCall;
+use crate::scenario::{CLUSTER_ID, TOPIC, address_of};
+use crate::surroundings::Surroundings;
+
+impl BrokerHalf {
+    pub(crate) fn keep_session(&self, around: &mut Surroundings) {
+        let Some(controller) = self.controller else { return };
+        let Some(broker_epoch) = self.epoch() else {
+            return self.send(BrokerCall::Lifecycle, controller, self.registration(), around);
+        };
+        if self.image.cluster.is_active(self.process.node) && !self.wants_shutdown && around.world.random.percent(50) {
+            return;
+        }
+        let heartbeat = BrokerHeartbeatRequest {
+            broker_id: self.process.node.get(),
+            broker_epoch,
+            current_metadata_offset: self.image.end_offset.get() - 1,
+            want_shut_down: self.wants_shutdown,
+            ..Default::default()
+        };
+        self.send(BrokerCall::Lifecycle, controller, heartbeat, around);
+        if let Some(request) = self.refilled(broker_epoch) {
+            self.send(BrokerCall::Lifecycle, controller, request, around);
+        }
+    }
+
+    fn directory_id(&self) -> Uuid {
+        self.directory.properties().directory_id.expect("the disk is formatted")
+    }
+
+    fn registration(&self) -> BrokerRegistrationRequest {
+        let address = address_of(self.process.node);
+        let features = FeaturesImage::SUPPORTED.map(|(name, min_supported_version, max_supported_version)| Feature {
+            name: name.into(),
+            min_supported_version,
+            max_supported_version,
+            ..Default::default()
+        });
+        BrokerRegistrationRequest {
+            broker_id: self.process.node.get(),
+            cluster_id: CLUSTER_ID.into(),
+            incarnation_id: self.incarnation,
+            listeners: vec![Listener {
+                name: "PLAINTEXT".into(),
+                host: address.host,
+                port: address.port,
+                ..Default::default()
+            }],
+            features: features.to_vec(),
+            rack: None,
+            log_dirs: vec![self.directory_id()],
+            previous_broker_epoch: self.directory.previous_broker_epoch().unwrap_or(-1),
+            ..Default::default()
+        }
+    }
+
+    /// Reports the replicas on a replaced disk that are in sync again.
+    fn refilled(&self, broker_epoch: i64) -> Option<AssignReplicasToDirsRequest> {
+        let (topic, broker, id) = (
+            self.image.topics.by_name(TOPIC)?,
+            self.process.node,
+            self.directory_id(),
+        );
+        let refilled = topic
+            .partitions
+            .iter()
+            .filter(|(_, it)| it.in_sync_replicas.contains(&broker) && it.directory_of(broker) != id);
+        let partitions: Vec<_> = refilled
+            .map(|(index, _)| PartitionData {
+                partition_index: index.get(),
+                ..Default::default()
+            })
+            .collect();
+        (!partitions.is_empty()).then(|| {
+            let topics = vec![TopicData {
+                topic_id: topic.id,
+                partitions,
+                ..Default::default()
+            }];
+            AssignReplicasToDirsRequest {
+                broker_id: broker.get(),
+                broker_epoch,
+                directories: vec![DirectoryData {
+                    id,
+                    topics,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }
+        })
+    }
+
+    pub(super) fn send_proposals(&mut self, around: &mut Surroundings) {
+        let (Some(controller), Some(epoch), true) = (self.controller, self.epoch(), self.proposals.is_empty()) else {
+            return;
+        };
+        let due = self
+            .hosted
+            .iter_mut()
+            .filter_map(|(key, it)| Some((*key, it.replica.take_proposal()?)));
+        self.proposals.extend(due);
+        if !self.proposals.is_empty() {
+            let request = alter_partition::request(self.process.node, epoch, &self.proposals);
+            self.send(BrokerCall::AlterPartition, controller, request, around);
+        }
+    }
+
+    pub(super) fn on_proposals_answered(&mut self, response: Option<Response>) {
+        let response = match &response {
+            Some(Response::AlterPartition(response)) => Some(response),
+            _ => None,
+        };
+        for (key, proposal, outcome) in alter_partition::outcomes(std::mem::take(&mut self.proposals), response) {
+            if let Some(hosted) = self.hosted.get_mut(&key) {
+                hosted
+                    .replica
+                    .on_proposal_outcome(&proposal, outcome, &mut hosted.effects);
+            }
+        }
+    }
+}

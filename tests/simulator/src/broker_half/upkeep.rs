@@ -1,0 +1,80 @@
+//! Checkpoints, retention, repairs and the clean shutdown.
+
+use std::ops::ControlFlow;
+
+use model::Offset;
+use storage::compaction::CleanError;
+
+use super::{BrokerHalf, Hosted, Step, name_of};
+use crate::batches::read;
+use crate::surroundings::Surroundings;
+
+impl BrokerHalf {
+    pub(super) fn keep_logs(&mut self, around: &mut Surroundings) -> Step {
+        let (now, is_due) = (around.world.moment(), around.world.random.percent(5));
+        for ((_, index), Hosted { replica, effects, .. }) in &mut self.hosted {
+            around
+                .readers
+                .insert((*index, self.process.node), replica.log().reader());
+            if is_due {
+                let high_watermark = replica.high_watermark();
+                replica.log_mut().enforce_retention(now.wall, high_watermark)?;
+            }
+            if replica.log().damage().is_empty() {
+                continue;
+            }
+            let mut lower = |end| self.directory.lower_checkpoints(&name_of(*index), end);
+            replica.settle_torn_tail(now.wall, now.monotonic, &mut lower, effects)?;
+            if let Some(repair) = replica.log_mut().begin_repair(Offset::ZERO, now.wall)? {
+                let mut copies = |from| {
+                    let peers = around.readers.iter().filter(|((of, _), _)| of == index);
+                    peers
+                        .filter_map(|(_, reader)| Some(read(reader, from..Offset::MAX).ok()?.bytes))
+                        .collect()
+                };
+                match repair.run(&mut copies, &mut |_| ControlFlow::Continue(())) {
+                    Err(CleanError::Damaged(_)) => {}
+                    repaired => drop(replica.log_mut().complete_repair(repaired?)?),
+                }
+            }
+            replica.settle_torn_tail(now.wall, now.monotonic, &mut lower, effects)?;
+        }
+        if is_due { self.write_checkpoints() } else { Ok(()) }
+    }
+
+    fn write_checkpoints(&mut self) -> Step {
+        for ((_, index), Hosted { replica, .. }) in &mut self.hosted {
+            let (name, recovery_point) = (name_of(*index), replica.log().recovery_point());
+            self.directory.set_recovery_point(&name, recovery_point);
+            self.directory.set_log_start(&name, replica.log().log_start_offset());
+            self.directory.set_high_watermark(&name, replica.high_watermark());
+            replica.log_mut().recovery_point_recorded(recovery_point);
+        }
+        self.directory.write_recovery_points()?;
+        self.directory.write_log_starts()?;
+        Ok(self.directory.write_high_watermarks()?)
+    }
+
+    pub(crate) fn stop(mut self, around: &mut Surroundings) -> Step {
+        let Some(epoch) = self.epoch() else { return Ok(()) };
+        for (
+            (_, index),
+            Hosted {
+                replica,
+                effects,
+                sync,
+                checked,
+                ..
+            },
+        ) in &mut self.hosted
+        {
+            if let Some(sync) = sync.take() {
+                replica.synced(sync.run(), effects)?;
+            }
+            around.checkers.after_replica_step(*index, replica, checked)?;
+            replica.log_mut().close()?;
+        }
+        self.write_checkpoints()?;
+        Ok(self.directory.mark_clean(Some(epoch))?)
+    }
+}

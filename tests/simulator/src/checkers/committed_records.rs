@@ -1,0 +1,65 @@
+//! Below their high watermarks, all replicas have the same batches for good. Each acknowledged batch is among them,
+//! once and in its producer's order.
+
+use std::collections::BTreeMap;
+
+use model::record_batch::BatchHeader;
+use model::{LeaderEpoch, Offset};
+use replication::Replica;
+use storage::SimDisk;
+
+use crate::batches::for_each_batch;
+use crate::workload::{RECORDS_PER_BATCH, Write};
+
+/// The committed log of one partition.
+#[derive(Default)]
+pub(crate) struct CommittedRecords {
+    /// A header includes the checksum of the records.
+    batches: BTreeMap<Offset, BatchHeader>,
+    next_sequences: BTreeMap<i64, i32>,
+    pub(crate) end: Offset,
+    /// The epoch of the leader that committed last.
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) acknowledgements: u64,
+}
+
+impl CommittedRecords {
+    /// Reads what a replica has committed since `from`.
+    pub(crate) fn check(&mut self, replica: &Replica<SimDisk>, from: Offset) -> anyhow::Result<()> {
+        let broker = replica.broker();
+        for_each_batch(replica.log(), from..replica.high_watermark(), |batch| {
+            let (header, offset) = (batch.header, batch.header.first_offset());
+            if offset < self.end {
+                assert_eq!(
+                    self.batches.get(&offset),
+                    Some(&header),
+                    "broker {broker} has another committed batch"
+                );
+                return Ok(());
+            }
+            assert!(
+                replica.is_leader(),
+                "broker {broker} commits offset {offset} without leading"
+            );
+            assert_eq!(offset, self.end, "broker {broker} skips offsets");
+            if header.producer_id >= 0 {
+                let next = self.next_sequences.entry(header.producer_id).or_default();
+                assert_eq!(header.base_sequence, *next, "a batch is duplicated or out of order");
+                *next += RECORDS_PER_BATCH;
+            }
+            self.batches.insert(offset, header);
+            (self.end, self.epoch) = (header.next_offset(), replica.state().leader_epoch);
+            Ok(())
+        })
+    }
+
+    pub(crate) fn on_acknowledged(&mut self, write: Write, offset: Offset) {
+        let found = self.batches.get(&offset).map(|it| (it.producer_id, it.base_sequence));
+        assert_eq!(
+            found,
+            Some((write.producer, write.sequence)),
+            "an acknowledged batch is not committed"
+        );
+        self.acknowledgements += 1;
+    }
+}

@@ -1,0 +1,29 @@
+//! Everything outside a node.
+
+use std::collections::BTreeMap;
+
+use model::{BrokerId, Offset, PartitionIndex};
+use storage::{LogReader, SimDisk};
+
+use crate::checkers::Checkers;
+use crate::network::Network;
+use crate::workload::{Workload, Write};
+use crate::world::World;
+
+pub(crate) struct Surroundings {
+    pub(crate) world: World,
+    pub(crate) network: Network,
+    pub(crate) checkers: Checkers,
+    pub(crate) workload: Workload,
+    /// The logs of running brokers. A repair blocks on its peers, so it reads them directly.
+    pub(crate) readers: BTreeMap<(PartitionIndex, BrokerId), LogReader<SimDisk>>,
+}
+
+impl Surroundings {
+    /// A leader tells a producer that its batch is committed at `offset`.
+    pub(crate) fn acknowledge(&mut self, write: Write, offset: Offset) {
+        self.world.note(format_args!("  acknowledged at {offset}: {write:?}"));
+        self.checkers.records(write.partition).on_acknowledged(write, offset);
+        self.workload.on_acknowledged(write, offset);
+    }
+}
