@@ -85,9 +85,7 @@ impl ClusterState {
             };
             let available = kept.len() + candidates.len();
             if !(1..=available).contains(&factor) {
-                let reason = format!(
-                    "the replication factor must be between 1 and {available}, the number of available brokers"
-                );
+                let reason = format!("cannot place {factor} replicas on {available} available broker(s)");
                 return Err(refusal(ErrorCode::InvalidReplicationFactor, what(), &reason));
             }
             choices.push(Choice {

@@ -22,6 +22,8 @@ const MODULE: &[u8] = include_bytes!("../../../../demo/delay-statistics.wasm");
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(60);
 const SETUP_ATTEMPTS_MAX: u32 = 10;
 const SETUP_PAUSE: Duration = Duration::from_secs(1);
+const BROKERS_WAIT_MAX: Duration = Duration::from_secs(5);
+const BROKERS_PAUSE: Duration = Duration::from_millis(100);
 const PARTITIONS: u32 = 3;
 const SEGMENT_BYTES: u64 = 16 << 20;
 const INPUT_RETENTION_BYTES: u64 = 64 << 20;
@@ -43,6 +45,8 @@ async fn start(url: Option<String>) -> anyhow::Result<()> {
     };
     let url = url.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
     let api = HttpClient::new(base_url(&url).map_err(anyhow::Error::msg)?, REQUEST_WAIT_MAX);
+    // A broker that stays down only makes the placement uneven.
+    let _ = tokio::time::timeout(BROKERS_WAIT_MAX, await_brokers(&api)).await;
     let mut attempts = 1;
     while let Err(error) = set_up(&api).await {
         if attempts == SETUP_ATTEMPTS_MAX {
@@ -63,6 +67,16 @@ async fn start(url: Option<String>) -> anyhow::Result<()> {
         url.trim_end_matches('/')
     ));
     Ok(())
+}
+
+/// Waits for the other nodes of a cluster. A broker that is still starting would lead none of the demo's partitions.
+async fn await_brokers(api: &HttpClient) {
+    while let Ok(status) = api.get("/api/v1/cluster/status").await
+        && let Some(nodes) = status["nodes"].as_array()
+        && nodes.iter().any(|node| node["broker"]["fenced"] != false)
+    {
+        tokio::time::sleep(BROKERS_PAUSE).await;
+    }
 }
 
 async fn set_up(api: &HttpClient) -> anyhow::Result<()> {

@@ -283,8 +283,10 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
     let session = &cluster.connect().await?;
     let Session { client, context } = session;
     let topic = client.describe_topic(context, name).await?;
-    let starts = offsets(session, &topic, OffsetSpec::Earliest).await;
-    let ends = offsets(session, &topic, OffsetSpec::Latest).await;
+    let (starts, ends) = tokio::join!(
+        offsets(session, &topic, OffsetSpec::Earliest),
+        offsets(session, &topic, OffsetSpec::Latest)
+    );
     warn_of_leaderless(session, &topic).await;
     let mut configs = client
         .describe_configs(context, &ConfigResource::Topic(name.clone()), None)
