@@ -81,10 +81,8 @@ pub fn format<D: Disk>(
     let mut directory_ids = Vec::with_capacity(request.log_directories.len());
     for directory in request.log_directories {
         let id = entropy.uuid();
-        if directory == request.metadata_directory
-            && let Some(endpoints) = &request.controller_endpoints
-        {
-            write_checkpoint(disk, request, endpoints, id)?;
+        if directory == request.metadata_directory {
+            create_metadata_log(disk, request, id)?;
         }
         let properties = MetaProperties {
             version: 1,
@@ -107,13 +105,12 @@ fn is_formatted<D: Disk>(disk: &D, directory: &Path) -> Result<bool, FormatError
     }
 }
 
-fn write_checkpoint<D: Disk>(
+fn create_metadata_log<D: Disk>(
     disk: &D,
     request: &FormatRequest<'_>,
-    endpoints: &[VoterEndpoint],
     directory_id: DirectoryId,
 ) -> Result<(), FormatError> {
-    if endpoints.is_empty() {
+    if request.controller_endpoints.as_ref().is_some_and(Vec::is_empty) {
         return Err(FormatError::NoEndpoint);
     }
     let directory = metadata_directory(request.metadata_directory);
@@ -124,6 +121,9 @@ fn write_checkpoint<D: Disk>(
         path: directory.clone(),
         error,
     })?;
+    let Some(endpoints) = &request.controller_endpoints else {
+        return Ok(());
+    };
     let key = ReplicaKey {
         id: request.node_id,
         directory: directory_id,

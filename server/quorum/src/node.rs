@@ -9,6 +9,7 @@ mod output;
 mod unwritten;
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use raft::{Log, Raft, RequestId, SendError, SnapshotId};
 use storage::{Disk, SyncDone, SyncHandle};
 
 use crate::describe_quorum;
-use crate::metadata_log::{MetadataLog, SnapshotJob, WrittenSnapshot};
+use crate::metadata_log::{MetadataLog, SnapshotJob, WrittenSnapshot, metadata_directory};
 use crate::moment::Moment;
 use crate::operations::{self, disk_refused, not_controller};
 use crate::options::NodeOptions;
@@ -71,11 +72,16 @@ struct SnapshotState {
 }
 
 impl<D: Disk> Node<D> {
-    /// Opens the metadata log in `log_directory`, which may be empty. The only voter of a quorum leads after one sync.
+    /// Opens the metadata log in a formatted directory. The only voter of a quorum leads after one sync.
     ///
     /// # Errors
     /// If the log cannot be read or written, or the node has no way to find its quorum.
     pub fn open(disk: D, log_directory: &Path, options: NodeOptions, now: Moment) -> Result<Self, NodeError> {
+        // With the same directory id and no log, a voter would vote as if it had never acknowledged a record.
+        let directory = metadata_directory(log_directory);
+        if !options.endpoints.is_empty() && disk.list(&directory).is_err_and(|it| it.kind() == ErrorKind::NotFound) {
+            return Err(NodeError::LogRemoved(directory));
+        }
         let raft = options.raft();
         let (log, loaded) = MetadataLog::open(disk, log_directory, options.log, raft.listed_voters.clone(), now.wall)?;
         let seed = u128::from_be_bytes(*options.incarnation_id.as_bytes()) as u64;

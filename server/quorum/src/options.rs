@@ -52,7 +52,7 @@ impl NodeOptions {
             listed_voters: Vec::new(),
             bootstrap_servers: Vec::new(),
             tuning: Tuning::default(),
-            clean_interval: Duration::from_secs(60),
+            clean_interval: Duration::from_secs(2),
             log: MetadataLogOptions::default(),
             snapshot_after_bytes: 20 << 20,
             snapshot_after: Duration::from_secs(3600),

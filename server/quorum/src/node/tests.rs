@@ -21,6 +21,7 @@ use crate::format::{FormatRequest, format};
 
 mod crashes;
 mod logs;
+mod requests;
 
 pub(crate) const CLUSTER_ID: &str = "BdapmVWEy080AAdoE0wltw";
 

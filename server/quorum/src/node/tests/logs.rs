@@ -153,13 +153,19 @@ fn old_log_goes_once_a_newer_snapshot_covers_it() {
 }
 
 #[test]
-fn a_folder_that_was_not_formatted_is_refused() {
+fn a_controller_whose_metadata_log_was_removed_does_not_rejoin_under_its_old_identity() {
     let disk = SimDisk::new(1);
-    let error = open(&disk, options(Uuid::from_bytes([9; 16]), 1), at(1)).err().unwrap();
-    assert!(
-        matches!(error, NodeError::Raft(raft::StartError::NoVoters)),
-        "{error:?}"
-    );
+    let mut options = options(formatted(&disk), 1);
+    options.bootstrap_servers = vec![raft::Address {
+        host: "127.0.0.1".into(),
+        port: 9094,
+    }];
+    disk.remove_directory(&metadata_directory(&directory())).unwrap();
+    let error = open(&disk, options.clone(), at(1)).err().unwrap();
+    assert!(matches!(error, NodeError::LogRemoved(_)), "{error:?}");
+    // A broker has promised nothing. It fetches the log again.
+    options.endpoints.clear();
+    open(&disk, options, at(1)).unwrap();
 }
 
 #[test]
