@@ -60,7 +60,7 @@ const VERBS: &[Verb] = &[
     ),
     (
         "soak",
-        "run tests that take too long for CI: `soak log [--seeds 20000] [--from S]`, `soak demo`",
+        "run tests that take too long for CI: `soak NAME [ARGS…]`; without a name, list them",
         soak::run,
     ),
     ("tidy", "check the repository's conventions", tidy::run),
