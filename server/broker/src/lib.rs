@@ -22,6 +22,7 @@ mod handlers;
 mod housekeeping;
 mod in_sync_changes;
 mod internal_topics;
+mod leader_hints;
 mod lifecycle;
 mod metadata_listener;
 mod mover;
@@ -40,6 +41,7 @@ mod throttles;
 mod topic_creation;
 mod validation;
 mod view;
+mod withdrawal;
 mod workers;
 
 pub use cleaner::CleanerFigures;

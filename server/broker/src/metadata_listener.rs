@@ -129,7 +129,7 @@ struct Update<'a> {
     workers: &'a Workers,
     image: &'a Image,
     unopened: Vec<Assigned<'a>>,
-    /// The partitions in a new leader epoch, with the broker to fetch from.
+    /// The partitions whose fetch position must be renewed, with the broker to fetch from.
     leaders: Vec<(PartitionKey, Option<BrokerId>)>,
     /// `num.replica.fetchers` has changed.
     restarts_fetchers: bool,
@@ -241,10 +241,13 @@ impl<'a> Update<'a> {
         }
         let state = PartitionState::of(partition, assigned.settings.min_insync_replicas as usize);
         let before = running.assign(state, broker.clock().monotonic());
+        let has_left = before.in_sync.contains(&broker.id()) && !running.is_in_sync();
         if coordinates && leads {
             workers.groups.start(running.clone());
         }
-        if (before.leader, before.leader_epoch) != (partition.leader, partition.leader_epoch) || self.restarts_fetchers
+        if (before.leader, before.leader_epoch) != (partition.leader, partition.leader_epoch)
+            || self.restarts_fetchers
+            || has_left
         {
             self.leaders.push((running.key(), partition.leader.filter(|_| !leads)));
         }

@@ -122,12 +122,12 @@ impl Broker {
                 TopicKey::Name(name) => image.topics.by_name(name),
                 TopicKey::Id(id) => image.topics.by_id(id),
             };
-            let Some(known) = known.filter(|_| refusal.code != ErrorCode::KafkaStorageError) else {
-                return refusal;
-            };
-            match PartitionIndex::from_wire(index).is_some_and(|index| known.partitions.contains_key(&index)) {
-                true => ErrorCode::NotLeaderOrFollower.into(),
-                false => ErrorCode::UnknownTopicOrPartition.into(),
+            let Some(known) = known else { return refusal };
+            let is_unopened = refusal.code == ErrorCode::KafkaStorageError;
+            match PartitionIndex::from_wire(index).and_then(|index| known.partitions.get(&index)) {
+                Some(it) if is_unopened && (it.leader == Some(self.id) || it.replicas == [self.id]) => refusal,
+                Some(_) => ErrorCode::NotLeaderOrFollower.into(),
+                None => ErrorCode::UnknownTopicOrPartition.into(),
             }
         })
     }

@@ -18,6 +18,7 @@ use crate::lifecycle::{self, Registration, RegistrationError};
 use crate::metadata_listener;
 use crate::node::{Broker, BrokerParts};
 use crate::partitions::LogDirectoriesError;
+use crate::withdrawal::withdraw_unwritable;
 use crate::workers::Workers;
 
 /// How often logs that could not be opened are tried again.
@@ -79,6 +80,7 @@ pub async fn start(
         broker.clone(),
         workers.assignments.clone(),
     ));
+    tasks.spawn(withdraw_unwritable(broker.clone(), workers.assignments.clone()));
     housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
     workers.cleaner.start();
     workers.scrubber.start();

@@ -26,6 +26,7 @@ use tokio::time::Instant;
 
 use crate::errors::Refusal;
 use crate::handlers::keep_last_entries;
+use crate::leader_hints;
 use crate::node::Broker;
 use crate::partitions::{FetchWait, Partition, Slice, TopicKey};
 use crate::peers::DEBUGGING_REPLICA_ID;
@@ -108,12 +109,15 @@ async fn answer(
     loop {
         // Created before the read, so that records appended between the read and the wait are not missed.
         let wait = FetchWait::new(fetch.partitions());
-        let found = look(&fetch).await;
+        let mut found = look(&fetch).await;
         let enough = found.bytes >= bytes_min
             || found.refused
             || (found.has_more && found.bytes > 0)
             || fetch.partitions().next().is_none();
         if enough || Instant::now() >= deadline {
+            if found.refused {
+                leader_hints::add_to_fetch(broker, context, &mut found.response);
+            }
             return Ok(found.response);
         }
         // At the deadline, the next read returns whatever is available.

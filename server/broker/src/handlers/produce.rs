@@ -24,6 +24,7 @@ use storage::{IncomingBatch, Origin, ValidatedBatch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::errors::Refusal;
+use crate::leader_hints;
 use crate::node::Broker;
 use crate::partitions::{Committed, Partition, TopicKey};
 use crate::workers::Workers;
@@ -137,6 +138,9 @@ async fn accept(
             partition_responses,
             ..Default::default()
         });
+    }
+    if started.failed {
+        leader_hints::add_to_produce(broker, context, &mut started.response);
     }
     started
 }

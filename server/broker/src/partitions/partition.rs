@@ -274,6 +274,11 @@ impl Partition {
         self.current_log.load().disk.directory().to_owned()
     }
 
+    /// Whether the replica can take records now, as a leader or as a follower.
+    pub(crate) fn accepts_records(&self) -> bool {
+        self.is_writable() && self.has_room(self.internal)
+    }
+
     /// Whether the disk has space for an append. On a full disk, the offsets topic may use part of the reserve.
     fn has_room(&self, may_use_reserve: bool) -> bool {
         let current_log = self.current_log.load();

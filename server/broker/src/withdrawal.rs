@@ -1,0 +1,66 @@
+//! Takes replicas that cannot be written out of the in-sync replicas, so that their partitions continue elsewhere.
+//!
+//! The causes are a full or read-only disk and a log that does not open. The broker is alive, so the controller would
+//! leave it the leader. The broker therefore assigns the replica to the *lost* directory (KIP-858). It keeps the log,
+//! reports the real directory again afterwards, and rejoins by fetching once it can write.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata::image::ConfigResource;
+use model::DirectoryId;
+use replication::{PartitionKey, PartitionState};
+use tokio::time::sleep;
+use tracing::warn;
+
+use crate::assignments::Assignments;
+use crate::node::Broker;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const LOST_DIRECTORY: DirectoryId = DirectoryId::from_bytes(2u128.to_be_bytes());
+
+/// Runs until the task is aborted.
+pub(crate) async fn withdraw_unwritable(broker: Arc<Broker>, assignments: Arc<Assignments>) {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let broker = broker.clone();
+        // A full disk is checked for free space again.
+        let keys = tokio::task::spawn_blocking(move || to_withdraw(&broker))
+            .await
+            .unwrap_or_default();
+        if !keys.is_empty() {
+            warn!(
+                partitions = keys.len(),
+                "cannot write these replicas; taking them out of the in-sync replicas"
+            );
+        }
+        for (topic, index) in keys {
+            assignments.tell(topic, index, LOST_DIRECTORY);
+        }
+    }
+}
+
+fn to_withdraw(broker: &Broker) -> Vec<PartitionKey> {
+    let mut keys = broker.partitions().unopened();
+    let running = broker.partitions().all().into_iter();
+    keys.extend(
+        running
+            .filter(|it| it.is_replicated() && it.is_in_sync() && !it.accepts_records())
+            .map(|it| it.key()),
+    );
+    keys.retain(|key| is_dispensable(broker, *key) == Some(true));
+    keys
+}
+
+/// Whether this broker is in sync, and the others that are can commit without it.
+fn is_dispensable(broker: &Broker, (topic, index): PartitionKey) -> Option<bool> {
+    let image = broker.view().image;
+    let topic = image.topics.by_id(topic)?;
+    let partition = topic
+        .partitions
+        .get(&index)
+        .filter(|it| it.in_sync_replicas.contains(&broker.id()))?;
+    let settings = broker.topic_settings(image.configs.of(&ConfigResource::topic(topic.name.as_str())));
+    let state = PartitionState::of(partition, settings.min_insync_replicas as usize);
+    Some(state.in_sync.len() > state.in_sync_min.max(1))
+}
