@@ -6,7 +6,7 @@ from cluster import until, until_equal
 from steps.admin import config_on
 from steps.group import OFFSETS_TOPIC, Group
 from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import Topic
+from steps.topic import Topic, numbered
 
 
 def write(node, topic, value):
@@ -82,10 +82,16 @@ def metrics_show_lag_and_changes_of_in_sync_replicas(cluster, admin):
     topic = admin.create("measured", [1, 2], configs={"min.insync.replicas": 2})
     topic.write("copied")
     expect_metrics(follower, replicas=1, leaders=0, received_bytes_total=len(topic.stored_bytes(leader)))
-    follower.freeze()
-    topic.write("one", "two", acks=1)
-    expect_metrics(leader, leaders=1, lag_max_records=2, under_replicated_partitions=0)
+    expect_metrics(leader, leaders=1, under_replicated_partitions=0)
     follower.kill()
     expect_metrics(leader, under_replicated_partitions=1, under_min_isr_partitions=1)
+    admin.configure("topics", topic.name, {"min.insync.replicas": 1})
+    expect_metrics(leader, under_replicated_partitions=1, under_min_isr_partitions=0)
+    topic.write(*numbered(10, size=2000))
+    admin.throttle(topic, 10, ["leader"])
+    follower.settings["replica.fetch.max.bytes"] = 2500
     follower.start()
-    expect_metrics(leader, under_replicated_partitions=0, lag_max_records=0, isr_expansions_total=1)
+    until(lambda: replication_metrics(follower)["lag_max_records"], "the follower reports its lag")
+    admin.throttle(topic, None, ["leader"])
+    expect_metrics(leader, under_replicated_partitions=0, isr_expansions_total=1)
+    expect_metrics(follower, lag_max_records=0)

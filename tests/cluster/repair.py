@@ -1,14 +1,16 @@
 """Replicas that lose a disk or hold a damaged batch are restored from their peers."""
 
-from cluster import until, until_equal
+from cluster import until
 from steps.errors import Error
-from steps.scenario import NO_TIMEOUTS, equal, scenario
+from steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
 from steps.topic import NO_LEADER, numbered, records_in
 
 VALUES = numbered(12, size=200)
 SMALL_SEGMENTS = {"internal.segment.bytes": 1024}
 # One batch in a sealed segment and one in the active segment.
 DAMAGED_OFFSETS = (1, 10)
+# A consumer in this rack may read from any in-sync replica.
+RACK = "shared"
 
 
 @scenario
@@ -67,7 +69,8 @@ def last_in_sync_replica_does_not_lead_with_an_empty_disk(cluster, admin):
 
 
 def replicated_topic(cluster, admin):
-    cluster.form(controllers=1, brokers=3, settings={**NO_TIMEOUTS, "millstream.log.scrub.bytes.per.second": 0})
+    settings = {**NO_TIMEOUTS, **READS_IN_RACK, "millstream.log.scrub.bytes.per.second": 0}
+    cluster.form(controllers=1, brokers=3, racks=[RACK], settings=settings)
     topic = admin.create("damaged", [1, 2, 3], configs=SMALL_SEGMENTS)
     topic.write(*VALUES)
     return topic
@@ -86,7 +89,7 @@ def read_until_repaired(topic, source, offsets=DAMAGED_OFFSETS):
     """A fetch may fail meanwhile, but `records_in` raises if it ever returns damaged bytes."""
     for offset in offsets:
         until(
-            lambda: topic.fetch(source(), offset),
+            lambda: topic.fetch(source(), offset, rack=RACK),
             f"offset {offset} is readable",
             lambda it: it["ErrorCode"] == Error.NONE and records_in(it["Records"]).get(offset) == VALUES[offset],
         )
@@ -119,7 +122,6 @@ def read_on_a_leader_repairs_damaged_batches(cluster, admin):
 @scenario
 def read_on_a_follower_repairs_damaged_batches(cluster, admin):
     topic, follower = replicated_topic(cluster, admin), cluster[2]
-    until_equal(len(VALUES), lambda: topic.fetch(follower)["HighWatermark"], "the follower's high watermark")
     damage(topic, follower)
     read_until_repaired(topic, lambda: follower)
     expect_repaired(topic, follower)

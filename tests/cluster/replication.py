@@ -7,7 +7,7 @@ from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import Consumer, TopicPartition
 from steps.errors import Error, succeeds
 from steps.load import client_config
-from steps.scenario import NO_TIMEOUTS, equal, scenario
+from steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
 from steps.topic import TIMEOUT_MS, numbered, records_in
 
 EAGER_CLEANUP = {"log.initial.task.delay.ms": 0, "log.retention.check.interval.ms": 50, "log.cleaner.backoff.ms": 50}
@@ -62,8 +62,7 @@ def lagging_follower_leaves_the_in_sync_replicas_and_rejoins(cluster, admin):
 
 @scenario
 def consumer_reads_from_the_follower_in_its_rack(cluster, admin):
-    settings = {**NO_TIMEOUTS, "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
-    leader, near, far, _ = cluster.form(controllers=1, brokers=3, racks="abc", settings=settings)
+    leader, near, far, _ = cluster.form(controllers=1, brokers=3, racks="abc", settings=NO_TIMEOUTS | READS_IN_RACK)
     topic = admin.create("nearby", [1, 2, 3])
     topic.write("committed")
     for rack, replica in {"a": -1, "b": 2, "c": 3, "elsewhere": -1, "": -1}.items():

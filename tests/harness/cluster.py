@@ -301,7 +301,6 @@ class Cluster:
         Combined nodes and brokers get ids from 1 and take `racks` in turn. Dedicated controllers get ids from 101.
         """
         self.settings |= settings or {}
-        self.settings.setdefault("offsets.topic.replication.factor", max(1, min(3, combined + brokers)))
         voters = [self.add(1 + index, COMBINED) for index in range(combined)]
         voters += [self.add(FIRST_CONTROLLER_ID + index, CONTROLLER) for index in range(controllers)]
         for node in voters:

@@ -14,6 +14,7 @@ SETTINGS = {
 }
 # With these, a frozen broker stays unfenced and in sync for as long as a scenario can last.
 NO_TIMEOUTS = {"broker.session.timeout.ms": 600_000, "replica.lag.time.max.ms": 600_000}
+READS_IN_RACK = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
 
 
 @dataclasses.dataclass
