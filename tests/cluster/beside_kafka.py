@@ -8,9 +8,10 @@ from cluster import BROKER, CONTROLLER, Node, until, until_equal
 from confluent_kafka import Consumer, KafkaException, Producer
 from steps import kafka_tools
 from steps.admin import config_on
+from steps.group import OFFSETS_TOPIC
 from steps.load import LibrdkafkaLoad, client_config
 from steps.scenario import contains, equal, extended_scenario
-from steps.topic import all_topics
+from steps.topic import Topic, all_topics
 
 UNSERVED_FEATURES = ("group.version", "share.version", "streams.version", "transaction.version")
 SETTINGS = {
@@ -44,6 +45,10 @@ def add_kafka(cluster, node_id, roles, *format_arguments):
 def exchange_leadership(cluster, admin, kafka, ours):
     """Millstream follows and then leads. Leadership moves both ways by election, by a clean stop and by kill -9."""
     topic = admin.create("mixed", [kafka.id, ours.id])
+    # Millstream asks for the offsets topic, and must not leave its settings to the controller.
+    until(lambda: ours.call("find_coordinator", 3, Key="any")["ErrorCode"] == 0, "a coordinator exists")
+    equal([2] * 4, [len(it.replicas) for it in Topic(cluster, OFFSETS_TOPIC).partitions()], "the offsets topic")
+    equal("compact", config_on(kafka, "topics", OFFSETS_TOPIC, "cleanup.policy"), "its cleanup policy")
     with LibrdkafkaLoad(topic) as load:
         topic.expect(leader=kafka.id, isr={kafka.id, ours.id})
         for replicas in ([ours.id, kafka.id], [kafka.id, ours.id]):
@@ -100,7 +105,7 @@ FORWARDED_APIS = {
 }  # fmt: skip
 MISSING_APIS = {
     "CreateAcls", "DeleteAcls", "CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken",
-    "AlterClientQuotas", "AlterUserScramCredentials", "UpdateFeatures", "UnregisterController",
+    "AlterConfigs", "AlterClientQuotas", "AlterUserScramCredentials", "UpdateFeatures", "UnregisterController",
 }  # fmt: skip
 
 

@@ -1,8 +1,8 @@
 """Every verb of `millstream cluster`, once on the command line and once over HTTP."""
 
-from cluster import BROKER, COMBINED, until, until_equal
+from cluster import BROKER, COMBINED, CONTROLLER, until, until_equal
 from steps import quorum
-from steps.admin import config_on
+from steps.admin import THROTTLE_SIDES, config_on
 from steps.operator import CommandLine, Http, expect_refusal
 from steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
 from steps.topic import NO_LEADER, all_topics, numbered
@@ -21,6 +21,14 @@ def expect_faults(operator, **nodes_by_code):
     )
     equal(not nodes_by_code, health["healthy"], "healthy")
     return health["faults"]
+
+
+def broker_figures(operator, field):
+    return [node["broker"][field] for node in operator.describe()["nodes"]]
+
+
+def throttled_replicas(node, topic):
+    return [config_on(node, "topics", topic.name, f"{side}.replication.throttled.replicas") for side in THROTTLE_SIDES]
 
 
 def replica_states(status, topic):
@@ -77,6 +85,8 @@ def health_answers_with_a_frozen_broker_and_without_a_quorum(cluster, _admin):
     for operator in both(first):
         expect_faults(operator, unreachable_broker=[2])
     second.thaw()
+    controller.freeze()
+    expect_refusal("No active controller", CommandLine(first).run, "health")
     controller.kill()
     for operator in both(first):
         expect_faults(operator, no_quorum=[])
@@ -95,14 +105,32 @@ def moves_are_planned_throttled_cancelled_and_awaited(cluster, admin):
         equal(planned, operator.move(topic, partitions=[0], replicas=[3], dry_run=True), "planned moves")
         equal(planned, operator.move(topic, partitions=[0], replicas=[3], throttle=10), "started moves")
         until_equal(planned, operator.moves, "the list of moves")
+        until_equal(["0:1", "0:3"], lambda: throttled_replicas(first, topic), "the list of throttled replicas")
+        until(lambda: broker_figures(operator, "lag")[2], "the new replica reports its lag")
+        expect_faults(operator)
         equal(planned, operator.cancel_moves(topic), "cancelled moves")
+        until_equal(["", ""], lambda: throttled_replicas(first, topic), "the list of throttled replicas")
         until_equal([[1], [2]], lambda: [it.replicas for it in topic.partitions()], "the list of replicas")
         operator.move(topic, replication_factor=3, throttle=10**8, wait=True)
         equal({}, admin.reassignments(), "reassignments after waiting")
         topic.expect(isr={1, 2, 3})
         topic.expect_stored(nodes, values)
-        key = "leader.replication.throttled.replicas"
-        until_equal("", lambda: config_on(first, "topics", topic.name, key), "the throttle")
+        until_equal(["", ""], lambda: throttled_replicas(first, topic), "the list of throttled replicas")
+
+
+@scenario
+def topic_is_spread_evenly_and_a_dead_broker_is_drained(cluster, admin):
+    first, second, third = cluster.form(combined=1, brokers=2)
+    topic, operator = admin.create("spread", [1], [1], [1]), CommandLine(third)
+    topic.write("record")
+    operator.move(topic, replication_factor=3, wait=True)
+    operator.run("elect")
+    until_equal([1, 1, 1], lambda: broker_figures(operator, "leaders"), "the number of leaders")
+    second.kill()
+    cluster.start(cluster.add(4, BROKER))
+    operator.drain(second, wait=True)
+    until_equal([3, 0, 3, 3], lambda: broker_figures(operator, "replicas"), "the number of replicas")
+    topic.expect_stored([first, third, cluster[4]], ["record"])
 
 
 @scenario
@@ -117,6 +145,7 @@ def broker_is_drained_and_unregistered(cluster, admin):
         operator.drain(leaving, wait=True)
         topic.expect(isr={1, 2})
         admin.create(f"avoiding-{node_id}", partitions=3, replication_factor=2).expect(isr={1, 2})
+        until_equal([False, False, True], lambda: broker_figures(operator, "cordoned"), "the cordoned state")
         operator.undrain(leaving)
         admin.create(f"wide-{node_id}", partitions=1, replication_factor=3)
         expect_refusal("reduce replication", operator.drain, leaving)
@@ -139,6 +168,8 @@ def elect_restores_preferred_leaders_and_forces_unclean_ones(cluster, admin):
     third.stop()
     second.stop()
     third.start()
+    expect_faults(Http(first), offline_partitions=[2], fenced_broker=[2])
+    expect_refusal("--yes", CommandLine(first).run, "elect", "--unclean")
     for operator, topic in topics.items():
         topic.expect(leader=NO_LEADER)
         equal([topic.name], [it["topic"] for it in operator.elect(topic, unclean=True)], "elections")
@@ -151,8 +182,8 @@ def elect_restores_preferred_leaders_and_forces_unclean_ones(cluster, admin):
         equal([], operator.elect(topic), "elections that are not needed")
 
 
-def grow_quorum_and_replace_a_disk(cluster, operator_kind):
-    nodes = first, second, third = [cluster.add(node_id, COMBINED) for node_id in (1, 2, 3)]
+def grow_quorum_and_replace_a_disk(cluster, operator_kind, founder_roles):
+    nodes = first, second, third = cluster.add(1, founder_roles), cluster.add(2, COMBINED), cluster.add(3, COMBINED)
     broker = cluster.add(4, BROKER)
     cluster.start()
     operator = operator_kind(broker)
@@ -172,6 +203,7 @@ def grow_quorum_and_replace_a_disk(cluster, operator_kind):
     first.settings[key] = addresses
     cluster.start()
     expect_faults(operator, replaced_voter=[1])
+    expect_refusal("no running majority", operator.remove_voter, second)
     operator.remove_voter(first)
     operator.add_voter(first)
     quorum.expect_voters(cluster, nodes)
@@ -180,9 +212,9 @@ def grow_quorum_and_replace_a_disk(cluster, operator_kind):
 
 @scenario
 def voters_are_managed_on_the_command_line(cluster, _admin):
-    grow_quorum_and_replace_a_disk(cluster, CommandLine)
+    grow_quorum_and_replace_a_disk(cluster, CommandLine, COMBINED)
 
 
 @scenario
 def voters_are_managed_over_http(cluster, _admin):
-    grow_quorum_and_replace_a_disk(cluster, Http)
+    grow_quorum_and_replace_a_disk(cluster, Http, CONTROLLER)
