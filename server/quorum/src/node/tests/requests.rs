@@ -1,4 +1,4 @@
-//! Tests of requests that the simulator's nodes never send: invalid ones, and those of older versions.
+//! Tests of requests that the simulator's nodes rarely or never send: invalid, competing and older ones.
 
 use protocol::Writer;
 use protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
@@ -31,9 +31,9 @@ fn fetch(current_leader_epoch: i32, last_fetched_epoch: i32, fetch_offset: i64) 
     }
 }
 
-fn vote(replica_epoch: i32) -> Request {
+fn vote(replica_id: i32, replica_epoch: i32) -> Request {
     let partitions = vec![vote_request::PartitionData {
-        replica_id: 2,
+        replica_id,
         replica_epoch,
         ..Default::default()
     }];
@@ -82,7 +82,7 @@ fn invalid_requests_get_their_error_and_leave_the_leader_in_place() {
         (fetch(2, 0, 0).into(), ErrorCode::UnknownLeaderEpoch),
         (fetch(1, 2, 0).into(), ErrorCode::InvalidRequest),
         (fetch(1, 1, -1).into(), ErrorCode::InvalidRequest),
-        (vote(i32::MAX), ErrorCode::UnknownLeaderEpoch),
+        (vote(2, i32::MAX), ErrorCode::UnknownLeaderEpoch),
         (add(1, "CONTROLLER"), ErrorCode::DuplicateVoter),
         (add(2, "OTHER"), ErrorCode::InvalidRequest),
         (add(2, "CONTROLLER"), ErrorCode::RequestTimedOut),
@@ -111,7 +111,7 @@ fn responses_can_be_encoded_in_every_served_version() {
     let mut node = leader();
     for (request, versions) in [
         (fetch(1, 0, 0).into(), 13..=18),
-        (vote(1), 0..=2),
+        (vote(2, 1), 0..=2),
         (describe_quorum::request().into(), describe_quorum::VERSIONS),
     ] {
         for version in versions {
@@ -135,5 +135,30 @@ fn the_controller_serves_everything_that_brokers_forward() {
     let served: Vec<_> = decided.chain(raft::APIS).chain([described]).collect();
     for api in metadata::FORWARDED_APIS {
         assert!(served.contains(api), "{api:?}");
+    }
+}
+
+#[test]
+fn a_vote_excludes_other_candidates_and_earlier_epochs_even_after_a_power_loss() {
+    let disk = SimDisk::new(1);
+    formatted(&disk);
+    // Under another directory id the node never stands itself.
+    let options = NodeOptions {
+        bootstrap_servers: vec![raft::Address {
+            host: "127.0.0.1".into(),
+            port: 9094,
+        }],
+        ..options(Uuid::from_bytes([9; 16]), 1)
+    };
+    for (candidate, epoch, expected) in [(2, 5, true), (3, 5, false), (2, 5, true), (2, 4, false), (3, 6, true)] {
+        let mut node = open(&disk, options.clone(), at(1)).unwrap();
+        let Response::Vote(response) = call(&mut node, vote(candidate, epoch), at(2)).unwrap() else {
+            panic!("vote")
+        };
+        assert_eq!(
+            response.topics[0].partitions[0].vote_granted, expected,
+            "node {candidate} in epoch {epoch}"
+        );
+        disk.restart();
     }
 }
