@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use metadata::controller::complete_internal_topic;
 use model::{ErrorCode, TopicName};
 use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use protocol::{Request, Response};
@@ -18,12 +19,16 @@ const CREATION_FOLLOW_WAIT: Duration = Duration::from_secs(5);
 
 /// Asks the controller to create missing topics. Clients see the result when they retry.
 pub(crate) async fn create_missing_topics(broker: &Broker, names: Vec<TopicName>) {
-    create_topics(broker, names.iter().map(|name| with_defaults(name.as_str())).collect()).await;
+    create_topics(
+        broker,
+        names.iter().map(|name| with_defaults(broker, name.as_str())).collect(),
+    )
+    .await;
 }
 
 /// Asks the controller to create the offsets topic and waits until it appears on this broker.
 pub(crate) async fn create_offsets_topic(broker: &Broker) {
-    if !create_topics(broker, vec![with_defaults(OFFSETS_TOPIC)]).await {
+    if !create_topics(broker, vec![with_defaults(broker, OFFSETS_TOPIC)]).await {
         return;
     }
     let led = |view: &View| {
@@ -65,12 +70,14 @@ async fn create_topics(broker: &Broker, topics: Vec<CreatableTopic>) -> bool {
     }
 }
 
-/// Leaves all settings to the controller, which also knows those of the internal topics.
-fn with_defaults(name: &str) -> CreatableTopic {
-    CreatableTopic {
+/// A Kafka controller expects the broker to supply the settings of an internal topic.
+fn with_defaults(broker: &Broker, name: &str) -> CreatableTopic {
+    let topic = CreatableTopic {
         name: name.into(),
         num_partitions: -1,
         replication_factor: -1,
         ..CreatableTopic::default()
-    }
+    };
+    let view = broker.view();
+    complete_internal_topic(&topic, &view.image, || broker.configs(&view)).unwrap_or(topic)
 }

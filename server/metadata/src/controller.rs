@@ -39,6 +39,7 @@ mod topic_deletion;
 pub use activation::bootstrap_records;
 pub use broker_sessions::BrokerHeartbeats;
 pub use features::mark_millstream_broker;
+pub use internal_topics::complete_internal_topic;
 use maintenance::Maintenance;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 

@@ -23,6 +23,8 @@ pub use features::FeaturesImage;
 pub use security::SecurityImage;
 pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage};
 
+pub(crate) const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";
+
 /// The complete cluster metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
@@ -84,6 +86,19 @@ pub enum ReplayError {
 }
 
 impl Image {
+    /// Whether a broker takes no new replicas (KIP-1066). The dynamic value counts before the broker has reported it,
+    /// so a broker that is down can be drained too.
+    pub(crate) fn is_cordoned(&self, broker: &BrokerRegistration) -> bool {
+        let resource = ConfigResource {
+            kind: ConfigResourceType::Broker,
+            name: broker.id.to_string().into(),
+        };
+        let configured = self.configs.get(&resource, CORDONED_DIRECTORIES);
+        let reported = broker.cordoned_directories.as_deref().unwrap_or_default();
+        configured.is_some_and(|value| value.trim() == "*")
+            || (!reported.is_empty() && broker.directories.iter().all(|id| reported.contains(id)))
+    }
+
     /// Applies one record. [`crate::Replay`] handles transaction markers.
     ///
     /// # Errors

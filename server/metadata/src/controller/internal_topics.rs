@@ -11,8 +11,8 @@ use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicCo
 
 use super::configs::config_record;
 use super::{Controller, Refusal};
-use crate::config_keys::BrokerConfigs;
-use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
+use crate::config_keys::{BrokerConfigs, Configs};
+use crate::image::{ConfigResource, ConfigResourceType, Image, TopicImage};
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 /// The replication factor that internal topics grow to if the operator sets none.
@@ -84,54 +84,55 @@ static INTERNAL_TOPICS: [InternalTopic; 5] = [
     InternalTopic::of_plugins("__millstream_deployments"),
 ];
 
-impl Controller {
-    /// Fills in what a request to create an internal topic leaves open, and sets its cleanup policy. Returns `None` for
-    /// other topics.
-    pub(super) fn complete_internal_topic(&self, requested: &CreatableTopic) -> Option<CreatableTopic> {
-        let internal = InternalTopic::named(&requested.name)?;
-        let layers = self.own_layers();
-        let mut topic = requested.clone();
-        if topic.assignments.is_empty() {
-            // A value that is not a number becomes 0, which topic creation refuses.
-            if topic.num_partitions == -1 {
-                topic.num_partitions = internal.partitions.value(&layers).parse().unwrap_or(0);
-            }
-            if topic.replication_factor == -1 {
-                let brokers = self.image().cluster.brokers.values();
-                let usable = brokers.filter(|broker| !self.is_cordoned(broker)).count();
-                let factor = self
-                    .explicit_factor(internal)
-                    .unwrap_or(usable.clamp(1, REPLICATION_FACTOR));
-                topic.replication_factor = i16::try_from(factor).unwrap_or(0);
-            }
+/// Fills in what a request to create an internal topic leaves open, and sets its cleanup policy. Returns `None` for
+/// other topics.
+#[must_use]
+pub fn complete_internal_topic(
+    requested: &CreatableTopic,
+    image: &Image,
+    layers: impl FnOnce() -> BrokerConfigs,
+) -> Option<CreatableTopic> {
+    let internal = InternalTopic::named(&requested.name)?;
+    let layers = layers();
+    let mut topic = requested.clone();
+    if topic.assignments.is_empty() {
+        // A value that is not a number becomes 0, which topic creation refuses.
+        if topic.num_partitions == -1 {
+            topic.num_partitions = internal.partitions.value(&layers).parse().unwrap_or(0);
         }
-        topic.configs.retain(|config| &*config.name != CLEANUP_POLICY);
-        let is_set = |name: &str| requested.configs.iter().any(|config| &*config.name == name);
-        for (name, value) in internal.configs_to_set(&layers, is_set) {
-            topic.configs.push(CreatableTopicConfig {
-                name: name.into(),
-                value: Some(value.into()),
-                ..CreatableTopicConfig::default()
-            });
+        if topic.replication_factor == -1 {
+            let brokers = image.cluster.brokers.values();
+            let usable = brokers.filter(|broker| !image.is_cordoned(broker)).count();
+            let factor = internal
+                .explicit_factor(&layers.static_values)
+                .unwrap_or(usable.clamp(1, REPLICATION_FACTOR));
+            topic.replication_factor = i16::try_from(factor).unwrap_or(0);
         }
-        Some(topic)
     }
+    topic.configs.retain(|config| &*config.name != CLEANUP_POLICY);
+    let is_set = |name: &str| requested.configs.iter().any(|config| &*config.name == name);
+    for (name, value) in internal.configs_to_set(&layers, is_set) {
+        topic.configs.push(CreatableTopicConfig {
+            name: name.into(),
+            value: Some(value.into()),
+            ..CreatableTopicConfig::default()
+        });
+    }
+    Some(topic)
+}
 
+impl Controller {
     /// The internal topics that exist, each with the replication factor that it should grow to.
     pub(super) fn internal_replication_targets(&self) -> impl Iterator<Item = (&TopicImage, usize)> {
         INTERNAL_TOPICS.iter().filter_map(|internal| {
             let topic = self.image().topics.by_name(internal.name)?;
-            Some((&**topic, self.explicit_factor(internal).unwrap_or(REPLICATION_FACTOR)))
+            Some((
+                &**topic,
+                internal
+                    .explicit_factor(&self.options.static_configs)
+                    .unwrap_or(REPLICATION_FACTOR),
+            ))
         })
-    }
-
-    fn explicit_factor(&self, internal: &InternalTopic) -> Option<usize> {
-        self.options
-            .static_configs
-            .get(internal.replication_factor_key)?
-            .trim()
-            .parse()
-            .ok()
     }
 
     /// The records that correct stored internal topics with a wrong cleanup policy. Partition counts stay as they are,
@@ -194,6 +195,10 @@ impl InternalTopic {
             // 1 MiB + 64 KiB: the pieces of a module must fit whatever `message.max.bytes` is.
             default_configs: &[("max.message.bytes", Source::Fixed("1114112"))],
         }
+    }
+
+    fn explicit_factor(&self, static_configs: &Configs) -> Option<usize> {
+        static_configs.get(self.replication_factor_key)?.trim().parse().ok()
     }
 
     fn named(name: &str) -> Option<&'static Self> {

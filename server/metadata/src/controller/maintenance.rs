@@ -9,9 +9,9 @@ use protocol::internal_records::metadata::MetadataRecord;
 
 use super::internal_topics::is_internal;
 use super::partition_change::PartitionChange;
-use super::partition_creation::CORDONED_DIRECTORIES;
 use super::{Controller, Entropy, OpContext};
 use crate::config_keys::{BrokerConfigs, Configs};
+use crate::image::CORDONED_DIRECTORIES;
 use crate::image::{Image, TopicImage};
 use crate::placement::Growth;
 

@@ -9,10 +9,8 @@ use protocol::messages::create_partitions_response::{CreatePartitionsResponse, C
 
 use super::internal_topics::check_new_partitions;
 use super::{Controller, Entropy, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
-use crate::image::{BrokerRegistration, ConfigResource, ConfigResourceType, PartitionImage, TopicImage, wire_ids};
+use crate::image::{PartitionImage, TopicImage, wire_ids};
 use crate::placement::{UsableBroker, place};
-
-pub(super) const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";
 
 impl Controller {
     /// # Errors
@@ -137,7 +135,7 @@ impl Controller {
                 let what = format!("broker {id}, but no such broker is registered.");
                 return refuse(format!("The manual partition assignment includes {what}"));
             };
-            if !existing.contains(&broker.id) && self.is_cordoned(broker) {
+            if !existing.contains(&broker.id) && self.image().is_cordoned(broker) {
                 let what = format!("broker {id}, but all its log directories are cordoned.");
                 return refuse(format!("The manual partition assignment includes {what}"));
             }
@@ -176,26 +174,13 @@ impl Controller {
         Ok(replicas)
     }
 
-    /// Whether a broker takes no new replicas (KIP-1066). The dynamic value counts before the broker has reported it,
-    /// so a broker that is down can be drained too.
-    pub(super) fn is_cordoned(&self, broker: &BrokerRegistration) -> bool {
-        let resource = ConfigResource {
-            kind: ConfigResourceType::Broker,
-            name: broker.id.to_string().into(),
-        };
-        let configured = self.image().configs.get(&resource, CORDONED_DIRECTORIES);
-        let reported = broker.cordoned_directories.as_deref().unwrap_or_default();
-        configured.is_some_and(|value| value.trim() == "*")
-            || (!reported.is_empty() && broker.directories.iter().all(|id| reported.contains(id)))
-    }
-
     /// All brokers, each with its share of `topics`.
     pub(super) fn usable_brokers<'a>(&self, topics: impl IntoIterator<Item = &'a TopicImage>) -> Vec<UsableBroker> {
         let brokers = self.image().cluster.brokers.values().map(|broker| UsableBroker {
             id: broker.id,
             rack: broker.rack.clone(),
             fenced: !broker.is_active(),
-            cordoned: self.is_cordoned(broker),
+            cordoned: self.image().is_cordoned(broker),
             replicas: 0,
             leads: 0,
         });

@@ -91,7 +91,7 @@ impl Controller {
         context: &mut OpContext<'_>,
     ) -> Result<NewTopic, Refusal> {
         self.check_name(&topic.name)?;
-        let internal = self.complete_internal_topic(topic);
+        let internal = super::complete_internal_topic(topic, self.image(), || self.own_layers());
         let topic = internal.as_ref().unwrap_or(topic);
         let configs = self.check_configs(topic)?;
         let assignments = self.assignments(topic, brokers, context)?;
