@@ -140,7 +140,13 @@ impl BrokerHalf {
     }
 
     fn apply_image(&mut self, world: &mut World) -> Step {
-        self.image = self.next_image.take().expect("an image is waiting");
+        let (image, id) = (self.next_image.take().expect("an image is waiting"), self.process.node);
+        // A delayed registration of an earlier process has replaced this one. The server exits too.
+        if self.epoch().is_some() && self.epoch() != image.cluster.broker(id).map(|it| it.epoch.get()) {
+            world.schedule(Duration::ZERO, Event::Exit(self.process));
+            return Ok(());
+        }
+        self.image = image;
         let Some(topic) = self.epoch().and(self.image.topics.by_name(TOPIC).cloned()) else {
             return Ok(());
         };
@@ -197,13 +203,16 @@ impl BrokerHalf {
     /// Checks the replicas and executes their effects, until there are no more.
     fn carry_out(&mut self, around: &mut Surroundings) -> Step {
         loop {
-            let mut effects = Vec::new();
+            let (mut effects, mut read) = (Vec::new(), Ok(()));
             for (key, hosted) in &mut self.hosted {
-                around
-                    .checkers
-                    .after_replica_step(key.1, &hosted.replica, &mut hosted.checked)?;
+                read = read.and(
+                    around
+                        .checkers
+                        .after_replica_step(key.1, &hosted.replica, &mut hosted.checked),
+                );
                 effects.extend(hosted.effects.drain(..).map(|effect| (*key, effect)));
             }
+            read?;
             anyhow::ensure!(!self.directory.disk().has_crashed(), "the power has failed");
             if effects.is_empty() {
                 self.send_proposals(around);

@@ -17,6 +17,8 @@ pub(crate) struct CommittedRecords {
     /// A header includes the checksum of the records.
     batches: BTreeMap<Offset, BatchHeader>,
     next_sequences: BTreeMap<i64, i32>,
+    /// Below `end` if the power failed while the batches were read.
+    read_to: Offset,
     pub(crate) end: Offset,
     /// The epoch of the leader that committed last.
     pub(crate) epoch: LeaderEpoch,
@@ -27,9 +29,13 @@ impl CommittedRecords {
     /// Reads what a replica has committed since `from`.
     pub(crate) fn check(&mut self, replica: &Replica<SimDisk>, from: Offset) -> anyhow::Result<()> {
         let broker = replica.broker();
+        if replica.high_watermark() > self.end {
+            assert!(replica.is_leader(), "broker {broker} commits records without leading");
+            (self.end, self.epoch) = (replica.high_watermark(), replica.state().leader_epoch);
+        }
         for_each_batch(replica.log(), from..replica.high_watermark(), |batch| {
             let (header, offset) = (batch.header, batch.header.first_offset());
-            if offset < self.end {
+            if offset < self.read_to {
                 assert_eq!(
                     self.batches.get(&offset),
                     Some(&header),
@@ -37,18 +43,14 @@ impl CommittedRecords {
                 );
                 return Ok(());
             }
-            assert!(
-                replica.is_leader(),
-                "broker {broker} commits offset {offset} without leading"
-            );
-            assert_eq!(offset, self.end, "broker {broker} skips offsets");
+            assert_eq!(offset, self.read_to, "broker {broker} skips offsets");
             if header.producer_id >= 0 {
                 let next = self.next_sequences.entry(header.producer_id).or_default();
                 assert_eq!(header.base_sequence, *next, "a batch is duplicated or out of order");
                 *next += RECORDS_PER_BATCH;
             }
             self.batches.insert(offset, header);
-            (self.end, self.epoch) = (header.next_offset(), replica.state().leader_epoch);
+            self.read_to = header.next_offset();
             Ok(())
         })
     }
