@@ -11,11 +11,12 @@ import checkers
 import faults
 import probes
 import server as harness
-import workload
+from connection import FAILURES, GROUP, PARTITIONS, TOPIC, Connection, accepted
+from consumers import Member
 from history import History
 from machines import CONTROLLER_PORT, NODE_IDS, Machine
-from probes import OFFSETS_PARTITIONS, OFFSETS_TOPIC, Connection
-from workload import GROUP, PARTITIONS, TOPIC
+from probes import OFFSETS_PARTITIONS, OFFSETS_TOPIC
+from producers import Producer
 
 # Detects only a cluster that is stuck, so that a busy machine cannot fail a run.
 LIVENESS_SECONDS = 120
@@ -48,7 +49,8 @@ class Experiment:
         self.watchers = [probes.Watcher(node_id, history, view) for node_id in NODE_IDS]
         self.probes = [probes.PartitionProbe(partition, history, view) for partition in range(PARTITIONS)]
         self.probes += [probes.CoordinatorProbe(partition, history, view) for partition in range(OFFSETS_PARTITIONS)]
-        self.producers, self.members = [], []
+        self.producers = [Producer(partition, history, view) for partition in range(PARTITIONS)]
+        self.members = []
 
     def run(self):
         """Raises ServerError if the run cannot continue. The evidence then holds what was seen so far."""
@@ -74,7 +76,7 @@ class Experiment:
                 raise harness.ServerError(f"a node or a client failed before {what}")
             try:
                 found = obstacles()
-            except probes.FAILURES as error:
+            except FAILURES as error:
                 found = str(error)
             if not found:
                 return
@@ -118,8 +120,7 @@ class Experiment:
     def _start_clients(self):
         self._wait("all replicas are in sync", self._lagging)
         furthest = {}
-        self.producers = [workload.Producer(f"producer-{number}", self.history) for number in range(2)]
-        self.members = [workload.Member(f"member-{number}", self.history, furthest) for number in range(2)]
+        self.members = [Member(f"member-{number}", self.history, furthest) for number in range(2)]
         for actor in (*self.probes, *self.producers, *self.members):
             actor.start()
         self._settle()
@@ -159,7 +160,7 @@ class Experiment:
         def ask():
             for node_id in NODE_IDS:
                 with Connection(node_id, port=CONTROLLER_PORT) as node:
-                    response = probes.accepted("describe quorum", node.call("describe_quorum", 0, Topics=topics))
+                    response = accepted("describe quorum", node.call("describe_quorum", 0, Topics=topics))
                 if not (quorum := response["Topics"][0]["Partitions"][0])["ErrorCode"]:
                     claims.append((quorum["LeaderEpoch"], quorum["LeaderId"]))
             return None if claims else "no node leads the quorum"

@@ -1,6 +1,6 @@
 """The history of a run: what the clients saw, in order, as one JSON object per line.
 
-    ack      partition offset value     a producer's record was acknowledged; offset is null if the client lacks it
+    ack      partition offset value     a producer's record was acknowledged; offset is null if the node did not name it
     read     partition offset value     a record was fetched; the group's reads also name their `assignment`
     latest   partition offset           ListOffsets(latest) answered
     commit   group partition offset     a commit was acknowledged

@@ -6,91 +6,22 @@ newer leader, or when a fault is healed.
 
 import contextlib
 import itertools
-import select
-import socket
-import struct
 import threading
 import time
 
 import wire
+from connection import FAILURES, GROUP, PARTITIONS, RETRY_SECONDS, TOPIC, Connection, encode
 from history import Actor
-from machines import BROKER_PORT, NODE_IDS, address
-from messages import Codec
-from workload import GROUP, PARTITIONS, TOPIC, decode, encode
+from machines import NODE_IDS
 
 OFFSETS_TOPIC, OFFSETS_PARTITIONS = "__consumer_offsets", 3
-RETRY_SECONDS, METADATA_SECONDS, ROUND_SECONDS = 0.05, 0.1, 0.5
-CONNECT_SECONDS, RESPONSE_SECONDS = 0.2, 10
-FETCH_BYTES = 64 << 10
-FAILURES = (OSError, wire.Refused)
-
-
-def accepted(what, result):
-    if result["ErrorCode"]:
-        raise wire.Refused(what, result["ErrorCode"])
-    return result
+METADATA_SECONDS, ROUND_SECONDS = 0.1, 0.5
 
 
 def coordinator_partition(group):
     """Kafka's rule, which uses Java's hash of the name."""
     code = sum(ord(letter) * 31**power for power, letter in enumerate(reversed(group)))
     return abs((code + 2**31) % 2**32 - 2**31) % OFFSETS_PARTITIONS
-
-
-class Connection(contextlib.AbstractContextManager):
-    def __init__(self, node_id, is_obsolete=lambda: False, port=BROKER_PORT):
-        self._socket = socket.create_connection((address(node_id), port), timeout=CONNECT_SECONDS)
-        self._is_obsolete = is_obsolete
-
-    def __exit__(self, *_):
-        self._socket.close()
-
-    def call(self, api, version, **fields):
-        codec = Codec(api, version)
-        frame = codec.encode_request(fields)
-        self._socket.sendall(struct.pack(">i", len(frame)) + frame)
-        data, deadline = b"", time.monotonic() + RESPONSE_SECONDS
-        while len(data) < 4 + int.from_bytes(data[:4]):
-            if select.select([self._socket], [], [], RETRY_SECONDS)[0]:
-                if not (part := self._socket.recv(FETCH_BYTES)):
-                    raise ConnectionError(f"the connection closed during {api}")
-                data += part
-            elif self._is_obsolete() or time.monotonic() > deadline:
-                raise TimeoutError(f"no response to {api}")
-        return codec.decode_response(data[4:])
-
-    def partitions(self):
-        topics = self.call("metadata", 8, Topics=None)["Topics"]
-        return {(topic["Name"], it["PartitionIndex"]): it for topic in topics for it in topic["Partitions"]}
-
-    def latest(self, topic, partition, epoch):
-        wanted = {"PartitionIndex": partition, "CurrentLeaderEpoch": epoch, "Timestamp": wire.LATEST}
-        response = self.call("list_offsets", 5, ReplicaId=-1, Topics=[{"Name": topic, "Partitions": [wanted]}])
-        return accepted("list offsets", response["Topics"][0]["Partitions"][0])["Offset"]
-
-    def produce(self, partition, value):
-        data = [{"Name": TOPIC, "PartitionData": [{"Index": partition, "Records": wire.batch(encode(value))}]}]
-        response = self.call("produce", 8, Acks=-1, TimeoutMs=RESPONSE_SECONDS * 1000, TopicData=data)
-        return accepted("produce", response["Responses"][0]["PartitionResponses"][0])["BaseOffset"]
-
-    def fetch(self, partition, epoch, offset):
-        """Returns [(offset, value)]."""
-        wanted = {"Partition": partition, "CurrentLeaderEpoch": epoch, "FetchOffset": offset}
-        topics = [{"Topic": TOPIC, "Partitions": [{**wanted, "PartitionMaxBytes": FETCH_BYTES}]}]
-        response = accepted("fetch", self.call("fetch", 11, Topics=topics))
-        batches = wire.batches(accepted("fetch", response["Responses"][0]["Partitions"][0])["Records"] or b"")
-        return [(at, decode(value)) for batch in batches for at, _, value in batch.records]
-
-    def commit(self, group, partition, offset):
-        topics = [{"Name": TOPIC, "Partitions": [{"PartitionIndex": partition, "CommittedOffset": offset}]}]
-        response = self.call("offset_commit", 7, GroupId=group, Topics=topics)
-        return accepted("commit", response["Topics"][0]["Partitions"][0])
-
-    def committed(self, group, partitions):
-        topics = [{"Name": TOPIC, "PartitionIndexes": list(partitions)}]
-        response = accepted("offset fetch", self.call("offset_fetch", 5, GroupId=group, Topics=topics))
-        results = [accepted("offset fetch", it) for it in response["Topics"][0]["Partitions"]]
-        return {it["PartitionIndex"]: it["CommittedOffset"] for it in results}
 
 
 class View:
@@ -196,7 +127,8 @@ class PartitionProbe(Probe):
     def round(self, node, epoch, answers):
         answers.append({"kind": "latest", "partition": self.partition, "offset": node.latest(*self.key, epoch)})
         value = f"probe-{self.partition}:{next(self.sequence)}"
-        offset = node.produce(self.partition, value)
+        node.send_batch(self.partition, wire.batch(encode(value)))
+        offset = node.receive_offset()
         self.history.add("ack", partition=self.partition, offset=offset, value=value)
         records = dict(node.fetch(self.partition, epoch, offset))
         assert offset in records, f"the leader acknowledged offset {offset} in epoch {epoch} but does not serve it"

@@ -1,4 +1,4 @@
-"""The load: idempotent producers and a consumer group on librdkafka. They run through every fault without a restart."""
+"""The members of a consumer group on librdkafka. They run through every fault without a restart."""
 
 import logging
 import time
@@ -6,13 +6,10 @@ import time
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
+from connection import GROUP, PARTITIONS, TOPIC, decode
 from history import Actor
 from machines import BOOTSTRAP
 
-TOPIC, PARTITIONS = "chaos", 6
-GROUP = "readers"
-VALUE_BYTES = 100
-SEND_SECONDS, RECORDS_PER_SEND = 0.06, 3
 COMMIT_SECONDS = 0.5
 # Short timeouts make the clients retry during a fault, and bring the load back soon after it.
 CLIENT_SETTINGS = {
@@ -26,45 +23,6 @@ CLIENT_SETTINGS = {
 }
 # The position is out of range, the log was truncated below it, or a batch is corrupt.
 CONSUMER_FAILURES = (KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION, KafkaError._BAD_MSG)
-
-
-def encode(value):
-    return value.encode().ljust(VALUE_BYTES, b".")
-
-
-def decode(data):
-    return data.rstrip(b".").decode()
-
-
-class Producer(Actor):
-    """Retries without a time limit, so every record must be acknowledged in the end."""
-
-    def __init__(self, name, history):
-        super().__init__(name, history)
-        self.sent = self.acknowledged = 0
-        settings = {"enable.idempotence": True, "acks": "all", "message.timeout.ms": 0, "request.timeout.ms": 4000}
-        self._client = confluent_kafka.Producer({**CLIENT_SETTINGS, **settings, "client.id": name})
-
-    def step(self):
-        partition = self.sent // RECORDS_PER_SEND % PARTITIONS
-        for _ in range(RECORDS_PER_SEND):
-            value = encode(f"{self.name}:{self.sent}")
-            self._client.produce(TOPIC, value, partition=partition, on_delivery=self._delivered)
-            self.sent += 1
-        time.sleep(SEND_SECONDS)
-        self._client.poll(0)
-
-    def finish(self):
-        self._client.flush()
-
-    def _delivered(self, error, message):
-        value, offset = decode(message.value()), message.offset()
-        if error is not None:
-            self.history.add("error", text=f"{value} to partition {message.partition()}: {error}")
-            return
-        offset = None if offset is None or offset < 0 else offset
-        self.history.add("ack", partition=message.partition(), offset=offset, value=value)
-        self.acknowledged += 1
 
 
 class Member(Actor):
