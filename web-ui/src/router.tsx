@@ -1,6 +1,8 @@
 // The routes and their query parameters.
 import { createRootRoute, createRoute, createRouter, Link, redirect } from "@tanstack/react-router";
 import { uiRoot } from "./base";
+import { BrokersPage } from "./brokers/BrokersPage";
+import { brokersSearch } from "./brokers/search";
 import { MessagesPage } from "./messages/MessagesPage";
 import { messagesSearch } from "./messages/search";
 import { OverviewPage } from "./overview/OverviewPage";
@@ -81,6 +83,12 @@ const results = createRoute({
   validateSearch: resultsSearch,
   component: ResultsPage,
 });
+const brokers = createRoute({
+  getParentRoute: () => root,
+  path: "/brokers",
+  validateSearch: brokersSearch,
+  component: BrokersPage,
+});
 
 export const router = createRouter({
   routeTree: root.addChildren([
@@ -89,6 +97,7 @@ export const router = createRouter({
     topic.addChildren([topicIndex, messages, partitions, configs]),
     processors,
     processor.addChildren([status, logs, results]),
+    brokers,
   ]),
   basepath: uiRoot.pathname,
   parseSearch,

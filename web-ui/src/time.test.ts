@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from "vitest";
-import { fieldOfTime, formatDuration, formatTime, timeOfField } from "./time";
+import { fieldOfTime, formatBytes, formatDuration, formatTime, timeOfField } from "./time";
 
 const before = process.env.TZ;
 afterEach(() => {
@@ -48,4 +48,9 @@ it("durations use the largest unit that divides them", () => {
     "90 min",
     "0 ms",
   ]);
+});
+
+it("formats sizes in the largest unit that fits", () => {
+  const sizes = [1023, 1024, 2 ** 20, 1.5 * 2 ** 30, 2 ** 40, 2 ** 60];
+  expect(sizes.map(formatBytes)).toEqual(["1023 B", "1.0 KiB", "1.0 MiB", "1.5 GiB", "1.0 TiB", "1024.0 PiB"]);
 });

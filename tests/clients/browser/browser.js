@@ -42,8 +42,8 @@ export class Browser {
     this.found = [];
     context.on("request", (request) => {
       const url = request.url();
-      if (!url.startsWith(`${base}/`) && !url.startsWith("data:") && !url.startsWith("blob:")) {
-        this.found.push(`request outside ${base}: ${url}`);
+      if (!url.startsWith(`${this.base}/`) && !url.startsWith("data:") && !url.startsWith("blob:")) {
+        this.found.push(`request outside ${this.base}: ${url}`);
       }
     });
   }

@@ -4,7 +4,7 @@ import { Browser, WAIT_MS } from "./browser.js";
 import { base, cases } from "./fixtures.js";
 
 const wanted = process.argv.slice(3);
-for (const file of ["pages", "processors", "timestamps", "layout"]) await import(`./cases/${file}.js`);
+for (const file of ["pages", "processors", "timestamps", "layout", "cluster"]) await import(`./cases/${file}.js`);
 
 async function run([name, body], browser) {
   // Catches a case that hangs outside a wait with its own timeout.

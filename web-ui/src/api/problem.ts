@@ -42,6 +42,7 @@ export async function problemOfResponse(response: Response): Promise<ProblemErro
 /** The message to display for any thrown value. */
 export function errorMessage(error: unknown): string {
   if (error instanceof ProblemError) return error.message;
+  if (error instanceof DOMException && error.name === "TimeoutError") return "the server did not answer in time";
   if (error instanceof TypeError) return `cannot reach the server (${error.message})`;
   return error instanceof Error ? error.message : String(error);
 }

@@ -38,6 +38,191 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/cluster/brokers/{node}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /**
+         * Unregister a broker
+         * @description The broker must be drained and stopped.
+         */
+        delete: operations["unregister_broker"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/brokers/{node}/drain": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Drain a broker
+         * @description Moves all its replicas to other brokers and cordons it, so that it gets no new ones. The broker may be down.
+         */
+        put: operations["drain_broker"];
+        post?: never;
+        /** Let a drained broker take new replicas again */
+        delete: operations["undrain_broker"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/elections": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Elect partition leaders
+         * @description By default, leadership returns to each preferred replica that is in sync.
+         */
+        post: operations["elect_leaders"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/health": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the cluster's faults
+         * @description The status is 200 also if there are faults. To check a single node, use `/health/ready`.
+         */
+        get: operations["check_cluster_health"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/moves": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the partition moves that are under way */
+        get: operations["list_moves"];
+        put?: never;
+        /**
+         * Move partitions or change their replication factor
+         * @description The moves continue after the response. They are complete when they are no longer listed.
+         */
+        post: operations["move_partitions"];
+        /**
+         * Cancel partition moves
+         * @description The partitions return to their original replicas, and their throttles are removed.
+         */
+        delete: operations["cancel_moves"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/status": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Describe the nodes, the quorum and the replicas
+         * @description Works while nodes are down. A node that does not answer within 2 seconds is reported as unreachable.
+         */
+        get: operations["describe_cluster_status"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/throttles": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Remove the replication throttles of all topics that are not moving */
+        delete: operations["clear_throttles"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/voters": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the voters and observers of the controller quorum */
+        get: operations["list_voters"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/cluster/voters/{node}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Add a voter
+         * @description The node must run with the controller role and follow the quorum. Afterwards, put `bootstrap_line` into the
+         *     configuration of each controller that names no other.
+         */
+        put: operations["add_voter"];
+        post?: never;
+        /**
+         * Remove a voter
+         * @description Fails if the remaining voters would have no running majority.
+         */
+        delete: operations["remove_voter"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/groups": {
         parameters: {
             query?: never;
@@ -574,6 +759,29 @@ export interface components {
             port: number;
             rack: string | null;
         };
+        /** @description A broker's share of the partitions, and its disks. */
+        BrokerStatus: {
+            /** @description Whether it takes no new replicas, as after a drain. Null unless it is running. */
+            cordoned: boolean | null;
+            directories: components["schemas"]["DirectoryStatus"][];
+            fenced: boolean;
+            /**
+             * Format: int64
+             * @description The records that its out-of-sync replicas lack. Null unless it is running.
+             */
+            lag: number | null;
+            /** @description The number of partitions that it leads. */
+            leaders: number;
+            out_of_sync_replicas: number;
+            /** @description The number that it leads when leadership is balanced. */
+            preferred_leaders: number;
+            replicas: number;
+            /**
+             * Format: int64
+             * @description The size of its logs. Null unless it is running.
+             */
+            size_bytes: number | null;
+        };
         /** @description The cluster and its brokers. */
         Cluster: {
             brokers: components["schemas"]["Broker"][];
@@ -585,6 +793,42 @@ export interface components {
             id: string;
             /** @description The Millstream version of this node. */
             version: string;
+        };
+        /** @description Something that needs an operator's attention. */
+        ClusterFault: {
+            /**
+             * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `offline_directory`, `full_disk`, `fenced_broker`,
+             *     `unreachable_broker`, `under_replicated_partitions`, `replaced_voter`, `lagging_voter` or
+             *     `standalone_configuration`.
+             */
+            code: string;
+            /** @description What is wrong, and why. */
+            detail: string;
+            /** @description The nodes that cause it. */
+            nodes: number[];
+            partition_count: number;
+            /** @description The first 100 affected partitions, such as `orders-0`. */
+            partitions: string[];
+            /** @description What to do. */
+            remedy: string;
+            /** @description `critical` if requests fail now, otherwise `warning`. */
+            severity: string;
+        };
+        /** @description The faults of the cluster, worst first. */
+        ClusterHealth: {
+            faults: components["schemas"]["ClusterFault"][];
+            /** @description True if there are no faults. */
+            healthy: boolean;
+        };
+        /** @description The nodes of the cluster, its controller quorum and its faults. */
+        ClusterStatus: {
+            cluster_id: string;
+            faults: components["schemas"]["ClusterFault"][];
+            /** @description The registered brokers and the voters, sorted by id. */
+            nodes: components["schemas"]["NodeStatus"][];
+            quorum: components["schemas"]["QuorumStatus"] | null;
+            /** @description The replicas of all partitions, if requested. */
+            topics?: components["schemas"]["TopicReplicas"][] | null;
         };
         /** @description The data in a partition that is not yet compacted. */
         CompactionBacklog: {
@@ -681,6 +925,37 @@ export interface components {
              */
             replication_factor?: number | null;
         };
+        /** @description A log directory. */
+        DirectoryStatus: {
+            offline: boolean;
+            path: string;
+            /**
+             * Format: int64
+             * @description The size of its file system, which other directories may share.
+             */
+            total_bytes: number | null;
+            /** Format: int64 */
+            usable_bytes: number | null;
+        };
+        /** @description A request to drain a broker. */
+        DrainBroker: {
+            /** @description Drop the replicas that no other broker can take. */
+            reduce_replication?: boolean;
+            /**
+             * Format: int64
+             * @description Each broker's limit for copying, in bytes per second. It stays until the throttles are removed.
+             */
+            throttle?: number | null;
+        };
+        /** @description A request to elect leaders. */
+        ElectLeaders: {
+            /** @description Defaults to all partitions of the topic. */
+            partitions?: number[] | null;
+            /** @description Defaults to all topics. */
+            topic?: string | null;
+            /** @description Give partitions without a leader any live replica. This can lose committed records. */
+            unclean?: boolean;
+        };
         /**
          * @description Controls when windows emit results.
          * @enum {string}
@@ -762,6 +1037,18 @@ export interface components {
             /** @description `live` or `ready`. */
             status: string;
         };
+        /** @description The result of one leader election. */
+        LeaderElection: {
+            /** @description Null if a leader was elected. Otherwise a Kafka error, such as `PREFERRED_LEADER_NOT_AVAILABLE`. */
+            kafka_error: string | null;
+            /** Format: int32 */
+            partition: number;
+            topic: string;
+        };
+        /** @description The partitions that needed a leader election. */
+        LeaderElections: {
+            elections: components["schemas"]["LeaderElection"][];
+        };
         /** @description Log entries, oldest first. */
         LogEntries: {
             entries: components["schemas"]["ProcessorLogEntry"][];
@@ -827,6 +1114,24 @@ export interface components {
         Modules: {
             modules: components["schemas"]["Module"][];
         };
+        /** @description A request to move partitions. Set either `replicas` or `replication_factor`. */
+        MovePartitions: {
+            /** @description Defaults to all partitions of the topic. */
+            partitions?: number[] | null;
+            /** @description The brokers of each partition, the preferred leader first. */
+            replicas?: number[] | null;
+            /**
+             * Format: int32
+             * @description Adds or removes replicas evenly across brokers and racks.
+             */
+            replication_factor?: number | null;
+            /**
+             * Format: int64
+             * @description Each broker's limit for copying, in bytes per second. It stays until the throttles are removed.
+             */
+            throttle?: number | null;
+            topic: string;
+        };
         /** @description A record to be written. */
         NewRecord: {
             headers?: components["schemas"]["Header"][];
@@ -845,6 +1150,19 @@ export interface components {
             timestamp?: number | string | null;
             /** @description The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone. */
             value: unknown;
+        };
+        /** @description A node of the cluster. */
+        NodeStatus: {
+            /** @description The address for clients, or that of a dedicated controller. */
+            address: string | null;
+            broker: components["schemas"]["BrokerStatus"] | null;
+            /** Format: int32 */
+            id: number;
+            rack: string | null;
+            /** @description `broker`, `controller` or both. */
+            roles: string[];
+            /** @description `running`; for a broker also `fenced` or `unreachable`; for a dedicated controller also `lagging`. */
+            state: string;
         };
         /** @description Compaction status of a partition. Present only if the topic is compacted and this node leads the partition. */
         PartitionCompaction: {
@@ -879,6 +1197,31 @@ export interface components {
              * @description The log start offset, or null if the leader is unavailable.
              */
             start: number | null;
+        };
+        /** @description A change of one partition's replicas. */
+        PartitionMove: {
+            original_replicas: number[];
+            /** Format: int32 */
+            partition: number;
+            target_replicas: number[];
+            topic: string;
+        };
+        /** @description Partition moves, sorted by partition. */
+        PartitionMoves: {
+            moves: components["schemas"]["PartitionMove"][];
+        };
+        /** @description The replicas of a partition. */
+        PartitionReplicas: {
+            /** @description The brokers that a move adds. */
+            adding: number[];
+            /** Format: int32 */
+            leader: number | null;
+            /** Format: int32 */
+            partition: number;
+            /** @description The brokers that a move removes. */
+            removing: number[];
+            /** @description The preferred leader comes first. */
+            replicas: components["schemas"]["ReplicaStatus"][];
         };
         /** @description The error of one record in a request. */
         PlacedError: components["schemas"]["RecordProblem"] & {
@@ -1133,6 +1476,41 @@ export interface components {
             /** Format: int64 */
             timestamp?: number | null;
         };
+        /** @description A replica of the metadata log. */
+        QuorumMember: {
+            /** @description A voter's controller listener. */
+            address: string | null;
+            directory_id: string;
+            /** Format: int32 */
+            id: number;
+            /**
+             * Format: int64
+             * @description The metadata records that it lacks. Null if it has not fetched from this leader.
+             */
+            lag: number | null;
+            /** @description Whether it has been behind for more than a few seconds. */
+            lagging: boolean;
+            /**
+             * Format: int64
+             * @description The time since its last fetch.
+             */
+            since_fetch_ms: number | null;
+        };
+        /** @description The controller quorum. */
+        QuorumStatus: {
+            /** @description The configuration line that names all voters. */
+            bootstrap_line: string;
+            /** Format: int32 */
+            epoch: number;
+            /**
+             * Format: int32
+             * @description The id of the active controller.
+             */
+            leader: number;
+            /** @description The nodes that follow the metadata log without a vote. */
+            observers: components["schemas"]["QuorumMember"][];
+            voters: components["schemas"]["QuorumMember"][];
+        };
         /** @description A stored record. */
         ReadRecord: {
             headers: components["schemas"]["Header"][];
@@ -1176,6 +1554,19 @@ export interface components {
             next: string;
             records: components["schemas"]["ReadRecord"][];
         };
+        /** @description One replica. Its lag and size are null if its broker does not report them. */
+        ReplicaStatus: {
+            /** Format: int32 */
+            broker: number;
+            in_sync: boolean;
+            /**
+             * Format: int64
+             * @description The committed records that it lacks.
+             */
+            lag: number | null;
+            /** Format: int64 */
+            size_bytes: number | null;
+        };
         /**
          * @description The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
          *     or resumed. `rejecting`: it is running, but its last 5 records or results (all records, if fewer) were rejected or
@@ -1209,6 +1600,11 @@ export interface components {
             key_serde?: string | null;
             partitioner?: string | null;
             value_serde?: string | null;
+        };
+        /** @description The replicas of a topic's partitions. */
+        TopicReplicas: {
+            name: string;
+            partitions: components["schemas"]["PartitionReplicas"][];
         };
         /** @description Summary of a topic. */
         TopicSummary: {
@@ -1300,6 +1696,416 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["Cluster"];
                 };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    unregister_broker: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The node's id */
+                node: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The broker was unregistered */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    drain_broker: {
+        parameters: {
+            query?: {
+                /** @description Validate the request without applying it. */
+                validate_only?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The node's id */
+                node: number;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DrainBroker"];
+            };
+        };
+        responses: {
+            /** @description The moves that started or, with `validate_only`, would start */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PartitionMoves"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    undrain_broker: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The node's id */
+                node: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The broker is no longer cordoned */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    elect_leaders: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ElectLeaders"];
+            };
+        };
+        responses: {
+            /** @description The result for each partition that needed an election */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LeaderElections"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    check_cluster_health: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The faults, if any */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterHealth"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_moves: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The moves */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PartitionMoves"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    move_partitions: {
+        parameters: {
+            query?: {
+                /** @description Validate the request without applying it. */
+                validate_only?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["MovePartitions"];
+            };
+        };
+        responses: {
+            /** @description The moves that started or, with `validate_only`, would start */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PartitionMoves"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    cancel_moves: {
+        parameters: {
+            query?: {
+                /** @description Cancel only the moves of this topic. */
+                topic?: string;
+                /** @description Cancel only the move of this partition. */
+                partition?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The cancelled moves */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PartitionMoves"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_cluster_status: {
+        parameters: {
+            query?: {
+                /** @description Include the replicas of every partition. */
+                partitions?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The status */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterStatus"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    clear_throttles: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The throttles were removed */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_voters: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The quorum */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QuorumStatus"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    add_voter: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The node's id */
+                node: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The new quorum */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QuorumStatus"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    remove_voter: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The node's id */
+                node: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The voter was removed */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description The request failed */
             default: {

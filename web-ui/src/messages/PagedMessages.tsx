@@ -6,7 +6,7 @@ import { fetchLatest } from "../api/latest";
 import { fetchRecords, type RecordRow, type RecordsQuery } from "../api/records";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
 import { formatQuantity, type Zone } from "../time";
-import type { TopicDetail } from "../topics/queries";
+import { type TopicDetail, unavailablePartitions } from "../topics/queries";
 import { MessageGrid } from "./MessageGrid";
 import styles from "./Messages.module.css";
 import { type MessagesSearch, PAGE_SIZE_DEFAULT } from "./search";
@@ -47,6 +47,7 @@ export function PagedMessages({ topic, search, detail, zone, onOpen }: PagedMess
   const bounds = detail.partitions
     .filter((row) => partition === undefined || row.partition === partition)
     .map((row) => ({ partition: row.partition, start: row.start ?? 0, end: row.end ?? 0 }));
+  const isPartial = unavailablePartitions(detail).some((number) => partition === undefined || number === partition);
 
   // A page computed from the log's offsets is out of date when they change.
   const followsLog = cursor === undefined && (from === "last" || (partition === undefined && offsetOf(from) !== null));
@@ -83,7 +84,7 @@ export function PagedMessages({ topic, search, detail, zone, onOpen }: PagedMess
       {data !== undefined && error === null && (
         <>
           {data.rows.length === 0 ? (
-            <Empty>{emptyText(from, cursor)}</Empty>
+            <Empty>{isPartial ? "No messages are available now." : emptyText(from, cursor)}</Empty>
           ) : (
             <MessageGrid rows={data.rows} zone={zone} open={search.open} onOpen={onOpen} />
           )}
@@ -110,7 +111,7 @@ export function PagedMessages({ topic, search, detail, zone, onOpen }: PagedMess
             </button>
             <span className="quiet" role="status">
               {isFetching ? "Loading…" : formatQuantity(data.rows.length, "message")}
-              {isEnd && !isFetching && ", end reached"}
+              {isEnd && !isFetching && !isPartial && ", end reached"}
             </span>
           </div>
         </>

@@ -1,18 +1,20 @@
-// The cluster overview: counts and brokers.
+// The cluster overview: health, counts and nodes.
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { responseBody, api } from "../api/client";
+import { Faults } from "../brokers/Faults";
+import { NodeState } from "../brokers/Marks";
+import { clusterQuery, clusterStatusQuery } from "../brokers/queries";
+import { Rows } from "../brokers/Rows";
+import { type ClusterStatus, headline, rolesText } from "../brokers/status";
+import { StatusProblem } from "../brokers/StatusProblem";
 import { Loading, ProblemNotice } from "../parts/Notice";
 import { formatCount } from "../time";
 import { topicsQuery } from "../topics/queries";
 import { processorsQuery } from "../processors/queries";
 
 export function OverviewPage() {
-  const cluster = useQuery({
-    queryKey: ["cluster"],
-    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/cluster", { signal })),
-    refetchInterval: 10_000,
-  });
+  const cluster = useQuery(clusterQuery);
+  const status = useQuery(clusterStatusQuery({ partitions: false }));
   const topics = useQuery(topicsQuery());
   const processors = useQuery(processorsQuery);
   const userTopics = topics.data?.topics.filter(({ internal }) => !internal) ?? [];
@@ -50,37 +52,40 @@ export function OverviewPage() {
               )}
             </dd>
           </dl>
-          <h2>Brokers</h2>
-          <div className="scroll" tabIndex={0} role="region" aria-label="Brokers">
-            <table>
-              <thead>
-                <tr>
-                  <th scope="col" className="number">
-                    ID
-                  </th>
-                  <th scope="col">Address</th>
-                  <th scope="col">Rack</th>
-                  <th scope="col">Role</th>
-                </tr>
-              </thead>
-              <tbody>
-                {cluster.data.brokers.map((broker) => (
-                  <tr key={broker.id} data-broker={broker.id}>
-                    <td className="number">{broker.id}</td>
-                    <td className="mono">
-                      {broker.host}:{broker.port}
-                    </td>
-                    <td>{broker.rack ?? "–"}</td>
-                    <td>{broker.id === cluster.data.controller && <span className="badge good">controller</span>}</td>
-                  </tr>
-                ))}
-              </tbody>
-            </table>
-          </div>
+          <h2>Nodes</h2>
+          <StatusProblem query={status} />
+          {status.isPending && <Loading what="the nodes" />}
+          {status.isSuccess && (
+            <p>
+              {headline(status.data)} <Link to="/brokers">Show details</Link>
+            </p>
+          )}
+          {status.data !== undefined && <Nodes status={status.data} />}
         </>
       )}
       {topics.isError && <ProblemNotice error={topics.error} title="Could not load topics" />}
       {processors.isError && <ProblemNotice error={processors.error} title="Could not load processors" />}
+    </>
+  );
+}
+
+function Nodes({ status }: { status: ClusterStatus }) {
+  return (
+    <>
+      <Faults faults={status.faults} />
+      <Rows label="Nodes" headers={["ID", "State", "Roles", "Address", "Rack"]}>
+        {status.nodes.map((node) => (
+          <tr key={node.id} data-broker={node.broker === null ? undefined : node.id}>
+            <th scope="row">{node.id}</th>
+            <td>
+              <NodeState node={node} />
+            </td>
+            <td>{rolesText(node, status.quorum)}</td>
+            <td className="mono">{node.address ?? "–"}</td>
+            <td>{node.rack ?? "–"}</td>
+          </tr>
+        ))}
+      </Rows>
     </>
   );
 }

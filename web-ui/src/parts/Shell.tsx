@@ -33,6 +33,9 @@ export function Shell() {
           <Link to="/processors" activeOptions={{ includeSearch: false }}>
             Processors
           </Link>
+          <Link to="/brokers" activeOptions={{ includeSearch: false }}>
+            Brokers
+          </Link>
           <a href={serverUrl("/docs")}>API</a>
         </nav>
         <div className={styles.end}>

@@ -10,13 +10,19 @@ export const KEYS: [keys: string, what: string][] = [
   ["g o", "Overview"],
   ["g t", "Topics"],
   ["g p", "Processors"],
+  ["g b", "Brokers"],
   ["j, k", "Next or previous message"],
   ["Enter", "Open the message"],
   ["Esc", "Close the message or dialog"],
   ["?", "Show this list"],
 ];
 
-const DESTINATIONS: Record<string, "/" | "/topics" | "/processors"> = { o: "/", t: "/topics", p: "/processors" };
+const DESTINATIONS: Record<string, "/" | "/topics" | "/processors" | "/brokers"> = {
+  o: "/",
+  t: "/topics",
+  p: "/processors",
+  b: "/brokers",
+};
 
 function isTyping(target: EventTarget | null): boolean {
   return target instanceof HTMLElement && target.closest("input, select, textarea, [contenteditable]") !== null;

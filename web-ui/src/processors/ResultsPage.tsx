@@ -8,13 +8,16 @@ import { StreamBadge } from "../messages/LiveMessages";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
 import { useZone } from "../parts/zone";
 import { formatCount, formatQuantity, formatTime } from "../time";
-import { topicQuery } from "../topics/queries";
+import { topicQuery, unavailablePartitions } from "../topics/queries";
+import { UnavailableNotice } from "../topics/UnavailableNotice";
 import { Chart } from "./Chart";
 import { processorQuery } from "./queries";
 import styles from "./Results.module.css";
 import { filterAndSort, Results, type ResultsSearch, ROWS_PER_PAGE, type Sort } from "./results";
 
 const route = getRouteApi("/processors/$processor/results");
+
+const LEADER_POLL_MS = 2000;
 
 const COLUMNS: [sort: Sort, name: string][] = [
   ["key", "Key"],
@@ -29,9 +32,16 @@ export function ResultsPage() {
   const { data } = useQuery(processorQuery(processor));
   const output = data?.output;
   // The end offsets are needed only once, to detect when the page has caught up.
-  const detail = useQuery({ ...topicQuery(output ?? ""), enabled: output !== undefined, refetchInterval: false });
+  const detail = useQuery({
+    ...topicQuery(output ?? ""),
+    enabled: output !== undefined,
+    refetchInterval: ({ state }) => state.data !== undefined && unavailablePartitions(state.data).length > 0 && LEADER_POLL_MS,
+  });
   if (detail.error !== null) return <ProblemNotice error={detail.error} title="Could not read the output topic" />;
   if (output === undefined || detail.data === undefined) return <Loading what="results" />;
+  if (unavailablePartitions(detail.data).length > 0) {
+    return <UnavailableNotice detail={detail.data}>Results appear when the whole output topic can be read.</UnavailableNotice>;
+  }
   return <FollowedResults key={output} output={output} first={detail.data} />;
 }
 

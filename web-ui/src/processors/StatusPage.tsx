@@ -65,7 +65,7 @@ export function StatusPage() {
       <h2>Tasks</h2>
       {error !== null && <ProblemNotice error={error} title="Could not load the status" />}
       {error === null && status === undefined && <Loading what="the status" />}
-      {status !== undefined && status.tasks.length === 0 && <Empty>No tasks run on this node.</Empty>}
+      {status !== undefined && status.tasks.length === 0 && <Empty>No tasks are running.</Empty>}
       {status !== undefined && status.tasks.length > 0 && (
         <>
           <p className="quiet">

@@ -1,11 +1,13 @@
 // The form that creates a topic.
-import { useMutation, useQueryClient } from "@tanstack/react-query";
+import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type FormEvent, useState } from "react";
 import { responseBody, api } from "../api/client";
+import { clusterQuery } from "../brokers/queries";
 import { Dialog } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { ProblemNotice } from "../parts/Notice";
+import { formatQuantity } from "../time";
 
 /** Parses `key=value` lines. Throws on an invalid line. */
 export function readConfigs(text: string): Record<string, string> {
@@ -86,6 +88,7 @@ export function CreateTopic({ onClose }: { onClose: () => void }) {
             )}
           </Field>
         </div>
+        <ReplicationAdvice />
         <Field label="Configuration" hint="One per line, for example cleanup.policy=compact">
           {(control) => (
             <textarea {...control} rows={3} value={configs} onChange={(event) => setConfigs(event.target.value)} />
@@ -99,5 +102,16 @@ export function CreateTopic({ onClose }: { onClose: () => void }) {
         </div>
       </form>
     </Dialog>
+  );
+}
+
+/** The count is not a limit, because the controller also places replicas on fenced brokers. */
+function ReplicationAdvice() {
+  const count = useQuery(clusterQuery).data?.brokers.length ?? 0;
+  if (count < 2) return null;
+  return (
+    <p className="quiet">
+      {formatQuantity(count, "broker")} are available. With a replication factor of 1, a partition is offline while its broker is down.
+    </p>
   );
 }

@@ -50,7 +50,11 @@ export function PartitionsPage() {
               <td>{row.replicas.join(", ")}</td>
               <td>
                 {row.isr.join(", ")}{" "}
-                {row.isr.length < row.replicas.length && <span className="badge warn">under-replicated</span>}
+                {(row.leader === null || row.isr.length < row.replicas.length) && (
+                  <Link to="/brokers" search={{ topic }} className={row.leader === null ? "badge bad" : "badge warn"}>
+                    {row.leader === null ? "offline" : "under-replicated"}
+                  </Link>
+                )}
               </td>
             </tr>
           ))}

@@ -8,6 +8,7 @@ import { formatQuantity } from "../time";
 import { BoundPlugins } from "./BoundPlugins";
 import { DeleteTopic } from "./DeleteTopic";
 import { recordCount, topicQuery } from "./queries";
+import { UnavailableNotice } from "./UnavailableNotice";
 
 const route = getRouteApi("/topics/$topic");
 
@@ -34,6 +35,11 @@ export function TopicPage() {
           </button>
         )}
       </div>
+      {detail.data !== undefined && (
+        <UnavailableNotice detail={detail.data}>
+          Counts and message lists are incomplete, and reading all partitions at once can fail.
+        </UnavailableNotice>
+      )}
       <nav className={tabs.tabs} aria-label="Topic tabs">
         <Link to="/topics/$topic/messages" params={{ topic }} activeOptions={{ includeSearch: false }}>
           Messages

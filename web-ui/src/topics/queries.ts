@@ -44,3 +44,8 @@ export function configsQuery(topic: string) {
 export function recordCount(detail: TopicDetail): number {
   return detail.partitions.reduce((sum, { start, end }) => sum + Math.max(0, (end ?? 0) - (start ?? 0)), 0);
 }
+
+/** The partitions whose leader is missing or does not answer. */
+export function unavailablePartitions(detail: TopicDetail): number[] {
+  return detail.partitions.filter(({ start, end }) => start === null || end === null).map(({ partition }) => partition);
+}

@@ -58,8 +58,11 @@ test("pages_fit_a_phone_and_a_laptop", async (browser) => {
   for (const viewport of VIEWPORTS) {
     const page = await browser.page("", viewport);
     await checkLayout(page, "overview", page.locator("[data-broker]"));
+    await follow(page, "Brokers");
+    await page.getByLabel("Filter by topic").fill(topic);
+    await checkLayout(page, "brokers", page.locator(`[data-topic="${topic}"]`));
     await follow(page, "Topics");
-    await checkLayout(page, "topics", page.locator(`[data-topic="${topic}"]`));
+    await checkLayout(page, "topics", page.locator(`[data-topic="${topic}"] button`));
     await checkDialog(page, "Create topic");
     await follow(page, topic);
     await checkLayout(page, "messages", row(page, "0:0"));

@@ -309,6 +309,7 @@ test("pages_are_accessible_in_both_themes", async (browser) => {
     [`topics/${topic}/configs`, opened("row", /cleanup\.policy/)],
     ["topics/there-is-no-such-topic/messages", opened("alert", "")],
     ["processors", opened("region", "Modules")],
+    [`brokers?topic=${topic}`, opened("region", "Partitions")],
     ["nowhere", (page) => page.getByRole("heading", { name: "Page not found" })],
   ];
   const found = [];

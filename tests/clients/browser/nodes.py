@@ -1,0 +1,19 @@
+"""Runs three nodes for nodes.js until standard input closes.
+
+Prints the HTTP address of node 1. Then reads lines such as `kill 3` and `start 3`, and prints `done` after each.
+"""
+
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "harness"))
+from cluster import Cluster, Node
+
+# An automatic election would race with the one that the test requests.
+with Cluster({"auto.leader.rebalance.enable": "false"}) as cluster:
+    cluster.form(combined=3, racks="abc")
+    print(cluster[1].http, flush=True)
+    for line in sys.stdin:
+        action, node_id = line.split()
+        {"kill": Node.kill, "start": Node.start}[action](cluster[int(node_id)])
+        print("done", flush=True)
