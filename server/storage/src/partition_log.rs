@@ -14,6 +14,7 @@
 //! - After a failed sync the state on disk is unknown, and the log stays offline.
 
 mod active;
+mod duplicates;
 mod leading;
 mod sync;
 mod truncation;

@@ -86,6 +86,19 @@ pub(crate) struct LastOfProducer {
 }
 
 impl ProducerStates {
+    /// If the batch may repeat one that a snapshot has left out, returns the offset before which that one lies, and how
+    /// many of the producer's recent batches are missing.
+    pub(crate) fn forgotten_before(&self, header: &BatchHeader) -> Option<(Offset, usize)> {
+        let producer = self.producers.get(&header.producer_id)?;
+        let oldest = producer
+            .batches
+            .front()
+            .filter(|_| producer.epoch == header.producer_epoch)?;
+        let missing = BATCHES_REMEMBERED.saturating_sub(producer.batches.len());
+        (missing > 0 && header.last_sequence()?.get() < oldest.last_sequence)
+            .then_some((Offset::from_wire(oldest.last_offset)?, missing))
+    }
+
     /// Returns `Ok(None)` if the batch may be appended, or the original offsets if it is a duplicate.
     ///
     /// # Errors

@@ -70,10 +70,10 @@ impl Checkers {
     ) -> anyhow::Result<()> {
         let records = self.records.entry(index).or_default();
         let before = std::mem::replace(checked, replica.high_watermark());
-        records.check(replica, before)?;
+        let read = records.check(replica, before);
         high_watermark::check(replica, before, records);
         self.electable.check(index, replica, records.end, &self.image);
-        Ok(())
+        read
     }
 
     /// Checks a quorum node after an input.

@@ -113,7 +113,7 @@ impl<D: Disk> PartitionLog<D> {
                 PendingSequence::FollowsPending => {}
                 PendingSequence::Unclear => return Ok(None),
                 PendingSequence::NonePending => {
-                    if let Some(duplicate) = self.producers.check(&header)? {
+                    if let Some(duplicate) = self.check_sequence(&header)? {
                         let stamped = self.options.timestamp_type == TimestampType::LogAppendTime;
                         return Ok(Some(Appended {
                             first_offset: duplicate.first_offset,
