@@ -35,7 +35,7 @@ SETTINGS = {
     "leader.imbalance.check.interval.seconds": 5,
     "metadata.log.max.record.bytes.between.snapshots": 16384,
 }
-TOPIC_CONFIGS = [{"Name": "segment.ms", "Value": "30000"}]
+SEGMENT_MS_MIN, SEGMENTS_MAX = 2000, 200
 
 
 class Experiment:
@@ -94,11 +94,12 @@ class Experiment:
         self._wait("the group has offsets", self._commit_start)
 
     def _create_topics(self):
+        segment_ms = max(SEGMENT_MS_MIN, self.options.seconds * 1000 // SEGMENTS_MAX)
         topic = {
             "Name": TOPIC,
             "NumPartitions": PARTITIONS,
             "ReplicationFactor": len(NODE_IDS),
-            "Configs": TOPIC_CONFIGS,
+            "Configs": [{"Name": "segment.ms", "Value": str(segment_ms)}],
         }
         with Connection(NODE_IDS[0]) as node:
             if len(brokers := node.call("metadata", 8)["Brokers"]) < len(NODE_IDS):

@@ -46,6 +46,18 @@ def kill(turn):
         machine.start()
 
 
+def restart(turn):
+    """After a clean stop a node trusts its checkpoints and snapshots, which a start after a crash rebuilds."""
+    victims = turn.machines[: turn.dice.choice((1, len(turn.machines)))]
+    yield f"SIGTERM to {victims}"
+    for machine in victims:
+        machine.process.terminate()
+    for machine in victims:
+        machine.wait_stopped()
+    for machine in victims:
+        machine.start()
+
+
 def short_pause(turn):
     return _pause(turn.machines[0], turn.seconds(WITHIN_SESSION))
 
@@ -164,7 +176,7 @@ def _restore_power(victims):
 KINDS = {
     fault.__name__.replace("_", "-"): fault
     for fault in (
-        kill, short_pause, long_pause, partition, one_way_partition, slow_disk, full_disk, power_loss,
+        kill, restart, short_pause, long_pause, partition, one_way_partition, slow_disk, full_disk, power_loss,
         total_power_loss, staggered_power_loss,
     )
 }  # fmt: skip

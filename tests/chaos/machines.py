@@ -12,6 +12,7 @@ import errno
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import sys
 import uuid
@@ -208,6 +209,12 @@ class Machine:
 
     def has_exited(self):
         return bool(self.exits) or (self.process is not None and self.process.poll() is not None)
+
+    def wait_stopped(self):
+        # A node that has only just started has no signal handler yet.
+        if (code := self.process.wait(harness.STOP_SECONDS_MAX)) not in (0, -signal.SIGTERM):
+            self.exits.append(code)
+        self.process = None
 
     def kill(self):
         process, self.process = self.process, None
