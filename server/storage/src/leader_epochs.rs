@@ -54,11 +54,15 @@ impl LeaderEpochs {
     /// Records that `epoch` wrote at `start_offset`. Removes conflicting entries with a later epoch or offset. Returns
     /// true if anything changed.
     pub fn assign(&mut self, epoch: LeaderEpoch, start_offset: Offset) -> bool {
+        // A leader that wrote nothing may, as a follower, receive more records of the epoch before its own.
+        let kept = self.entries.partition_point(|entry| entry.epoch <= epoch);
+        let has_removed = kept < self.entries.len();
+        self.entries.truncate(kept);
         if self
             .latest()
             .is_some_and(|latest| latest.epoch == epoch && latest.start_offset <= start_offset)
         {
-            return false;
+            return has_removed;
         }
         while self
             .latest()
@@ -192,6 +196,13 @@ mod tests {
     fn end(epochs: &LeaderEpochs, epoch: i32) -> Option<(i32, i64)> {
         let end = epochs.end_of(LeaderEpoch::new(epoch), Offset::new(100))?;
         Some((end.epoch.get(), end.end_offset.get()))
+    }
+
+    #[test]
+    fn an_epoch_that_continues_after_an_empty_one_keeps_its_start() {
+        let mut epochs = LeaderEpochs::from_text("0\n2\n2 10\n3 46\n").unwrap();
+        assert!(epochs.assign(LeaderEpoch::new(2), Offset::new(46)));
+        assert_eq!(epochs.to_text(), "0\n1\n2 10\n");
     }
 
     #[test]

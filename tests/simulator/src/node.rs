@@ -156,7 +156,7 @@ impl Node {
         if self.disk.has_crashed() {
             self.lose_power(around);
         } else if let Err(error) = result {
-            panic!("node {} failed: {error:?}", self.key.id);
+            panic!("node {} failed: {error:#}", self.key.id);
         }
     }
 
