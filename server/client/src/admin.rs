@@ -71,15 +71,15 @@ impl Client {
                 Ok(response) => read(response).inspect_err(|error| self.invalidate_route(&target, error)),
                 Err(error) => Err(error),
             };
-            match result {
-                Err(error) if is_transient(&error) => {
-                    if !retry.pause().await {
-                        return Err(error);
-                    }
-                    tracing::debug!(%error, "retrying");
-                }
-                done => return done,
+            let Err(error) = result else { return result };
+            let is_behind = match &target {
+                Target::LeaderOf(partition) => self.is_leader_behind(context, partition, &error).await,
+                _ => false,
+            };
+            if !(is_behind || is_transient(&error)) || !retry.pause().await {
+                return Err(error);
             }
+            tracing::debug!(%error, "retrying");
         }
     }
 }

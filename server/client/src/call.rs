@@ -9,6 +9,7 @@
 //! A call is a single attempt. The caller retries if the operation is safe to repeat. A failure only invalidates the
 //! cached route, so that the next attempt looks it up again.
 
+mod liveness;
 mod pool;
 #[cfg(test)]
 mod tests;
@@ -112,6 +113,8 @@ struct Inner {
     local: Option<Local>,
     bootstrap: Vec<String>,
     pool: Pool,
+    /// A Produce request waits for followers, so other requests must not queue behind it.
+    produce_pool: Pool,
     routing: Routing,
 }
 
@@ -129,7 +132,7 @@ impl Client {
     /// If no address is reachable.
     pub async fn connect(bootstrap: &[String], options: Options) -> Result<Self, Error> {
         let client = Client::build(bootstrap.to_vec(), None, options);
-        client.any_broker().await?;
+        client.any_broker(None).await?;
         Ok(client)
     }
 
@@ -149,6 +152,7 @@ impl Client {
         let routing = Routing::new(options.metadata_age_max);
         Client {
             inner: Arc::new(Inner {
+                produce_pool: Pool::new(&options.client_id),
                 options,
                 local,
                 bootstrap,
@@ -167,7 +171,9 @@ impl Client {
         &self.inner.routing
     }
 
-    pub(crate) fn local_id(&self) -> Option<BrokerId> {
+    /// The broker in which this client runs.
+    #[must_use]
+    pub fn local_id(&self) -> Option<BrokerId> {
         self.inner.local.as_ref().map(|local| local.id)
     }
 
@@ -196,7 +202,11 @@ impl Client {
         let attempt = async {
             let route = self.route(context, &target).await?;
             let left = wait.saturating_sub(start.elapsed());
-            self.exchange(context, &route, request, left).await
+            tokio::select! {
+                biased;
+                answer = self.exchange(context, &route, request, left) => answer,
+                fenced = self.until_fenced(context, &route) => Err(fenced),
+            }
         };
         let result = match timeout(wait + LIMIT_SLACK, attempt).await {
             Ok(result) => result,
@@ -226,11 +236,11 @@ impl Client {
 
     async fn route(&self, context: &CallContext, target: &Target) -> Result<Route, Error> {
         match target {
-            Target::AnyBroker => self.any_broker().await,
+            Target::AnyBroker => self.any_broker(None).await,
             Target::Controller if self.inner.local.is_some() => Ok(Route::Local),
             Target::Controller => match self.controller(context).await? {
-                Some(id) => self.broker(context, id).await,
-                None => self.any_broker().await,
+                Some(id) => self.any_broker(Some(self.node(context, id).await?.address())).await,
+                None => self.any_broker(None).await,
             },
             Target::Broker(id) => self.broker(context, *id).await,
             Target::LeaderOf(partition) => {
@@ -252,30 +262,6 @@ impl Client {
         Ok(Route::Remote(node.address()))
     }
 
-    /// Returns the local node, or the first reachable address among the known and bootstrap brokers.
-    pub(crate) async fn any_broker(&self) -> Result<Route, Error> {
-        if self.inner.local.is_some() {
-            return Ok(Route::Local);
-        }
-        let mut addresses = self.inner.routing.addresses();
-        for address in &self.inner.bootstrap {
-            if !addresses.contains(address) {
-                addresses.push(address.clone());
-            }
-        }
-        let mut last = None;
-        for address in &addresses {
-            match self.inner.pool.shared(address).await {
-                Ok(_) => return Ok(Route::Remote(address.clone())),
-                Err(error) => last = Some(error),
-            }
-        }
-        Err(Error::NoBroker {
-            addresses: addresses.join(", "),
-            source: last,
-        })
-    }
-
     /// Sends one request on a resolved route.
     pub(crate) async fn exchange(
         &self,
@@ -293,7 +279,11 @@ impl Client {
             }
             (Route::Local, None) => unreachable!("only a client in process routes to its own node"),
             (Route::Remote(address), _) => {
-                let call = self.inner.pool.call(address, lane(&request), request, wait);
+                let pool = match request {
+                    Request::Produce(_) => &self.inner.produce_pool,
+                    _ => &self.inner.pool,
+                };
+                let call = pool.call(address, lane(&request), request, wait);
                 call.await.map_err(|source| match source {
                     CallError::Unsupported { api_key, .. } => Error::Unsupported(api_key),
                     source => Error::Call {

@@ -9,6 +9,7 @@ use protocol::ApiKey;
 
 const NO_COORDINATOR_HINT: &str =
     "if this persists, check that offsets.topic.replication.factor does not exceed the number of brokers";
+const TOO_FEW_REPLICAS_HINT: &str = "the partition has fewer in-sync replicas than min.insync.replicas";
 
 /// An error from a client operation.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +34,8 @@ pub enum Error {
         #[source]
         source: Option<CallError>,
     },
+    #[error("the broker at {address} did not answer and has left the cluster")]
+    Fenced { address: String },
     #[error("the node does not support {0:?}")]
     Unsupported(ApiKey),
     #[error("{what} timed out after {} ms", waited.as_millis())]
@@ -41,7 +44,7 @@ pub enum Error {
     UnknownBroker(BrokerId),
     #[error("the {api_key:?} response is missing {lacking}")]
     MalformedAnswer { api_key: ApiKey, lacking: String },
-    #[error("the node sent no response to {0:?}")]
+    #[error("the node sent no response to {0:?}: it cannot reach an active controller, or it is stopping")]
     Closed(ApiKey),
     /// The partition cannot get a leader: its brokers are live, but its log is offline.
     #[error("{partition} has no leader: {}", missing_log(*broker, directories))]
@@ -101,6 +104,9 @@ impl Error {
                 Some(message.to_owned())
             }
             (_, Some(ErrorCode::CoordinatorNotAvailable)) => Some(NO_COORDINATOR_HINT.to_owned()),
+            (_, Some(ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend)) => {
+                Some(TOO_FEW_REPLICAS_HINT.to_owned())
+            }
             (_, None) => Some(format!("error code {code}")),
             _ => None,
         };
@@ -121,11 +127,12 @@ impl Error {
                 CallError::Unsupported { .. } => ErrorCode::UnsupportedVersion,
                 _ => ErrorCode::NetworkException,
             },
-            Error::NoBroker { .. } => ErrorCode::BrokerNotAvailable,
+            Error::Fenced { .. } => ErrorCode::NetworkException,
+            Error::NoBroker { .. } | Error::Closed(_) => ErrorCode::BrokerNotAvailable,
             Error::Unsupported(_) => ErrorCode::UnsupportedVersion,
             Error::Timeout { .. } => ErrorCode::RequestTimedOut,
             Error::UnknownBroker(_) => ErrorCode::BrokerNotAvailable,
-            Error::MalformedAnswer { .. } | Error::Closed(_) => ErrorCode::UnknownServerError,
+            Error::MalformedAnswer { .. } => ErrorCode::UnknownServerError,
             Error::Offline { .. } => ErrorCode::LeaderNotAvailable,
             Error::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             Error::Batch { .. } => ErrorCode::CorruptMessage,
@@ -159,7 +166,7 @@ impl Error {
                 | CallError::Decode { .. }
                 | CallError::Refused { .. } => false,
             },
-            Error::NoBroker { .. } | Error::Timeout { .. } | Error::UnknownBroker(_) => true,
+            Error::NoBroker { .. } | Error::Fenced { .. } | Error::Timeout { .. } | Error::UnknownBroker(_) => true,
             Error::Unsupported(_)
             | Error::MalformedAnswer { .. }
             | Error::Closed(_)
@@ -178,13 +185,20 @@ impl Error {
                 source,
                 CallError::Timeout { .. } | CallError::Disconnected { .. } | CallError::Decode { .. }
             ),
-            Error::Timeout { .. } | Error::MalformedAnswer { .. } | Error::Closed(_) => true,
+            Error::Timeout { .. } | Error::Fenced { .. } | Error::MalformedAnswer { .. } | Error::Closed(_) => true,
             Error::Refused { code, .. } => matches!(
                 code,
                 ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend | ErrorCode::UnknownServerError
             ),
             _ => false,
         }
+    }
+
+    pub(crate) fn is_unknown_topic(&self) -> bool {
+        matches!(
+            self.code(),
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
+        )
     }
 
     /// Whether the cached route may be stale.
@@ -205,7 +219,7 @@ impl Error {
                     | ErrorCode::NotCoordinator
                     | ErrorCode::CoordinatorNotAvailable
             ),
-            Error::Call { .. } | Error::Timeout { .. } | Error::UnknownBroker(_) => true,
+            Error::Call { .. } | Error::Fenced { .. } | Error::Timeout { .. } | Error::UnknownBroker(_) => true,
             _ => false,
         }
     }

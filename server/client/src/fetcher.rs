@@ -87,7 +87,8 @@ pub struct Fetched {
     pub records: Vec<Record>,
     /// The next offset to read.
     pub next: Offset,
-    /// The high watermark or the last stable offset, depending on the isolation level.
+    /// The high watermark or the last stable offset, depending on the isolation level. A new leader may report less
+    /// than is committed. [`Start::Latest`] never does.
     pub end: Offset,
     /// The log start offset, if the leader reported it.
     pub log_start: Option<Offset>,
@@ -110,7 +111,7 @@ impl Client {
         let mut position = self.position(context, partition, start, limits.isolation).await?;
         let until = Instant::now() + limits.wait;
         let mut retry = Retry::within(limits.wait.max(RETRY_WAIT));
-        let mut was_unknown = false;
+        let mut was_fenced = false;
         loop {
             let left = until.saturating_duration_since(Instant::now());
             let wanted = PartitionFetch {
@@ -123,12 +124,16 @@ impl Client {
                 Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
                     return Err(self.out_of_range(context, partition, position).await?);
                 }
-                // The first error may come from stale metadata. The second confirms that the topic does not exist.
-                Err(error) if is_unknown_topic(&error) && was_unknown => return Err(error),
-                Err(error) if error.is_retriable() && retry.pause().await => {
-                    was_unknown |= is_unknown_topic(&error);
+                Err(error) if error.is_unknown_topic() && !self.is_leader_behind(context, partition, &error).await => {
+                    return Err(error);
+                }
+                // Fencing a frozen leader takes about as long as the retries may. Its successor gets its own time.
+                Err(Error::Fenced { .. }) if !was_fenced => {
+                    was_fenced = true;
+                    retry = Retry::within(RETRY_WAIT);
                     continue;
                 }
+                Err(error) if error.is_retriable() && retry.pause().await => continue,
                 Err(error) => return Err(error),
             };
             let Decoded { records, next } = answer.decode(partition, position, limits)?;
@@ -213,11 +218,4 @@ impl Client {
             log_end,
         })
     }
-}
-
-fn is_unknown_topic(error: &Error) -> bool {
-    matches!(
-        error.code(),
-        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
-    )
 }

@@ -109,6 +109,10 @@ pub(crate) struct Brokers {
 #[derive(Default)]
 struct MetadataCache {
     brokers: Option<(Arc<Brokers>, Instant)>,
+    /// The addresses of the last known brokers. They outlast `brokers`, because the bootstrap brokers may be down.
+    addresses: Vec<String>,
+    /// The address that last answered a request for any broker.
+    responsive: Option<String>,
     topics: BTreeMap<TopicName, (Arc<Topic>, Instant)>,
     coordinators: BTreeMap<GroupId, BrokerId>,
 }
@@ -155,7 +159,9 @@ impl Routing {
 
     fn learn_brokers(&self, brokers: Brokers) -> Arc<Brokers> {
         let brokers = Arc::new(brokers);
-        self.known().brokers = Some((brokers.clone(), Instant::now()));
+        let mut known = self.known();
+        known.addresses = brokers.nodes.values().map(Node::address).collect();
+        known.brokers = Some((brokers.clone(), Instant::now()));
         brokers
     }
 
@@ -186,14 +192,22 @@ impl Routing {
         self.known().brokers = None;
     }
 
-    /// The addresses of the cached brokers, even if the entry has expired.
+    pub(crate) fn learn_responsive(&self, address: String) {
+        self.known().responsive = Some(address);
+    }
+
+    /// The addresses of the last known brokers, starting with the one that answered last.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let known = self.known();
-        known
-            .brokers
-            .iter()
-            .flat_map(|(brokers, _)| brokers.nodes.values().map(Node::address))
-            .collect()
+        let mut addresses = known.addresses.clone();
+        addresses.sort_by_key(|address| Some(address) != known.responsive.as_ref());
+        addresses
+    }
+
+    /// Whether `address` belongs to a known broker that is not the only one.
+    pub(crate) fn is_one_of_several(&self, address: &str) -> bool {
+        let known = self.known();
+        known.addresses.len() > 1 && known.addresses.iter().any(|known| known == address)
     }
 }
 
@@ -266,13 +280,6 @@ impl Client {
         Ok(response)
     }
 
-    /// Sends a request to any reachable broker, without a routing lookup.
-    async fn ask_any(&self, context: &CallContext, request: Request) -> Result<Response, Error> {
-        let wait = self.options().call_wait_max;
-        let route = self.any_broker().await?;
-        self.exchange(context, &route, request, wait).await
-    }
-
     async fn brokers(&self, context: &CallContext) -> Result<Arc<Brokers>, Error> {
         if let Some(brokers) = self.routing().brokers() {
             return Ok(brokers);
@@ -291,6 +298,29 @@ impl Client {
     /// An error from [`Client::call`].
     pub async fn nodes(&self, context: &CallContext) -> Result<Vec<Node>, Error> {
         Ok(self.brokers(context).await?.nodes.values().cloned().collect())
+    }
+
+    /// Like [`Client::nodes`], without the cache.
+    ///
+    /// # Errors
+    /// An error from [`Client::call`].
+    pub async fn live_nodes(&self, context: &CallContext) -> Result<Vec<Node>, Error> {
+        let response = self.ask_metadata(context, Some(Vec::new()), false).await?;
+        Ok(response.brokers.iter().filter_map(node_from).collect())
+    }
+
+    /// Whether `error` comes from a leader that has yet to learn of a partition which another broker already shows.
+    pub(crate) async fn is_leader_behind(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+        error: &Error,
+    ) -> bool {
+        if !error.is_unknown_topic() {
+            return false;
+        }
+        let known = self.ask_topic(context, &partition.topic, false).await;
+        known.is_ok_and(|topic| topic.partition(partition.partition).is_some())
     }
 
     pub(crate) async fn node(&self, context: &CallContext, id: BrokerId) -> Result<Node, Error> {

@@ -50,6 +50,15 @@ impl Client {
         Ok(moves)
     }
 
+    /// Starts moves that the caller has planned, sorted by partition.
+    ///
+    /// # Errors
+    /// If the controller refuses a move. Others may have started.
+    pub async fn start_planned_moves(&self, context: &CallContext, moves: &[Move]) -> Result<(), Error> {
+        self.reassign(context, moves, |it| Some(it.to.iter().map(|id| id.get()).collect()))
+            .await
+    }
+
     pub(super) async fn start_moves(
         &self,
         context: &CallContext,
@@ -63,9 +72,7 @@ impl Client {
         if let Some(rate) = options.throttle {
             self.set_throttles(context, state, moves, rate).await?;
         }
-        let started = self
-            .reassign(context, moves, |it| Some(it.to.iter().map(|id| id.get()).collect()))
-            .await;
+        let started = self.start_planned_moves(context, moves).await;
         if started.is_err()
             && options.throttle.is_some()
             && let Err(error) = self.clear_throttles(context, Some(moves)).await

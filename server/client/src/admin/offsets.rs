@@ -134,7 +134,7 @@ impl Client {
         for (partition, spec) in specs {
             let again = match listed.get(partition) {
                 Some(Err(error)) if error.code() == ErrorCode::KafkaStorageError => false,
-                Some(Err(error)) => super::is_transient(error) || error.code() == ErrorCode::UnknownTopicId,
+                Some(Err(error)) => super::is_transient(error) || error.is_unknown_topic(),
                 Some(Ok(_)) => false,
                 None => true,
             };

@@ -51,7 +51,7 @@ impl Client {
     /// If no broker answers.
     pub async fn cluster_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
         let mut state = self.layout(context).await?;
-        let entry = self.any_broker().await?;
+        let entry = self.any_broker(None).await?;
         let (reports, (quorum, settings), moves, configs, awaited) = tokio::join!(
             self.broker_reports(context, &state),
             self.probe_quorum(context, &entry, &state),

@@ -12,7 +12,8 @@ use protocol::messages::create_topics_request::{
 };
 use protocol::messages::create_topics_response::CreatableTopicResult;
 use protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use protocol::messages::metadata_request::MetadataRequestTopic;
+use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use tokio::task::JoinSet;
 
 use super::{ConfigSource, answer_of, is_transient};
 use crate::retry::Retry;
@@ -23,6 +24,8 @@ use crate::{CallContext, Client, Error, Target, Topic};
 const CHANGE_WAIT_MS: i32 = 30_000;
 /// How long to wait for brokers to see a new topic. After that, the creation is reported as successful anyway.
 const VISIBLE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The same for the other brokers. It is shorter, because a frozen broker uses all of it.
+const SPREAD_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A topic to be created.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -137,7 +140,7 @@ impl Client {
                     && topic.partitions.iter().all(|partition| partition.leader.is_some())
             });
             if is_ready {
-                return;
+                return self.await_spread(context, name, partitions_min).await;
             }
             self.routing().forget_topic(name);
             if !retry.pause().await {
@@ -145,6 +148,39 @@ impl Client {
                 return;
             }
         }
+    }
+
+    /// Waits until every broker shows the partitions, so that the caller's next request may go to any of them.
+    async fn await_spread(&self, context: &CallContext, name: &TopicName, partitions_min: usize) {
+        let nodes = self.nodes(context).await.unwrap_or_default();
+        if nodes.len() < 2 {
+            return;
+        }
+        let wanted = MetadataRequestTopic {
+            name: Some(name.as_str().into()),
+            ..Default::default()
+        };
+        let request = MetadataRequest {
+            topics: Some(vec![wanted]),
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
+        let mut waits = JoinSet::new();
+        for node in nodes {
+            let (client, context, request) = (self.clone(), context.clone(), request.clone());
+            waits.spawn(async move {
+                let mut retry = Retry::within(SPREAD_WAIT_MAX);
+                let ask = || client.call(&context, Target::Broker(node.id), request.clone().into());
+                while let Ok(protocol::Response::Metadata(seen)) = ask().await {
+                    let is_shown = seen.topics.iter().any(|topic| topic.partitions.len() >= partitions_min);
+                    if is_shown || !retry.pause().await {
+                        break;
+                    }
+                }
+            });
+        }
+        // The topic exists whether or not a broker is late.
+        let _ = tokio::time::timeout(SPREAD_WAIT_MAX, waits.join_all()).await;
     }
 
     /// Deletes a topic and its records.

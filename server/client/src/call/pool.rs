@@ -100,6 +100,14 @@ impl Pool {
         }
     }
 
+    /// Makes later calls open new connections to `address`.
+    pub(super) fn forget(&self, address: &str) {
+        self.slots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(address);
+    }
+
     fn slot(&self, address: &str) -> Arc<Slot> {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(slot) = slots.get(address) {

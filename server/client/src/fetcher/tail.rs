@@ -20,6 +20,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::decode::{Decoded, record_bytes};
 use super::fetch::{PartitionAnswer, PartitionFetch};
 use super::{Isolation, Start};
+use crate::admin::OffsetSpec;
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Target};
 
@@ -151,10 +152,12 @@ impl Client {
                 partition,
                 ReadState {
                     position: offset,
+                    end: Offset::ZERO,
                     was_at_end: false,
                 },
             );
         }
+        self.learn_ends(context, &mut idle, options.isolation).await;
         let (sender, chunks) = mpsc::channel(CHUNKS_WAITING_MAX);
         let driver = Driver {
             client: self.clone(),
@@ -171,12 +174,32 @@ impl Client {
             task: tokio::spawn(driver.run()),
         })
     }
+
+    /// Looks up where replicated partitions end. The high watermark in a new leader's Fetch response may be too low,
+    /// and a reader that stops there would miss acknowledged records.
+    async fn learn_ends(&self, context: &CallContext, partitions: &mut Batch, isolation: Isolation) {
+        let mut specs = BTreeMap::new();
+        for name in partitions.keys() {
+            if let Ok(topic) = self.topic(context, &name.topic).await
+                && topic.partition(name.partition).is_some_and(|it| it.replicas.len() > 1)
+            {
+                specs.insert(name.clone(), OffsetSpec::Latest);
+            }
+        }
+        for (name, listed) in self.list_available_offsets(context, &specs, isolation).await {
+            if let (Some(reading), Ok(Some(end))) = (partitions.get_mut(&name), listed) {
+                reading.end = end.offset;
+            }
+        }
+    }
 }
 
 /// The read state of one partition.
 #[derive(Clone, Copy)]
 struct ReadState {
     position: Offset,
+    /// The highest end offset seen.
+    end: Offset,
     was_at_end: bool,
 }
 
@@ -313,6 +336,7 @@ impl Driver {
                     self.reset(&partition, reading.position).await.map(|position| {
                         let reading = ReadState {
                             position,
+                            end: Offset::ZERO,
                             was_at_end: false,
                         };
                         resting.insert(partition, reading);
@@ -352,17 +376,19 @@ impl Driver {
         answer: &PartitionAnswer,
     ) -> Result<bool, Error> {
         let mut reading = reading;
+        let end = reading.end.max(answer.end);
         let mut decoding = answer.decoding(reading.position, self.options.isolation);
         while !decoding.is_over() {
             let part = decoding.part(usize::MAX, FETCH_ROOM_BYTES as usize);
             let part = part.map_err(|damage| damage.of(&partition))?;
-            let is_at_end = part.next >= answer.end;
+            let is_at_end = part.next >= end;
             let has_news = !part.records.is_empty() || (is_at_end && !reading.was_at_end);
-            if has_news && !self.hand_out_part(&partition, part, answer.end).await {
+            if has_news && !self.hand_out_part(&partition, part, end).await {
                 return Ok(false);
             }
             reading = ReadState {
                 position: decoding.position(),
+                end,
                 was_at_end: is_at_end,
             };
         }
