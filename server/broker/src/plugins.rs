@@ -3,15 +3,19 @@
 //! ```text
 //! __millstream_plugins ──► follower ──► modules: files, loaded while in use ──────────────┐
 //! __millstream_deployments ──► follower ──► deployments ──► stream_tasks: supervisor ──► one task per partition
+//! tasks ──► reporter ──► __millstream_tasks ──► follower ──► reports: the status of tasks on other brokers
 //! ```
-//! All state comes from these two topics, and nothing else changes it. Until the topics exist, the only cost is two
-//! idle futures.
+//! All state comes from these topics, and nothing else changes it. Until the topics exist, the only cost is a few idle
+//! futures.
 
+mod changelog_replicas;
 mod check;
 mod deployments;
 mod follower;
 mod incoming;
 mod modules;
+mod reporter;
+mod reports;
 mod running;
 
 use std::path::PathBuf;
@@ -21,6 +25,7 @@ use std::time::Duration;
 
 use client::{CallContext, Client};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use plugin::report::TASKS_TOPIC;
 use plugin::{Host, RunningPlugins};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -35,6 +40,8 @@ pub(crate) use modules::Modules;
 pub(crate) use running::instance_settings;
 
 use follower::{Source, follow};
+use reporter::Reporter;
+use reports::Reports;
 use running::NodePlugins;
 
 /// How long tasks may take to finish their step when the node stops.
@@ -72,21 +79,34 @@ impl Plugins {
         let context = CallContext::anonymous();
         let board = Arc::new(TaskBoard::new(broker.id()));
         let modules = Arc::new(Modules::new(data_directory.join(MODULES_FOLDER), host));
-        let deployments = Arc::new(Deployments::new(board.clone()));
+        let reports = Arc::new(Reports::default());
+        let deployments = Arc::new(Deployments::new(broker.clone(), board.clone(), reports.clone()));
         let stores = Stores::new(data_directory.join(STORES_FOLDER), StoresSettings::default());
         let reached = [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC].map(|topic| (topic, Arc::new(AtomicBool::new(false))));
         let (progress, progressed) = watch::channel(());
-        let [of_modules, of_deployments] = reached.clone().map(|(topic, reached)| Source {
+        let source = |(topic, reached)| Source {
             broker: broker.clone(),
             client: client.clone(),
             context: context.clone(),
             topic,
             reached,
             progress: progress.clone(),
-        });
+        };
+        let [of_modules, of_deployments] = reached.clone().map(source);
         let mut followers = JoinSet::new();
         followers.spawn(follow(of_modules, modules.clone()));
         followers.spawn(follow(of_deployments, deployments.clone()));
+        followers.spawn(follow(source((TASKS_TOPIC, Arc::default())), reports.clone()));
+        let reporter = Reporter {
+            broker: broker.clone(),
+            client: client.clone(),
+            context: context.clone(),
+            board: board.clone(),
+            reports: reports.clone(),
+        };
+        followers.spawn(reporter.run());
+        let growing = changelog_replicas::grow(broker.clone(), client.clone(), context.clone(), deployments.clone());
+        followers.spawn(growing);
         let supervisor = Supervisor::start(TaskParts::new(
             broker.clone(),
             client,
@@ -104,6 +124,7 @@ impl Plugins {
                 modules,
                 deployments,
                 board,
+                reports,
             }),
             followers,
             supervisor,

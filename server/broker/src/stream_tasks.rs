@@ -7,7 +7,8 @@
 //!                └────── any failure ◄────── results, dead letters ──► changelog batch ──┘
 //! ```
 //! Invariants:
-//! - Each partition of a processor has at most one run. The next run starts after the previous one has ended.
+//! - Each partition of a processor has at most one run on a node. The next starts after the previous one has ended.
+//! - A deposed leader may still have a run. It cannot damage the state: see `changelog`.
 //! - The commits of a step are executed in order, each with the results first and the changelog last. If a commit
 //!   fails, the task is discarded and restored.
 //! - A plugin failure stops only its own task.

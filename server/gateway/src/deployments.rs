@@ -1,166 +1,175 @@
 //! Writes changes to the modules topic and the deployments topic.
 //!
-//! A node makes one change at a time. It first catches up with the topics, then writes, and responds once it has
-//! applied the new records. A change therefore always sees this node's earlier changes. Code that needs both locks
-//! takes the modules lock first.
+//! The cluster makes one change at a time. A [`Writer`] takes its turn, catches up with both topics, writes, and returns
+//! once this node has applied the new records. A change therefore sees all earlier changes, whichever node made them.
 
+mod lock;
+mod log;
 mod topics;
 
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use bytes::Bytes;
-use client::admin::OffsetSpec;
-use client::{CallContext, Isolation, ProduceRecord};
-use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
-use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, PLUGINS_TOPIC, encode_value};
+use client::CallContext;
+use client::conditional::Append;
+use model::{BrokerId, Offset, TopicName};
+use plugin::deployment::{DeploymentsKey, encode_value};
 use plugin::{Deployment, ProcessorName, TopicPlugins};
-use tokio::sync::Mutex;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::timeout;
 
-use crate::gateway::Gateway;
-use crate::problem::{Problem, RecordProblem};
+use crate::gateway::{Gateway, Shared};
+use crate::problem::Problem;
+use log::{Entry, InternalTopic};
 
 pub(crate) use topics::{delete_changelog, prepare_topics};
 
-/// Maximum wait for this node to apply a written record.
-const FOLLOW_WAIT_MAX: Duration = Duration::from_secs(15);
-/// Maximum records in flight. Module chunks are large and delay other requests' records.
-const RECORDS_AT_ONCE: usize = 8;
-/// Both topics have one partition.
-const PARTITION: PartitionIndex = PartitionIndex::new(0);
+/// How long a read waits for the leader of an internal topic before it uses what this node has.
+const LOOKUP_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Locks that serialize changes to modules and deployments.
-#[derive(Debug, Default)]
-pub(crate) struct ChangeLocks {
-    pub(crate) modules: Mutex<()>,
-    pub(crate) deployments: Mutex<()>,
-}
-
-/// The modules topic or the deployments topic.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum InternalTopic {
-    Modules,
-    Deployments,
-}
-
-impl InternalTopic {
-    fn topic(self) -> TopicName {
-        let name = match self {
-            InternalTopic::Modules => PLUGINS_TOPIC,
-            InternalTopic::Deployments => DEPLOYMENTS_TOPIC,
-        };
-        TopicName::new(name).expect("internal topic names are valid")
-    }
-
-    fn followed(self, gateway: &Gateway) -> Offset {
-        let followed = gateway.plugins.followed();
-        match self {
-            InternalTopic::Modules => followed.plugins,
-            InternalTopic::Deployments => followed.deployments,
-        }
-    }
-}
-
-/// Writes modules and deployments on behalf of a caller.
+/// One change to modules or deployments, made on behalf of a caller. Dropping it ends its turn.
 pub(crate) struct Writer<'a> {
-    pub(crate) gateway: &'a Gateway,
+    gateway: &'a Gateway,
     context: &'a CallContext,
+    /// The turn among this node's requests.
+    turn: Option<OwnedMutexGuard<()>>,
+    /// This broker, if it holds the cluster's lock. A lone broker needs none.
+    holder: Option<BrokerId>,
+    modules_end: Offset,
+    deployments_end: Offset,
 }
 
 impl<'a> Writer<'a> {
-    pub(crate) fn new(gateway: &'a Gateway, context: &'a CallContext) -> Self {
-        Writer { gateway, context }
-    }
-
-    /// Waits until this node has applied the topic up to its current end.
-    pub(crate) async fn catch_up(&self, internal_topic: InternalTopic) -> Result<(), Problem> {
-        let partition = TopicPartition {
-            topic: internal_topic.topic(),
-            partition: PARTITION,
+    /// Waits for its turn, and until this node has applied all earlier changes.
+    pub(crate) async fn begin(gateway: &'a Gateway, context: &'a CallContext) -> Result<Self, Problem> {
+        let client = &gateway.client;
+        let mut writer = Writer {
+            gateway,
+            context,
+            turn: Some(gateway.changes.clone().lock_owned().await),
+            holder: None,
+            modules_end: Offset::ZERO,
+            deployments_end: Offset::ZERO,
         };
-        let specs = [(partition, OffsetSpec::Latest)].into();
-        let client = &self.gateway.client;
-        let listed = client.list_offsets(self.context, &specs, Isolation::default()).await;
-        match listed.into_values().next() {
-            Some(Ok(Some(end))) => self.await_followed(internal_topic, end.offset).await,
-            Some(Err(error)) if error.code() != ErrorCode::UnknownTopicOrPartition => Err(error.into()),
-            // The topic does not exist yet, so there is nothing to apply.
-            _ => Ok(()),
+        if let Some(broker) = client.local_id()
+            && has_other_brokers(gateway, context).await
+        {
+            topics::ensure_internal_topic(&writer, &InternalTopic::Deployments.partition().topic).await?;
+            writer.deployments_end = lock::acquire(client, context, broker).await?;
+            writer.holder = Some(broker);
+        } else {
+            writer.deployments_end = InternalTopic::Deployments.end(client, context).await?;
         }
-    }
-
-    /// Writes records and waits until this node has applied them.
-    pub(crate) async fn write(
-        &self,
-        internal_topic: InternalTopic,
-        records: Vec<(Bytes, Option<Bytes>)>,
-    ) -> Result<(), Problem> {
-        topics::ensure_internal_topic(self, &internal_topic.topic()).await?;
-        let mut end = Offset::default();
-        let mut records = records.into_iter().peekable();
-        while records.peek().is_some() {
-            let some = records.by_ref().take(RECORDS_AT_ONCE);
-            end = end.max(self.append(internal_topic, some).await?);
-        }
-        self.await_followed(internal_topic, end).await
-    }
-
-    /// Returns the offset after the last record, once all in-sync replicas have the records.
-    async fn append(
-        &self,
-        internal_topic: InternalTopic,
-        records: impl Iterator<Item = (Bytes, Option<Bytes>)>,
-    ) -> Result<Offset, Problem> {
-        let records = records.map(|(key, value)| ProduceRecord {
-            partition: Some(PARTITION),
-            key: Some(key),
-            value,
-            ..ProduceRecord::default()
-        });
-        let outcomes = self
-            .gateway
-            .producer
-            .send(&internal_topic.topic(), records.collect())
+        writer.modules_end = InternalTopic::Modules.end(client, context).await?;
+        InternalTopic::Modules
+            .await_followed(gateway, writer.modules_end)
             .await?;
-        let mut end = Offset::default();
-        for outcome in outcomes {
-            let written = outcome.map_err(|error| Problem::none_written(vec![(0, RecordProblem::from(error))]))?;
-            end = end.max(written.offset.plus(1));
+        InternalTopic::Deployments
+            .await_followed(gateway, writer.deployments_end)
+            .await?;
+        Ok(writer)
+    }
+
+    /// Writes to the modules topic in order, one batch per entry because a piece nearly fills one.
+    pub(crate) async fn write_modules(&mut self, entries: Vec<Entry>) -> Result<(), Problem> {
+        for entry in entries {
+            self.confirm_turn().await?;
+            self.append(InternalTopic::Modules, &[entry]).await?;
         }
-        Ok(end)
+        InternalTopic::Modules
+            .await_followed(self.gateway, self.modules_end)
+            .await
     }
 
     pub(crate) async fn write_processor(
-        &self,
+        &mut self,
         name: &ProcessorName,
         deployment: Option<&Deployment>,
     ) -> Result<(), Problem> {
         let key = DeploymentsKey::Processor(name.clone()).encode();
-        self.write(InternalTopic::Deployments, vec![(key, deployment.map(encode_value))])
-            .await
+        self.write_deployment((key, deployment.map(encode_value))).await
     }
 
     pub(crate) async fn write_topic_plugins(
-        &self,
+        &mut self,
         topic: &TopicName,
         plugins: Option<&TopicPlugins>,
     ) -> Result<(), Problem> {
         let key = DeploymentsKey::Topic(topic.clone()).encode();
-        self.write(InternalTopic::Deployments, vec![(key, plugins.map(encode_value))])
+        self.write_deployment((key, plugins.map(encode_value))).await
+    }
+
+    /// Fails if another broker has taken the lock. Call it before a step outside the deployments topic.
+    pub(crate) async fn confirm_turn(&mut self) -> Result<(), Problem> {
+        match self.holder {
+            Some(_) => {
+                self.append(InternalTopic::Deployments, &[lock::entry(self.holder)])
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn write_deployment(&mut self, entry: Entry) -> Result<(), Problem> {
+        let mut entries = vec![entry];
+        entries.extend(self.holder.map(|broker| lock::entry(Some(broker))));
+        self.append(InternalTopic::Deployments, &entries).await?;
+        InternalTopic::Deployments
+            .await_followed(self.gateway, self.deployments_end)
             .await
     }
 
-    async fn await_followed(&self, internal_topic: InternalTopic, end: Offset) -> Result<(), Problem> {
-        let is_followed = || internal_topic.followed(self.gateway) >= end;
-        if self.gateway.await_plugins(FOLLOW_WAIT_MAX, is_followed).await {
+    async fn append(&mut self, topic: InternalTopic, entries: &[Entry]) -> Result<(), Problem> {
+        topics::ensure_internal_topic(self, &topic.partition().topic).await?;
+        let end = match topic {
+            InternalTopic::Modules => &mut self.modules_end,
+            InternalTopic::Deployments => &mut self.deployments_end,
+        };
+        match topic.append(&self.gateway.client, self.context, end, entries).await? {
+            Append::Committed => Ok(()),
+            Append::Conflict => Err(lock::concurrent_change()),
+        }
+    }
+}
+
+impl Drop for Writer<'_> {
+    fn drop(&mut self) {
+        if self.holder.is_some() {
+            let (client, context) = (self.gateway.client.clone(), self.context.clone());
+            let (turn, end) = (self.turn.take(), self.deployments_end);
+            tokio::spawn(async move {
+                lock::release(&client, &context, end).await;
+                drop(turn);
+            });
+        }
+    }
+}
+
+/// Waits until this node has applied the changes that other nodes have acknowledged. A topic whose leader does not
+/// answer is skipped, so that reads go on during a failover.
+pub(crate) async fn catch_up(gateway: &Shared) -> Result<(), Problem> {
+    let context = &CallContext::anonymous();
+    if !has_other_brokers(gateway, context).await {
+        return Ok(());
+    }
+    let follow = |topic: InternalTopic| async move {
+        if gateway.client.leader(context, &topic.partition()).await.is_err() {
             return Ok(());
         }
-        let detail = format!(
-            "this node has not read offset {end} of {} yet; the change may still take effect",
-            internal_topic.topic()
-        );
-        Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "not_followed", detail).retryable())
-    }
+        match timeout(LOOKUP_WAIT_MAX, topic.end(&gateway.client, context)).await {
+            Ok(Ok(end)) => topic.await_followed(gateway, end).await,
+            _ => Ok(()),
+        }
+    };
+    tokio::try_join!(follow(InternalTopic::Modules), follow(InternalTopic::Deployments)).map(drop)
+}
+
+async fn has_other_brokers(gateway: &Shared, context: &CallContext) -> bool {
+    let Some(local) = gateway.client.local_id() else {
+        return false;
+    };
+    let live = gateway.client.live_nodes(context).await;
+    !live.is_ok_and(|nodes| nodes.iter().all(|node| node.id == local))
 }
 
 /// Runs disk-bound or CPU-bound work on a blocking thread.

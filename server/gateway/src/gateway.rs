@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
 use plugin::{Host, RunningPlugins};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 
 use crate::coders::Coders;
 use crate::compaction::Compaction;
-use crate::deployments::ChangeLocks;
 use crate::hosts::AllowedHosts;
 use crate::metrics::Metrics;
 
@@ -111,8 +110,8 @@ pub(crate) struct Shared {
     pub(crate) producer: Producer,
     pub(crate) plugins: Arc<dyn RunningPlugins>,
     pub(crate) host: Arc<dyn Host>,
-    /// Locks that serialize changes to modules and deployments.
-    pub(crate) changes: ChangeLocks,
+    /// Serializes this node's changes to modules and deployments.
+    pub(crate) changes: Arc<Mutex<()>>,
     /// The serdes and partitioners bound to topics.
     pub(crate) coders: Coders,
     pub(crate) figures: Figures,
@@ -152,7 +151,7 @@ impl Shared {
             coders: Coders::new(parts.plugins.clone()),
             plugins: parts.plugins,
             host: parts.host,
-            changes: ChangeLocks::default(),
+            changes: Arc::default(),
             metrics: Metrics::new(&parts.build),
             figures: parts.figures,
             compaction: parts.compaction,

@@ -15,6 +15,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
+use crate::deployments;
 use crate::gateway::{Gateway, Shared};
 use crate::metrics::NO_ROUTE;
 use crate::problem::{PROBLEM_JSON, Problem};
@@ -25,6 +26,9 @@ const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
 /// Maximum time a request waits for deployments to load.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Maximum time that records wait for a change from another node, which most likely concerns another topic.
+const RECORDS_WAIT_MAX: Duration = Duration::from_secs(2);
+const RECORDS_ROUTE: &str = "/api/v1/topics/{topic}/records";
 /// Bytes per header for the colon, space and line ending.
 const HEADER_OVERHEAD_BYTES: usize = 4;
 
@@ -41,8 +45,9 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
     let id = next_request_id();
     let method = request.method().clone();
     let route = request.extensions().get::<MatchedPath>().cloned();
+    let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
     let checked = match check(&request, &gateway) {
-        Ok(()) if route.as_ref().is_some_and(|route| needs_plugins(route.as_str())) => caught_up(&gateway).await,
+        Ok(()) if needs_plugins(route) => caught_up(&gateway, route).await,
         checked => checked,
     };
     let response = match checked {
@@ -56,7 +61,6 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
     if let Ok(id) = HeaderValue::from_str(&id) {
         headers.insert(REQUEST_ID, id);
     }
-    let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
     let status = response.status().as_u16();
     tracing::debug!(%method, route, status, request_id = id, took_ms = start.elapsed().as_millis(), "answered");
     gateway
@@ -71,7 +75,7 @@ fn needs_plugins(route: &str) -> bool {
         "/api/v1/modules",
         "/api/v1/processors",
         "/api/v1/topics/{topic}/plugins",
-        "/api/v1/topics/{topic}/records",
+        RECORDS_ROUTE,
     ]
     .iter()
     .any(|prefix| route.starts_with(prefix))
@@ -79,12 +83,16 @@ fn needs_plugins(route: &str) -> bool {
 
 /// Waits until this node has loaded all deployments. Before that, deployments would appear missing and records would
 /// bypass their topic's plugins.
-async fn caught_up(gateway: &Shared) -> Result<(), Problem> {
+async fn caught_up(gateway: &Shared, route: &str) -> Result<(), Problem> {
     if gateway
         .await_plugins(CATCH_UP_WAIT_MAX, || gateway.plugins.is_caught_up())
         .await
     {
-        return Ok(());
+        let current = Box::pin(deployments::catch_up(gateway));
+        return match route {
+            RECORDS_ROUTE => tokio::time::timeout(RECORDS_WAIT_MAX, current).await.unwrap_or(Ok(())),
+            _ => current.await,
+        };
     }
     let detail = "this node is still loading its modules and deployments";
     Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable())

@@ -103,7 +103,7 @@ impl Metrics {
             describe(&mut text, figure.name, kind, figure.help);
             line(&mut text, figure.name, figure.value);
         }
-        plugins::write(&mut text, &*gateway.plugins, &gateway.coders);
+        plugins::write(&mut text, &*gateway.plugins, &gateway.coders, gateway.client.local_id());
         text
     }
 

@@ -241,7 +241,7 @@ fn is_retryable(error: &client::Error) -> bool {
         error.code(),
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
     );
-    error.is_retriable() && !is_answer
+    (error.is_retriable() && !is_answer) || matches!(error, client::Error::Closed(_))
 }
 
 /// The error message followed by its causes.

@@ -10,6 +10,7 @@
 //! __millstream_deployments
 //!   a processor             processor/NAME                                       JSON: Deployment
 //!   plugins of a topic      topic/NAME                                           JSON: TopicPlugins
+//!   a change in progress    lock                                                 the id of the broker that makes it
 //! ```
 //!
 //! The module record follows its pieces and marks the upload as complete. A tombstone deletes an entry.
@@ -27,6 +28,8 @@ use crate::host::Digest;
 pub const PLUGINS_TOPIC: &str = "__millstream_plugins";
 /// The topic of deployments.
 pub const DEPLOYMENTS_TOPIC: &str = "__millstream_deployments";
+/// The key in [`DEPLOYMENTS_TOPIC`] by which brokers take turns to make changes. It holds no state.
+pub const LOCK_KEY: &[u8] = b"lock";
 /// Largest piece of a module in one record, in bytes.
 pub const PIECE_BYTES_MAX: usize = 512 << 10;
 /// Maximum length of a processor name. With any suffix it is still a valid topic name.

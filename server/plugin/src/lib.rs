@@ -19,6 +19,7 @@ pub mod logs;
 pub mod measurements;
 pub mod output;
 pub mod partitioner;
+pub mod report;
 pub mod running;
 pub mod serde;
 pub mod transform;

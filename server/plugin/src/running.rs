@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
+use serde::{Deserialize, Serialize};
 
 use crate::deployment::{Deployment, ProcessorName, TopicPlugins};
 use crate::host::{Digest, Module, ModuleError, ModuleInfo};
@@ -23,7 +24,8 @@ pub struct Deployed {
 }
 
 /// The phase of a processor task.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TaskPhase {
     /// The task is restoring its state from the changelog.
     Restoring,
@@ -39,7 +41,7 @@ pub enum TaskPhase {
     },
 }
 
-/// The status of one task on this node.
+/// The status of one task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskStatus {
     pub partition: PartitionIndex,
@@ -71,7 +73,31 @@ pub struct TaskStatus {
     pub phase: TaskPhase,
 }
 
-/// The status of a processor on this node.
+impl TaskStatus {
+    /// The status of a task whose state is not known yet.
+    #[must_use]
+    pub fn new(partition: PartitionIndex, broker: BrokerId, phase: TaskPhase) -> Self {
+        TaskStatus {
+            partition,
+            broker,
+            position: None,
+            end_offset: None,
+            stream_time: None,
+            processed: 0,
+            late: 0,
+            null_keys: 0,
+            rejected: 0,
+            future_rows: 0,
+            is_rejecting: false,
+            last_rejection: None,
+            guest_calls: 0,
+            traps: 0,
+            phase,
+        }
+    }
+}
+
+/// The status of a processor, with its tasks on all brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessorStatus {
     pub deployed: Deployed,

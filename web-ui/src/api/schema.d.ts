@@ -414,7 +414,7 @@ export interface paths {
         };
         /**
          * Get a processor's status
-         * @description Lists only the tasks that run on this node.
+         * @description Lists the tasks on all brokers. The counts of a task on another broker are about half a second old.
          */
         get: operations["processor_status"];
         put?: never;
@@ -1051,6 +1051,11 @@ export interface components {
         };
         /** @description Log entries, oldest first. */
         LogEntries: {
+            /**
+             * Format: int32
+             * @description The broker that answered. The entries come only from tasks that run or ran there.
+             */
+            broker?: number | null;
             entries: components["schemas"]["ProcessorLogEntry"][];
             /**
              * Format: int64
@@ -1353,7 +1358,7 @@ export interface components {
          * @enum {string}
          */
         ProcessorState: "running" | "paused" | "failed" | "rejecting";
-        /** @description The status of a processor on this node. */
+        /** @description The status of a processor. */
         ProcessorStatus: {
             /**
              * Format: int64
@@ -1372,7 +1377,7 @@ export interface components {
         ProcessorTask: {
             /**
              * Format: int32
-             * @description The id of the broker that runs the task.
+             * @description The id of the broker that runs the task. If the partition has no leader, the broker that ran it last.
              */
             broker: number;
             /**

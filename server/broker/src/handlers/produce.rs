@@ -5,6 +5,7 @@
 //! - acks=0 has no response. Any error closes the connection.
 //! - acks=1 responds after the append.
 //! - acks=all responds when the high watermark has passed the batch, or fails with REQUEST_TIMED_OUT.
+//! - A batch may state the offset that it must get. See [`client::conditional`].
 //! - Transactional batches are rejected, because there is no transaction coordinator.
 
 use std::ops::RangeInclusive;
@@ -59,6 +60,7 @@ struct Accepted {
     batch: Bytes,
     /// Set if the batch was validated ahead of the append.
     validated: Option<ValidatedBatch>,
+    expected_offset: Option<Offset>,
     wait: bool,
 }
 
@@ -78,7 +80,10 @@ pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext
     }
     // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
-    for together in accepted.chunk_by(|one, next| Arc::ptr_eq(&one.partition, &next.partition)) {
+    let go_together = |one: &Accepted, next: &Accepted| {
+        Arc::ptr_eq(&one.partition, &next.partition) && one.expected_offset.or(next.expected_offset).is_none()
+    };
+    for together in accepted.chunk_by(go_together) {
         append(&workers.broker, together, &mut started);
     }
     started.into_iter().map(Started::answer).collect()
@@ -114,6 +119,7 @@ async fn accept(
                     partition,
                     batch,
                     validated,
+                    expected_offset: client::conditional::expected_offset(data)?,
                     wait: request.acks == ACKS_ALL,
                 })
             };
@@ -192,7 +198,12 @@ fn append(broker: &Arc<Broker>, together: &[Accepted], started: &mut [Started]) 
     });
     let produced: Vec<_> = produced.collect();
     let partition = &together[0].partition;
-    let outcomes = partition.append_all(&produced, Origin::Client, broker.clock().now());
+    let outcomes = partition.append_all(
+        &produced,
+        together[0].expected_offset,
+        Origin::Client,
+        broker.clock().now(),
+    );
     let log_start_offset = partition.ends().log_start_offset.get();
     for (Accepted { place, .. }, outcome) in together.iter().zip(outcomes) {
         let started = &mut started[place.0];

@@ -4,19 +4,23 @@
 //! deleted.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use model::record_batch::Record;
 use model::{Offset, TopicName};
-use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, ProcessorName, TopicPlugins, decode_value};
+use plugin::deployment::{
+    DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins, decode_value,
+};
 use plugin::running::Deployed;
 use plugin::{Digest, Logs, Measurements};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::follower::Follower;
+use super::reports::Reports;
+use crate::node::Broker;
 use crate::stream_tasks::TaskBoard;
 
 /// The maximum wait for the tasks of a new deployment to resolve their start offsets. The deployment then counts as
@@ -27,6 +31,8 @@ const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct Processor {
     pub(crate) deployed: Deployed,
+    /// The offset of its latest record.
+    pub(crate) offset: Offset,
     pub(crate) logs: Arc<Logs>,
     pub(crate) measurements: Arc<Measurements>,
 }
@@ -44,16 +50,23 @@ pub(crate) struct Deployments {
     followed: AtomicI64,
     /// Counts the changes.
     generation: watch::Sender<u64>,
+    /// The last generation whose tasks were awaited.
+    settled: AtomicU64,
+    broker: Arc<Broker>,
     board: Arc<TaskBoard>,
+    reports: Arc<Reports>,
 }
 
 impl Deployments {
-    pub(super) fn new(board: Arc<TaskBoard>) -> Self {
+    pub(super) fn new(broker: Arc<Broker>, board: Arc<TaskBoard>, reports: Arc<Reports>) -> Self {
         Deployments {
             state: RwLock::default(),
             followed: AtomicI64::new(0),
             generation: watch::Sender::new(0),
+            settled: AtomicU64::new(0),
+            broker,
             board,
+            reports,
         }
     }
 
@@ -125,10 +138,14 @@ impl State {
                     since: record.timestamp,
                 };
                 match self.processors.entry(name) {
-                    std::collections::btree_map::Entry::Occupied(mut known) => known.get_mut().deployed = deployed,
+                    std::collections::btree_map::Entry::Occupied(mut known) => {
+                        let known = known.get_mut();
+                        (known.deployed, known.offset) = (deployed, record.offset);
+                    }
                     std::collections::btree_map::Entry::Vacant(place) => {
                         place.insert(Processor {
                             deployed,
+                            offset: record.offset,
                             logs: Arc::default(),
                             measurements: Arc::default(),
                         });
@@ -158,7 +175,8 @@ impl Follower for Deployments {
         self.generation.send_modify(|generation| *generation += 1);
     }
 
-    fn take(&self, records: Vec<Record>, at_end: bool) {
+    fn take(&self, mut records: Vec<Record>, at_end: bool) {
+        records.retain(|record| record.key.as_deref() != Some(LOCK_KEY));
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let changed = !records.is_empty() || (at_end && !state.complete);
         for record in &records {
@@ -173,14 +191,23 @@ impl Follower for Deployments {
         }
     }
 
-    /// Waits for tasks to start. A processor that starts at the end of its input must resolve that offset before the
-    /// deploying client produces more records.
+    /// Waits for tasks to start on all brokers. A processor that starts at the end of its input must resolve that offset
+    /// before the deploying client produces more records.
     async fn settled(&self) {
-        if self.all().is_none() {
+        let Some(processors) = self.all() else { return };
+        let generation = *self.generation.borrow();
+        if self.settled.swap(generation, Ordering::Relaxed) == generation {
             return;
         }
-        let generation = *self.generation.borrow();
-        let settled = self.board.settled(generation);
+        let settled = async {
+            self.board.settled(generation).await;
+            let view = self.broker.view();
+            for Processor { deployed, offset, .. } in &processors {
+                if *offset >= self.followed_to() {
+                    self.reports.settled(&view, deployed, *offset, self.broker.id()).await;
+                }
+            }
+        };
         if tokio::time::timeout(SETTLE_WAIT_MAX, settled).await.is_err() {
             info!("some tasks are slow to start");
         }

@@ -98,7 +98,11 @@ pub(super) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
             Err(error) => {
                 let error = crate::errors::describe(&error);
                 warn!(topic = source.topic, error, "cannot read the topic; will retry");
-                tokio::time::sleep(back_off.next()).await;
+                // New metadata may name a new leader.
+                tokio::select! {
+                    () = tokio::time::sleep(back_off.next()) => {}
+                    Ok(()) = views.changed() => {}
+                }
             }
         }
     }
@@ -128,14 +132,30 @@ impl Source {
             topic: TopicName::new(self.topic).expect("internal topic names are valid"),
             partition: PARTITION,
         };
+        // The high watermark in a new leader's Fetch response may be too low to tell that the state is complete.
+        let isolation = Isolation::ReadCommitted;
+        let end = match self.reached.load(Ordering::Acquire) {
+            true => None,
+            false => Some(
+                self.client
+                    .position(&self.context, &partition, Start::Latest, isolation)
+                    .await?,
+            ),
+        };
         let limits = FetchLimits {
             // Fetch whole batches.
             records_max: usize::MAX,
             bytes_max: FETCH_BYTES_MAX,
-            wait: FETCH_WAIT,
-            isolation: Isolation::ReadCommitted,
+            wait: if end == Some(Offset::ZERO) {
+                Duration::ZERO
+            } else {
+                FETCH_WAIT
+            },
+            isolation,
         };
-        self.client.fetch(&self.context, &partition, position, &limits).await
+        let mut fetched = self.client.fetch(&self.context, &partition, position, &limits).await?;
+        fetched.end = fetched.end.max(end.unwrap_or_default());
+        Ok(fetched)
     }
 }
 

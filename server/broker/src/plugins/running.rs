@@ -16,6 +16,7 @@ use streams::changelog::ChangelogKey;
 use tokio::sync::watch;
 
 use super::check;
+use super::reports::Reports;
 use super::{Deployments, Modules};
 use crate::node::Broker;
 use crate::stream_tasks::TaskBoard;
@@ -28,6 +29,7 @@ pub(super) struct NodePlugins {
     pub(super) modules: Arc<Modules>,
     pub(super) deployments: Arc<Deployments>,
     pub(super) board: Arc<TaskBoard>,
+    pub(super) reports: Arc<Reports>,
 }
 
 /// Returns the settings for an instance of a processor's module.
@@ -133,10 +135,10 @@ impl RunningPlugins for NodePlugins {
 
     fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
         let deployed = self.processor(name)?;
-        Some(ProcessorStatus {
-            deployed,
-            tasks: self.board.of(name),
-        })
+        let tasks = self
+            .reports
+            .all_tasks(&self.broker.view(), &deployed, self.broker.id(), self.board.of(name));
+        Some(ProcessorStatus { deployed, tasks })
     }
 
     fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>> {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use model::{BrokerId, Offset, PartitionIndex};
 use plugin::ProcessorName;
+use plugin::report::{ReportKey, TaskAssignment, TaskReport};
 use plugin::running::{TaskPhase, TaskStatus};
 use streams::{Rejections, Task};
 use tokio::sync::watch;
@@ -12,6 +13,8 @@ use tokio::sync::watch;
 /// The status entry of one task.
 pub(super) struct TaskEntry {
     status: Mutex<TaskStatus>,
+    /// `None` for an entry that stands for no task.
+    assignment: Mutex<Option<TaskAssignment>>,
     /// Results that became dead letters since the task started.
     results: Mutex<Rejections>,
     /// Counts phase changes. Shared with the board.
@@ -35,6 +38,16 @@ impl TaskEntry {
     pub(super) fn set_phase(&self, phase: TaskPhase) {
         self.lock().phase = phase;
         self.changes.send_modify(|changes| *changes += 1);
+    }
+
+    fn assignment(&self) -> MutexGuard<'_, Option<TaskAssignment>> {
+        self.assignment.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn assign(&self, assignment: TaskAssignment) {
+        if self.assignment().replace(assignment) != Some(assignment) {
+            self.changes.send_modify(|changes| *changes += 1);
+        }
     }
 
     pub(super) fn set_end(&self, end: Offset) {
@@ -101,27 +114,39 @@ impl TaskBoard {
         tasks.map(|place| place.status()).collect()
     }
 
+    /// What other brokers need to know of the tasks.
+    pub(crate) fn reports(&self) -> BTreeMap<ReportKey, TaskReport> {
+        let mut reports = BTreeMap::new();
+        for (name, tasks) in self.lock().iter() {
+            for (&partition, task) in tasks {
+                let Some(assignment) = *task.assignment() else { continue };
+                let key = ReportKey {
+                    name: name.clone(),
+                    partition,
+                    broker: self.broker,
+                };
+                reports.insert(
+                    key,
+                    TaskReport {
+                        assignment,
+                        status: task.status(),
+                    },
+                );
+            }
+        }
+        reports
+    }
+
+    /// Subscribes to changes other than those of positions and counts.
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
     /// Creates the status entry for a starting task.
     pub(super) fn place(&self, name: &ProcessorName, partition: PartitionIndex, phase: TaskPhase) -> Arc<TaskEntry> {
-        let status = TaskStatus {
-            partition,
-            broker: self.broker,
-            position: None,
-            end_offset: None,
-            stream_time: None,
-            processed: 0,
-            late: 0,
-            null_keys: 0,
-            rejected: 0,
-            future_rows: 0,
-            is_rejecting: false,
-            last_rejection: None,
-            guest_calls: 0,
-            traps: 0,
-            phase,
-        };
         let place = Arc::new(TaskEntry {
-            status: Mutex::new(status),
+            status: Mutex::new(TaskStatus::new(partition, self.broker, phase)),
+            assignment: Mutex::default(),
             results: Mutex::default(),
             changes: self.changes.clone(),
         });

@@ -4,6 +4,7 @@
 //! block its partition. A permanently rejected dead letter is retried without its content, and finally dropped and
 //! logged. All other errors are treated as transient: the task is restored and repeats the step.
 
+use client::conditional::{Append, ConditionalBatch};
 use client::{Outcome, ProduceRecord, RecordError};
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
 use plugin::logs::Level;
@@ -28,7 +29,7 @@ pub(super) struct Committed {
 }
 
 impl Job {
-    pub(super) async fn carry_out(&self, commit: Commit) -> Result<Committed, Halt> {
+    pub(super) async fn carry_out(&mut self, commit: Commit) -> Result<Committed, Halt> {
         let Commit {
             results,
             dead_letters,
@@ -60,12 +61,26 @@ impl Job {
         })
     }
 
-    /// Appends to the changelog as one batch.
-    pub(super) async fn append(&self, records: &[ChangelogRecord]) -> Result<Offset, Halt> {
+    /// Appends to the changelog as one batch and returns its new end offset.
+    pub(super) async fn append(&mut self, records: &[ChangelogRecord]) -> Result<Offset, Halt> {
         let parts = &self.parts;
         let now = parts.broker.clock().now();
-        let appended = changelog::append(&parts.client, &parts.context, &self.changelog, self.ids, now, records);
-        appended.await.map_err(|error| Halt::Again(describe(&error)))
+        let batch = ConditionalBatch {
+            partition: self.changelog.clone(),
+            topic_id: self.ids.changelog,
+            offset: self.changelog_end,
+            batch: changelog::batch(self.ids.input, now, records).map_err(|error| Halt::Again(describe(&error)))?,
+        };
+        let reason = match parts.client.append_at(&parts.context, &batch).await {
+            Ok(Append::Committed) => {
+                let count = i64::try_from(records.len()).expect("a batch's records are bounded");
+                self.changelog_end = batch.offset.plus(count);
+                return Ok(self.changelog_end);
+            }
+            Ok(Append::Conflict) => format!("it no longer ends at offset {}", batch.offset),
+            Err(error) => describe(&error),
+        };
+        Err(Halt::Again(format!("cannot append to {}: {reason}", self.changelog)))
     }
 
     /// Writes results to the output topic. Permanently rejected results become dead letters.

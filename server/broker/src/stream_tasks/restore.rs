@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use client::{Error, FetchLimits, Isolation, Start};
 use model::record_batch::Record;
-use model::{ErrorCode, Offset, TopicId, TopicPartition};
-use plugin::deployment::{From, encode_value};
+use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, decode_value, encode_value};
 use plugin::logs::Level;
 use plugin::running::DeploymentError;
 use plugin::{Deployment, WindowAggregator};
@@ -57,9 +57,8 @@ impl std::convert::From<ChangelogError> for TakeError {
 
 impl Job {
     /// Restores the task from its changelog. Writes the first record if the changelog is empty.
-    pub(super) async fn restore(&self) -> Result<Task, Halt> {
+    pub(super) async fn restore(&mut self) -> Result<Task, Halt> {
         self.changelog_topic().await?;
-        let aggregator = self.aggregator().await?;
         let options = self.options()?;
         let (store, from, end) = self.store().await?;
         let replay = self.replay(options.clone(), store, from, end).await?;
@@ -71,6 +70,8 @@ impl Job {
             restoration.apply(record).map_err(halt)?;
             restoration.committed(end).map_err(halt)?;
         }
+        // The module comes last, so that compiling it does not delay the choice of the start offset.
+        let aggregator = self.aggregator().await?;
         restoration.finish(aggregator).map_err(halt)
     }
 
@@ -141,7 +142,7 @@ impl Job {
 
     fn options(&self) -> Result<TaskOptions, Halt> {
         let mut options = task_options(&self.deployment).map_err(|error| Halt::Stop(error.to_string()))?;
-        options.epoch = TaskEpoch::new(self.leader_epoch.get().unsigned_abs());
+        options.epoch = TaskEpoch::new(self.assignment.leader_epoch.get().unsigned_abs());
         options.revision = revision(&self.deployment);
         Ok(options)
     }
@@ -192,7 +193,13 @@ impl Job {
         found.map_err(|error| Halt::Again(describe(&error)))
     }
 
-    async fn replay(&self, options: TaskOptions, store: LocalStore, from: Offset, end: Offset) -> Result<Replay, Halt> {
+    async fn replay(
+        &mut self,
+        options: TaskOptions,
+        store: LocalStore,
+        from: Offset,
+        end: Offset,
+    ) -> Result<Replay, Halt> {
         let input = self.ids.input;
         let mut replay = self
             .on_pool(move || {
@@ -229,6 +236,13 @@ impl Job {
                     self.changelog
                 )));
             }
+            // Compaction may have removed tombstones that the store has not seen. Closed windows would then stay in it.
+            if from > Offset::ZERO && usize::try_from(fetched.next.since(position)) != Ok(fetched.records.len()) {
+                return Err(Halt::Store(format!(
+                    "{} was compacted beyond the local store",
+                    self.changelog
+                )));
+            }
             position = fetched.next;
             let taken = self.on_pool(move || {
                 replay.take(fetched.records, position)?;
@@ -236,6 +250,7 @@ impl Job {
             });
             replay = taken.await?.map_err(|error| self.refusal(error))?;
         }
+        self.changelog_end = position;
         Ok(replay)
     }
 
@@ -252,8 +267,9 @@ impl Job {
 
     /// Writes a new task's start offset as its first changelog record. Returns the record and the changelog's end
     /// offset.
-    async fn begin(&self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
+    async fn begin(&mut self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
         let position = self.start().await?;
+        self.check_still_deployed().await?;
         let progress = Progress {
             epoch: options.epoch,
             position,
@@ -277,6 +293,40 @@ impl Job {
             Vec::new(),
         );
         Ok((record, end))
+    }
+
+    /// This node may see the empty changelog of a new processor before it sees that the old one of the same name was
+    /// deleted. The old task must not start that changelog with its own input and windows.
+    async fn check_still_deployed(&self) -> Result<(), Halt> {
+        let deployments = TopicPartition {
+            topic: TopicName::new(DEPLOYMENTS_TOPIC).expect("internal topic names are valid"),
+            partition: PartitionIndex::new(0),
+        };
+        let key = Some(DeploymentsKey::Processor(self.name.clone()).encode());
+        let end = self.bound(&deployments, Start::Latest).await?;
+        let (parts, limits) = (&self.parts, FetchLimits::default());
+        let (mut position, mut latest) = (self.assignment.deployment_offset, None);
+        while position < end {
+            let fetched = parts
+                .client
+                .fetch(&parts.context, &deployments, Start::Offset(position), &limits)
+                .await;
+            let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
+            if fetched.next == position {
+                return Err(Halt::Again(format!(
+                    "{deployments} ends at offset {position}, expected {end}"
+                )));
+            }
+            position = fetched.next;
+            for record in fetched.records.into_iter().filter(|record| record.key == key) {
+                // An invalid record changes no deployment.
+                latest = record.value.and_then(|value| decode_value(&value).ok().or(latest));
+            }
+        }
+        match latest {
+            Some(latest) if revision(&latest) == revision(&self.deployment) => Ok(()),
+            _ => Err(Halt::Again("the deployment has changed".to_owned())),
+        }
     }
 
     async fn start(&self) -> Result<Offset, Halt> {

@@ -10,8 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
-use model::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
+use model::{Offset, PartitionIndex, TopicPartition};
 use plugin::logs::Level;
+use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
 use streams::{Effect, Task};
@@ -76,8 +77,10 @@ pub(super) struct Job {
     pub(super) deployment: Arc<Deployment>,
     pub(super) input: TopicPartition,
     pub(super) changelog: TopicPartition,
+    /// The offset up to which the task has read or written its changelog.
+    pub(super) changelog_end: Offset,
     pub(super) ids: Ids,
-    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) assignment: TaskAssignment,
     pub(super) logs: Arc<Logs>,
     pub(super) measurements: Arc<Measurements>,
     pub(super) place: Arc<TaskEntry>,
@@ -281,7 +284,7 @@ impl Job {
         .await
     }
 
-    async fn execute(&self, effects: Vec<Effect>, refused: &mut u64) -> Result<Asked, Halt> {
+    async fn execute(&mut self, effects: Vec<Effect>, refused: &mut u64) -> Result<Asked, Halt> {
         let mut asked = Asked::default();
         for effect in effects {
             match effect {

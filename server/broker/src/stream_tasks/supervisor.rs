@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
-use model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
+use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use plugin::report::TaskAssignment;
 use plugin::running::{Deployed, TaskPhase};
 use plugin::{Deployment, ProcessorName};
 use tokio::sync::{Semaphore, watch};
@@ -116,6 +117,13 @@ struct Wanted {
 impl Wanted {
     fn deployed(&self) -> &Deployed {
         &self.processor.deployed
+    }
+
+    fn assignment(&self) -> TaskAssignment {
+        TaskAssignment {
+            leader_epoch: self.identity.leader_epoch,
+            deployment_offset: self.processor.offset,
+        }
     }
 
     fn command(&self) -> Command {
@@ -229,8 +237,7 @@ impl Supervision {
         };
         let is_same = run.wanted.identity == wanted.identity;
         if run.has_ended {
-            let is_redeployed = run.wanted.deployed().since != wanted.deployed().since
-                || run.wanted.deployed().deployment != wanted.deployed().deployment;
+            let is_redeployed = run.wanted.processor.offset != wanted.processor.offset;
             if run.is_stopping || !is_same || is_redeployed {
                 self.start(key, wanted);
             }
@@ -244,6 +251,7 @@ impl Supervision {
                 *current = command;
                 changes
             });
+            run.place.assign(run.wanted.assignment());
         } else {
             run.stop(None);
         }
@@ -252,11 +260,13 @@ impl Supervision {
     fn start(&mut self, key: Key, wanted: Wanted) {
         let (name, partition) = key.clone();
         let place = self.parts.board.place(&name, partition, TaskPhase::Restoring);
+        place.assign(wanted.assignment());
         let (commands, heard) = watch::channel(wanted.command());
         let Processor {
             deployed,
             logs,
             measurements,
+            ..
         } = wanted.processor.clone();
         let of = |topic| TopicPartition { topic, partition };
         let job = Job {
@@ -267,7 +277,8 @@ impl Supervision {
                 input: wanted.identity.input,
             },
             changelog: of(name.changelog_topic()),
-            leader_epoch: wanted.identity.leader_epoch,
+            changelog_end: Offset::ZERO,
+            assignment: wanted.assignment(),
             deployment: deployed.deployment,
             name,
             logs,

@@ -50,7 +50,7 @@ async fn internal_replication(writer: &Writer<'_>) -> u16 {
     let client = &writer.gateway.client;
     let cluster = client.describe_cluster(writer.context).await;
     let brokers = cluster.map(|cluster| cluster.brokers).unwrap_or_default();
-    let Some(broker) = brokers.first().map(|broker| broker.id) else {
+    let Some(broker) = client.local_id().or(brokers.first().map(|broker| broker.id)) else {
         return 1;
     };
     let keys = [REPLICATION_KEY.to_owned()];
@@ -79,12 +79,11 @@ pub(crate) async fn prepare_topics(
         let detail = format!("`input`: topic {} does not exist", deployment.input);
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic", detail).of_field("input")
     })?;
+    // A moving partition lists both its old and its new replicas.
+    let factor = input.partitions.iter().map(|partition| partition.replicas.len()).min();
     let new = |name: TopicName, configs| NewTopic {
         partitions: u32::try_from(input.partitions.len()).ok(),
-        replication_factor: input
-            .partitions
-            .first()
-            .and_then(|first| u16::try_from(first.replicas.len()).ok()),
+        replication_factor: factor.and_then(|factor| u16::try_from(factor).ok()),
         configs,
         ..NewTopic::named(name)
     };

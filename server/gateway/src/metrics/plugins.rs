@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
+use model::BrokerId;
 use plugin::RunningPlugins;
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::ProcessorStatus;
@@ -81,10 +82,14 @@ fn sum(status: &ProcessorStatus, of: fn(&plugin::running::TaskStatus) -> u64) ->
 }
 
 /// Writes all processor and plugin metrics.
-pub(crate) fn write(text: &mut String, plugins: &dyn RunningPlugins, coders: &Coders) {
+pub(crate) fn write(text: &mut String, plugins: &dyn RunningPlugins, coders: &Coders, broker: Option<BrokerId>) {
     let deployed = plugins.processors();
     let names = deployed.iter().take(PROCESSORS_MAX).map(|deployed| &deployed.name);
-    let statuses: Vec<ProcessorStatus> = names.filter_map(|name| plugins.status(name)).collect();
+    let mut statuses: Vec<ProcessorStatus> = names.filter_map(|name| plugins.status(name)).collect();
+    // Each broker exports its own tasks, so that a sum over the cluster counts none twice.
+    for status in &mut statuses {
+        status.tasks.retain(|task| Some(task.broker) == broker);
+    }
     write_statuses(text, &statuses);
     let mut measured: Vec<(String, Vec<(SeriesName, Measurement)>)> = Vec::new();
     for status in &statuses {

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedModule};
 use crate::bodies::ModuleBody;
-use crate::deployments::{InternalTopic, Writer, blocking};
+use crate::deployments::{Writer, blocking};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
@@ -110,20 +110,18 @@ pub(crate) async fn upload(
     let (host, bytes) = (gateway.host.clone(), body.bytes.clone());
     let module = blocking(move || host.load(&bytes)).await??;
     let info = module.info();
-    let writer = Writer::new(&gateway, &context);
-    let _turn = gateway.changes.modules.lock().await;
-    writer.catch_up(InternalTopic::Modules).await?;
+    let mut writer = Writer::begin(&gateway, &context).await?;
     let status = if gateway.plugins.module(&info.digest).is_some() {
         StatusCode::OK
     } else {
-        write_module(&writer, info.digest, &body.bytes).await?;
+        write_module(&mut writer, info.digest, &body.bytes).await?;
         StatusCode::CREATED
     };
     let location = format!("/api/v1/modules/{}", info.digest);
     Ok((status, [(LOCATION, location)], Json(Module::show(info))))
 }
 
-async fn write_module(writer: &Writer<'_>, digest: Digest, module: &Bytes) -> Result<(), Problem> {
+async fn write_module(writer: &mut Writer<'_>, digest: Digest, module: &Bytes) -> Result<(), Problem> {
     let mut pieces = Vec::with_capacity(module.len().div_ceil(PIECE_BYTES_MAX));
     let mut rest = module.clone();
     while !rest.is_empty() {
@@ -135,9 +133,9 @@ async fn write_module(writer: &Writer<'_>, digest: Digest, module: &Bytes) -> Re
         size_bytes: module.len() as u64,
         pieces: u32::try_from(pieces.len()).expect("a module has no more pieces than bytes"),
     };
-    writer.write(InternalTopic::Modules, pieces).await?;
+    writer.write_modules(pieces).await?;
     let whole = (PluginsKey::Module(digest).encode(), Some(encode_value(&record)));
-    writer.write(InternalTopic::Modules, vec![whole]).await
+    writer.write_modules(vec![whole]).await
 }
 
 /// List modules
@@ -199,11 +197,7 @@ pub(crate) async fn delete(
     Caller(context): Caller,
     NamedModule(digest): NamedModule,
 ) -> Result<StatusCode, Problem> {
-    let writer = Writer::new(&gateway, &context);
-    let _module_turn = gateway.changes.modules.lock().await;
-    let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(InternalTopic::Modules).await?;
-    writer.catch_up(InternalTopic::Deployments).await?;
+    let mut writer = Writer::begin(&gateway, &context).await?;
     let info = gateway.plugins.module(&digest).ok_or_else(|| unknown(&digest))?;
     let users = gateway.plugins.users(&digest);
     if !users.is_empty() {
@@ -215,7 +209,7 @@ pub(crate) async fn delete(
     let pieces = u32::try_from(pieces).unwrap_or(u32::MAX);
     let mut tombstones = vec![(PluginsKey::Module(digest).encode(), None)];
     tombstones.extend((0..pieces).map(|piece| (PluginsKey::Piece(digest, piece).encode(), None)));
-    writer.write(InternalTopic::Modules, tombstones).await?;
+    writer.write_modules(tombstones).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

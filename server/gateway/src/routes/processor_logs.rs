@@ -57,6 +57,9 @@ pub(crate) struct LogParameters {
 /// Log entries, oldest first.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LogEntries {
+    /// The broker that answered. The entries come only from tasks that run or ran there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    broker: Option<i32>,
     entries: Vec<ProcessorLogEntry>,
     /// The number of entries dropped by the rate limit.
     left_out: u64,
@@ -170,6 +173,7 @@ pub(crate) async fn logs(
         .last()
         .map_or_else(|| beginning(&logs, wanted.from.unwrap_or(0)), |last| last.sequence + 1);
     let answer = LogEntries {
+        broker: gateway.client.local_id().map(|id| id.get()),
         entries: entries.into_iter().map(ProcessorLogEntry::show).collect(),
         left_out: logs.left_out(),
         next,

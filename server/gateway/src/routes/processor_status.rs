@@ -1,4 +1,4 @@
-//! `GET /api/v1/processors/{name}/status`: the status of a processor's tasks on this node.
+//! `GET /api/v1/processors/{name}/status`: the status of a processor's tasks.
 
 use axum::Json;
 use axum::extract::State;
@@ -12,7 +12,7 @@ use super::processors::unknown;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
-/// The status of a processor on this node.
+/// The status of a processor.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorStatus {
     state: ProcessorState,
@@ -57,7 +57,7 @@ impl ProcessorState {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorTask {
     partition: i32,
-    /// The id of the broker that runs the task.
+    /// The id of the broker that runs the task. If the partition has no leader, the broker that ran it last.
     broker: i32,
     /// The next input offset to read. Null until the state is restored.
     #[schema(required)]
@@ -175,7 +175,7 @@ pub(crate) fn lag(task: &TaskStatus) -> Option<i64> {
 
 /// Get a processor's status
 ///
-/// Lists only the tasks that run on this node.
+/// Lists the tasks on all brokers. The counts of a task on another broker are about half a second old.
 #[utoipa::path(
     get,
     path = "/api/v1/processors/{name}/status",

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use client::CallContext;
 use plugin::running::Deployed;
 use plugin::{Deployment, ProcessorName};
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ use super::parameters::{Caller, NamedProcessor, Parameters};
 use super::processor_spec::{Emit, ProcessorSpec, ProcessorWindow};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
-use crate::deployments::{InternalTopic, Writer, blocking, delete_changelog, prepare_topics};
+use crate::deployments::{Writer, blocking, delete_changelog, prepare_topics};
 use crate::fields::{check_parameters, shown_config};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -133,10 +134,7 @@ pub(crate) async fn deploy(
     let spec: ProcessorSpec<'_> = body.parse()?;
     let mut wanted = spec.read()?;
     check_topics(&name, &wanted)?;
-    let writer = Writer::new(&gateway, &context);
-    let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(InternalTopic::Modules).await?;
-    writer.catch_up(InternalTopic::Deployments).await?;
+    let mut writer = Writer::begin(&gateway, &context).await?;
     let current = gateway.plugins.processor(&name);
     // A client that does not know the field must be able to repeat its request without changing the processor.
     if let Some(current) = &current
@@ -268,12 +266,11 @@ pub(crate) async fn delete(
     NamedProcessor(name): NamedProcessor,
     Parameters(how): Parameters<DeleteParameters>,
 ) -> Result<StatusCode, Problem> {
-    let writer = Writer::new(&gateway, &context);
-    let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(InternalTopic::Deployments).await?;
+    let mut writer = Writer::begin(&gateway, &context).await?;
     find(&gateway, &name)?;
     writer.write_processor(&name, None).await?;
     if !how.keep_state {
+        writer.confirm_turn().await?;
         delete_changelog(&writer, &name).await?;
     }
     Ok(StatusCode::NO_CONTENT)
@@ -300,7 +297,7 @@ pub(crate) async fn pause(
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
-    set_paused(&Writer::new(&gateway, &context), &name, &body, true).await
+    set_paused(&gateway, &context, &name, &body, true).await
 }
 
 /// Resume a processor
@@ -324,11 +321,12 @@ pub(crate) async fn resume(
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
-    set_paused(&Writer::new(&gateway, &context), &name, &body, false).await
+    set_paused(&gateway, &context, &name, &body, false).await
 }
 
 async fn set_paused(
-    writer: &Writer<'_>,
+    gateway: &Gateway,
+    context: &CallContext,
     name: &ProcessorName,
     body: &SmallBody,
     paused: bool,
@@ -336,9 +334,7 @@ async fn set_paused(
     if !body.bytes.is_empty() {
         body.parse::<Nothing>()?;
     }
-    let gateway = writer.gateway;
-    let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(InternalTopic::Deployments).await?;
+    let mut writer = Writer::begin(gateway, context).await?;
     let current = find(gateway, name)?.deployment;
     let deployment = Deployment {
         paused,

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 use super::parameters::{Caller, NamedTopic};
 use crate::bodies::SmallBody;
 use crate::coders::Role;
-use crate::deployments::{InternalTopic, Writer, blocking};
+use crate::deployments::{Writer, blocking};
 use crate::fields::{check_parameters, config, optional, parsed, shown_config};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -152,10 +152,7 @@ pub(crate) async fn bind(
     let wanted = body.parse::<BindTopicPlugins<'_>>()?;
     let described = gateway.client.describe_topic(&context, &topic).await?;
     let wanted = wanted.read(described.id)?;
-    let writer = Writer::new(&gateway, &context);
-    let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(InternalTopic::Modules).await?;
-    writer.catch_up(InternalTopic::Deployments).await?;
+    let mut writer = Writer::begin(&gateway, &context).await?;
     let current = gateway.plugins.topic_plugins(&topic);
     let status = match &current {
         Some(_) => StatusCode::OK,
@@ -206,9 +203,7 @@ pub(crate) async fn unbind(
     Caller(context): Caller,
     NamedTopic(topic): NamedTopic,
 ) -> Result<StatusCode, Problem> {
-    let writer = Writer::new(&gateway, &context);
-    let _turn = gateway.changes.deployments.lock().await;
-    writer.catch_up(InternalTopic::Deployments).await?;
+    let mut writer = Writer::begin(&gateway, &context).await?;
     if gateway.plugins.topic_plugins(&topic).is_none() {
         let detail = format!("no plugins are bound to topic {topic}");
         return Err(Problem::new(StatusCode::NOT_FOUND, "no_topic_plugins", detail));

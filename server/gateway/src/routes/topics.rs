@@ -10,6 +10,7 @@ use client::admin::{ConfigResource, NewTopic, OffsetSpec};
 use client::{CallContext, Client, Isolation, Topic};
 use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use plugin::report::TASKS_TOPIC;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
@@ -325,9 +326,9 @@ pub(crate) async fn delete(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Whether the topic stores modules or deployments. Kafka clients see it as an ordinary topic.
+/// Whether the topic stores modules, deployments or task reports. Kafka clients see it as an ordinary topic.
 fn is_deployment_topic(name: &TopicName) -> bool {
-    [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC].contains(&name.as_str())
+    [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, TASKS_TOPIC].contains(&name.as_str())
 }
 
 /// Add partitions to a topic

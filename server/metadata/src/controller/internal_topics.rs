@@ -33,7 +33,7 @@ struct InternalTopic {
     default_configs: &'static [(&'static str, Source)],
 }
 
-static INTERNAL_TOPICS: [InternalTopic; 5] = [
+static INTERNAL_TOPICS: [InternalTopic; 6] = [
     InternalTopic {
         name: "__consumer_offsets",
         partitions: Source::BrokerKey("offsets.topic.num.partitions"),
@@ -82,6 +82,7 @@ static INTERNAL_TOPICS: [InternalTopic; 5] = [
     },
     InternalTopic::of_plugins("__millstream_plugins"),
     InternalTopic::of_plugins("__millstream_deployments"),
+    InternalTopic::of_plugins("__millstream_tasks"),
 ];
 
 /// Fills in what a request to create an internal topic leaves open, and sets its cleanup policy. Returns `None` for

@@ -27,15 +27,17 @@ impl Partition {
             batch: batch.into(),
             wait: wait_for_all,
         };
-        let mut outcomes = self.append_all(&[produced], origin, now);
+        let mut outcomes = self.append_all(&[produced], None, origin, now);
         outcomes.pop().expect("each batch has an outcome")
     }
 
     /// Like [`Partition::append`] for several batches, which are written together if possible. The caller must call
-    /// [`Partition::check_in_sync_replicas`] for batches that wait for their commit.
+    /// [`Partition::check_in_sync_replicas`] for batches that wait for their commit. With `expected_end`, nothing is
+    /// written unless the log ends at that offset.
     pub(crate) fn append_all(
         self: &Arc<Self>,
         produced: &[Produced<'_>],
+        expected_end: Option<Offset>,
         origin: Origin,
         now: Timestamp,
     ) -> Vec<Result<(Appended, Option<Committed>), Refusal>> {
@@ -45,6 +47,9 @@ impl Partition {
         }
         let mut state = self.lock();
         let State { replica, effects, .. } = &mut *state;
+        if expected_end.is_some_and(|end| replica.is_leader() && end != self.log_end_offset()) {
+            return refuse_all(client::conditional::CONFLICT);
+        }
         let outcomes = match replica.append_all(produced, origin, now, effects) {
             Ok(outcomes) => outcomes,
             Err(code) => return refuse_all(code),

@@ -681,7 +681,10 @@ async fn logs_are_read_on_from_where_they_were_left() {
     let (status, body) = server.json("GET", "processors/delays/logs", "").await;
     assert_eq!(
         (status, body),
-        (200, serde_json::json!({"entries": [], "left_out": 0, "next": 0}))
+        (
+            200,
+            serde_json::json!({"broker": 1, "entries": [], "left_out": 0, "next": 0})
+        )
     );
     (0..5).for_each(|number| log(&server, number, &format!("m{number}")));
     let messages = |body: &serde_json::Value| -> Vec<String> {

@@ -1,0 +1,127 @@
+//! The records through which brokers tell each other the status of their tasks.
+//!
+//! ```text
+//! __millstream_tasks     key: NAME/PARTITION/BROKER     value: JSON
+//! ```
+//! The key includes the broker, so a late report of a former owner cannot replace that of the current one.
+
+use bytes::Bytes;
+use model::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::deployment::{ProcessorName, decode_value, encode_value};
+use crate::running::{TaskPhase, TaskStatus};
+
+/// The topic of task reports. It exists only in a cluster of several brokers.
+pub const TASKS_TOPIC: &str = "__millstream_tasks";
+
+/// Identifies a task on one broker.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ReportKey {
+    pub name: ProcessorName,
+    pub partition: PartitionIndex,
+    pub broker: BrokerId,
+}
+
+/// What a broker knew when it last started or instructed a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TaskAssignment {
+    /// The leader epoch of the input partition.
+    pub leader_epoch: LeaderEpoch,
+    /// The offset of the processor's record in the deployments topic.
+    pub deployment_offset: Offset,
+}
+
+/// The status of a task, as its broker reports it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskReport {
+    pub assignment: TaskAssignment,
+    pub status: TaskStatus,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    leader_epoch: i32,
+    deployment_offset: i64,
+    position: Option<i64>,
+    end_offset: Option<i64>,
+    stream_time: Option<i64>,
+    processed: u64,
+    late: u64,
+    null_keys: u64,
+    rejected: u64,
+    future_rows: u64,
+    is_rejecting: bool,
+    last_rejection: Option<String>,
+    guest_calls: u64,
+    traps: u64,
+    phase: TaskPhase,
+}
+
+impl ReportKey {
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        format!("{}/{}/{}", self.name, self.partition, self.broker).into()
+    }
+
+    #[must_use]
+    pub fn decode(key: &[u8]) -> Option<Self> {
+        let mut parts = std::str::from_utf8(key).ok()?.splitn(3, '/');
+        Some(ReportKey {
+            name: ProcessorName::new(parts.next()?).ok()?,
+            partition: PartitionIndex::from_wire(parts.next()?.parse().ok()?)?,
+            broker: BrokerId::from_wire(parts.next()?.parse().ok()?)?,
+        })
+    }
+}
+
+impl TaskReport {
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let TaskReport { assignment, status } = self.clone();
+        encode_value(&Stored {
+            leader_epoch: assignment.leader_epoch.get(),
+            deployment_offset: assignment.deployment_offset.get(),
+            position: status.position.map(Offset::get),
+            end_offset: status.end_offset.map(Offset::get),
+            stream_time: status.stream_time.map(Timestamp::millis),
+            processed: status.processed,
+            late: status.late,
+            null_keys: status.null_keys,
+            rejected: status.rejected,
+            future_rows: status.future_rows,
+            is_rejecting: status.is_rejecting,
+            last_rejection: status.last_rejection,
+            guest_calls: status.guest_calls,
+            traps: status.traps,
+            phase: status.phase,
+        })
+    }
+
+    #[must_use]
+    pub fn decode(key: &ReportKey, value: &[u8]) -> Option<Self> {
+        let stored: Stored = decode_value(value).ok()?;
+        let assignment = TaskAssignment {
+            leader_epoch: LeaderEpoch::from_wire(stored.leader_epoch)?,
+            deployment_offset: Offset::from_wire(stored.deployment_offset)?,
+        };
+        let status = TaskStatus {
+            partition: key.partition,
+            broker: key.broker,
+            position: stored.position.and_then(Offset::from_wire),
+            end_offset: stored.end_offset.and_then(Offset::from_wire),
+            stream_time: stored.stream_time.and_then(Timestamp::from_wire),
+            processed: stored.processed,
+            late: stored.late,
+            null_keys: stored.null_keys,
+            rejected: stored.rejected,
+            future_rows: stored.future_rows,
+            is_rejecting: stored.is_rejecting,
+            last_rejection: stored.last_rejection,
+            guest_calls: stored.guest_calls,
+            traps: stored.traps,
+            phase: stored.phase,
+        };
+        Some(TaskReport { assignment, status })
+    }
+}

@@ -1,0 +1,160 @@
+"""Modules, deployments and processors belong to the cluster, and tasks follow the leaders of their input."""
+
+import collections
+import concurrent.futures
+import tarfile
+
+import server as harness
+from cluster import until, until_equal
+from steps.scenario import equal, scenario
+from steps.topic import Topic
+
+MODULES = harness.TESTS / "released" / "7a3e414" / "plugins.tar.xz"
+WINDOW_MS = 60_000
+KEEP = {"retention.ms": "-1"}
+
+
+def upload(cluster, name):
+    """Uploads a module through one broker and waits until all have compiled it."""
+    with tarfile.open(MODULES) as files:
+        (member,) = (it for it in files if name in it.name)
+        digest = cluster.brokers[0].api("POST", "modules", files.extractfile(member).read())["sha256"]
+    for node in cluster.brokers:
+        until_equal(200, lambda: node.request("GET", f"modules/{digest}")[0], f"the module's status on {node}")
+    return digest
+
+
+def specification(module, **fields):
+    return {
+        "module": module,
+        "input": "input",
+        "from": "earliest",
+        "output": "output",
+        "window": {"type": "tumbling", "size_ms": WINDOW_MS, "grace_ms": 0},
+        "emit": "final",
+        "config": {"aggregate": "list", "value_field": "number"},
+        **fields,
+    }
+
+
+def at_once(calls):
+    with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+        return [future.result() for future in [pool.submit(*call) for call in calls]]
+
+
+class Lists:
+    """A processor that lists the numbers in each window, so that a lost, repeated or reordered row shows."""
+
+    def __init__(self, cluster, admin, *assignment):
+        self.cluster, self.partitions, self.count = cluster, range(len(assignment)), 0
+        self.input = admin.create("input", *assignment, configs=KEEP)
+        self.expected = collections.defaultdict(list)
+        cluster.brokers[-1].api("PUT", "processors/lists", specification(upload(cluster, "window-aggregates")))
+
+    def write(self):
+        """Writes three rows per partition. A window holds seven, so each failure meets an open one."""
+        records = []
+        for number in range(self.count, self.count + 3):
+            for partition in self.partitions:
+                key, time = f"key-{partition}", number // 7 * WINDOW_MS
+                records.append({"partition": partition, "key": key, "value": {"number": number}, "timestamp": time})
+                self.expected[key, time].append(number)
+        self.cluster.brokers[-1].api("POST", "topics/input/records", {"records": records})
+        self.count += 3
+
+    def expect_tasks(self, expected, *fields):
+        def tasks(node):
+            return [tuple(map(task.get, fields)) for task in node.api("GET", "processors/lists/status")["tasks"]]
+
+        for node in self.cluster.brokers:
+            until_equal(expected, lambda: tasks(node), f"{fields} of the tasks, according to {node}")
+
+    def expect_running(self, *brokers):
+        self.expect_tasks([(it, "running", self.count, 0) for it in brokers], "broker", "state", "processed", "lag")
+
+    def expect_results(self, *brokers):
+        """Closes the windows written so far. A result may repeat, but never with another value."""
+        for _ in range(3):
+            self.write()
+        self.expect_running(*brokers)
+        still_open = max(time for _, time in self.expected)
+        expected = {(key, time, *numbers) for (key, time), numbers in self.expected.items() if time < still_open}
+        page = self.cluster.brokers[0].api("GET", "topics/output/records?from=earliest&value_format=json")
+        equal(expected, {(it["key"], it["timestamp"], *it["value"]) for it in page["records"]}, "results")
+
+
+@scenario
+def tasks_follow_their_leaders_with_their_state(cluster, admin):
+    first, *_ = cluster.form(controllers=1, brokers=3)
+    lists = Lists(cluster, admin, [1, 2], [2, 3])
+    changelog = Topic(cluster, "lists-changelog")
+    for topic in (changelog, Topic(cluster, "output"), Topic(cluster, "lists-dead-letter")):
+        topic.wait(lambda it: len(it.isr) == 2, "has the input's replication factor")
+    lists.write()
+    lists.expect_running(1, 2)
+    lists.write()
+    first.kill()
+    lists.write()
+    lists.expect_running(2, 2)
+    # The first broker returns with a store that holds a window which has closed since.
+    first.start()
+    lists.input.wait_in_sync()
+    admin.elect(lists.input, "preferred")
+    lists.write()
+    lists.expect_running(1, 2)
+    admin.reassign(lists.input, [3])
+    lists.write()
+    lists.expect_running(3, 3)
+    admin.reassign(lists.input, [3, 2, 1])
+    changelog.expect(isr={1, 2, 3})
+    lists.expect_results(3, 3)
+
+
+@scenario
+def frozen_broker_loses_its_task_and_does_no_harm_on_return(cluster, admin):
+    first, *_ = cluster.form(controllers=1, brokers=3)
+    lists = Lists(cluster, admin, [1, 2, 3], [2, 3, 1])
+    lists.expect_running(1, 2)
+    lists.write()
+    first.freeze()
+    # This request goes to the frozen leader first.
+    lists.write()
+    lists.expect_running(2, 2)
+    first.thaw()
+    lists.write()
+    lists.input.wait_in_sync()
+    admin.elect(lists.input, "preferred")
+    lists.expect_results(1, 2)
+
+
+@scenario
+def status_shows_a_task_without_a_leader(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1)
+    lists = Lists(cluster, admin, [second.id])
+    lists.write()
+    lists.expect_running(second.id)
+    equal(first.id, first.api("GET", "processors/lists/logs")["broker"], "the source of the logs")
+    second.kill()
+    expected = (second.id, "backing_off", "partition 0 of input has no leader", 3, None)
+    lists.expect_tasks([expected], "broker", "state", "reason", "processed", "lag")
+
+
+@scenario
+def brokers_take_turns_with_changes(cluster, admin):
+    first, second, third, _ = cluster.form(controllers=1, brokers=3)
+    admin.create("input", [1, 2, 3])
+    module, path = upload(cluster, "window-aggregates"), "processors/lists"
+    nodes = cluster.brokers * 2
+    answers = at_once([(it.api, "PUT", path, specification(module, max_future_ms=n)) for n, it in enumerate(nodes)])
+    limits = {it["version"]: it["max_future_ms"] for it in answers}
+    equal([1, 2, 3, 4, 5, 6], sorted(limits), "versions")
+    for node in cluster.brokers:
+        until_equal(limits[6], lambda: node.api("GET", path)["max_future_ms"], f"the last change on {node}")
+    at_once([(first.api, "POST", f"{path}/pause", {}), (second.api, "PUT", path, specification(module, output="new"))])
+    until_equal(["paused", "new"], lambda: [third.api("GET", path)[it] for it in ("state", "output")], "both changes")
+
+    Topic(cluster, "__millstream_deployments").leader().kill()
+    one, other = cluster.brokers
+    one.api("DELETE", path)
+    race = at_once([(one.request, "DELETE", f"modules/{module}"), (other.request, "PUT", path, specification(module))])
+    assert [status for status, _ in race] in ([204, 422], [409, 201]), f"exactly one request must succeed: {race}"
