@@ -3,8 +3,7 @@
 import contextlib
 import signal
 
-import server as harness
-from cluster import BROKER, CONTROLLER, Node, until, until_equal
+from cluster import BROKER, CONTROLLER, WAIT_SECONDS, Node, until, until_equal
 from confluent_kafka import Consumer, KafkaException, Producer
 from steps import kafka_tools
 from steps.admin import config_on
@@ -14,6 +13,7 @@ from steps.scenario import contains, equal, extended_scenario
 from steps.topic import Topic, all_topics
 
 UNSERVED_FEATURES = ("group.version", "share.version", "streams.version", "transaction.version")
+TRANSACTION_KEY = 1
 SETTINGS = {
     "offsets.topic.replication.factor": 2,
     "transaction.state.log.replication.factor": 1,
@@ -109,14 +109,12 @@ MISSING_APIS = {
 }  # fmt: skip
 
 
-def transaction_error(node, topic):
+def transaction_error(producer, topic):
     """Writes one record in a transaction. Returns None if it commits."""
-    producer = Producer(client_config(node.bootstrap, {"transactional.id": topic.name}))
     try:
-        producer.init_transactions(harness.READY_SECONDS_MAX)
         producer.begin_transaction()
         producer.produce(topic.name, "transactional")
-        producer.commit_transaction(harness.READY_SECONDS_MAX)
+        producer.commit_transaction(WAIT_SECONDS)
     except KafkaException as error:
         return error.args[0]
     return None
@@ -134,13 +132,17 @@ def kafka_broker_under_our_controller_has_only_the_known_gaps(cluster, admin):
     print("not offered:", ", ".join(sorted(MISSING_APIS)))
     admin.configure("topics", topic.name, {"retention.ms": -1})
     until_equal("-1", lambda: config_on(kafka, "topics", topic.name, "retention.ms"), "the config")
-    equal(None, transaction_error(kafka, topic), "a transaction on the Kafka broker")
+    producer = Producer(client_config(kafka.bootstrap, {"transactional.id": "writer"}))
+    producer.init_transactions(WAIT_SECONDS)
+    equal(None, transaction_error(producer, topic), "a transaction on the Kafka broker")
     settings = {"group.id": "readers", "group.protocol": "consumer", "auto.offset.reset": "earliest"}
     with contextlib.closing(Consumer(client_config(kafka.bootstrap, settings))) as consumer:
         consumer.subscribe([topic.name])
         equal(b"transactional", until(lambda: consumer.poll(1), "a record arrives").value(), "the record")
-    admin.delete(topic)
     cluster.start(cluster.add(2, BROKER))
-    error = transaction_error(kafka, admin.create("on-millstream", [2]))
-    assert error, "a transaction committed on a broker that has no transactions"
+    error = transaction_error(producer, admin.create("on-millstream", [2]))
+    assert error and not error.retriable(), f"expected Millstream to refuse the transaction, found {error}"
     print("a transaction that writes to a Millstream leader fails:", error.str())
+    response = cluster[2].call("find_coordinator", 3, Key="writer", KeyType=TRANSACTION_KEY)
+    assert response["ErrorCode"], response
+    print("a Millstream broker does not name the transaction coordinator:", response["ErrorMessage"])

@@ -45,9 +45,9 @@ def e1_in_sync_replicas_follow_stops_and_restarts(cluster, admin):
 
 @scenario
 def e4_preferred_leaders_return_at_the_next_check(cluster, admin):
-    first, *_, controller = cluster.form(
-        controllers=1, brokers=4, settings={"leader.imbalance.check.interval.seconds": 1}
-    )
+    # Kafka 4 has no threshold for the imbalance, so the percentage must have no effect.
+    settings = {"leader.imbalance.check.interval.seconds": 1, "leader.imbalance.per.broker.percentage": 100}
+    first, *_, controller = cluster.form(controllers=1, brokers=4, settings=settings)
     topic = admin.create("second", partitions=16, replication_factor=3)
     first.stop()
     with refused(Error.PREFERRED_LEADER_NOT_AVAILABLE):

@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from cluster import until_equal
 from steps.errors import Error, refused
 from steps.scenario import equal, scenario
 from steps.topic import all_topics
@@ -45,6 +46,23 @@ def e20_replication_factor_is_limited_by_the_broker_count(cluster, admin):
     (partition,) = admin.create("default").partitions()
     equal(1, len(partition.replicas), "the default replication factor")
     equal(["default"], [it.name for it in all_topics(cluster) if not it.name.startswith("__")], "topics")
+
+
+@scenario
+def brokers_and_directories_are_chosen_by_count_and_not_by_size(cluster, admin):
+    nodes = cluster.define(combined=1, brokers=1)
+    for node in nodes:
+        node.settings["log.dirs"] = f"{node.log_directory},{node.data_directory / 'second'}"
+    cluster.start()
+    admin.create("topic-large", [1]).write("x" * 100_000)
+    admin.create("topic-empty", partitions=3, replication_factor=1)
+    admin.create("topic-replicated", [1, 2], [2, 1]).write("record")
+    for node in nodes:
+        until_equal(
+            {"log": 2, "second": 2},
+            lambda: Counter(path.parent.name for path in node.data_directory.glob("*/topic-*")),
+            f"the number of replicas per directory on {node}",
+        )
 
 
 @scenario

@@ -28,7 +28,7 @@ def run(tool, *arguments, is_quiet=False):
     if not is_quiet:
         print(f"$ kafka-{tool}", *arguments, f"\n{output}")
     if result.returncode:
-        named = (error for error in Error if f"{error.name.title().replace('_', '')}Exception" in output)
+        named = (error for error in Error if f".{error.name.title().replace('_', '')}Exception" in output)
         raise Refused(next(named, None), output)
     return result.stdout
 
