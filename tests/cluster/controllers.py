@@ -95,7 +95,7 @@ def controller_without_a_majority_resigns_while_brokers_serve(cluster, admin):
 
 @scenario
 def voters_are_added_and_removed_one_at_a_time(cluster, admin):
-    _, founder = cluster.form(controllers=1, brokers=1)
+    broker, founder = cluster.form(controllers=1, brokers=1)
     topic = admin.create("kept", [1])
     voters = [founder]
     for node_id in (102, 103):
@@ -110,6 +110,7 @@ def voters_are_added_and_removed_one_at_a_time(cluster, admin):
     with refused(Error.VOTER_NOT_FOUND):
         admin.remove_voter(102, quorum.directory_id(founder))
     # The broker's own keys name only the founder, so it must learn the other voters from the log.
+    quorum.wait_caught_up(cluster, broker)
     while len(voters) > 1:
         leaving = voters.pop(0)
         admin.remove_voter(leaving.id, quorum.directory_id(leaving))

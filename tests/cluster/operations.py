@@ -100,7 +100,7 @@ def moves_are_planned_throttled_cancelled_and_awaited(cluster, admin):
         topic = admin.create(type(operator).__name__, [1], [2])
         topic.write(*values)
         expect_refusal("broker 9 is not registered", operator.move, topic, replicas=[9])
-        expect_refusal("between 1 and 3", operator.move, topic, replication_factor=4)
+        expect_refusal("INVALID_REPLICATION_FACTOR", operator.move, topic, replication_factor=4)
         planned = [{"topic": topic.name, "partition": 0, "original_replicas": [1], "target_replicas": [3]}]
         equal(planned, operator.move(topic, partitions=[0], replicas=[3], dry_run=True), "planned moves")
         equal(planned, operator.move(topic, partitions=[0], replicas=[3], throttle=10), "started moves")

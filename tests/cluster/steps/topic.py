@@ -6,7 +6,7 @@ import wire
 from cluster import until, until_equal
 from messages import Request
 
-from steps.errors import succeeds
+from steps.errors import TRANSIENT, Refused, succeeds
 
 NO_LEADER = -1
 ALL = -1
@@ -106,7 +106,12 @@ class Topic:
         leader = self.leader(partition)
         producer_id = new_producer_id(leader)
         for sequence, value in enumerate(values):
-            self.append(batch(value, producer_id, sequence, key), acks, partition)
+            records = batch(value, producer_id, sequence, key)
+            code = self.produce(leader, records, acks=acks, partition=partition)
+            if code in TRANSIENT:
+                self.append(records, acks, partition)
+            elif code:
+                raise Refused(code, f"producing to {self.name}")
 
     def fetch(self, node, offset=0, partition=0, version=12, rack="", leader_epoch=-1):
         """Makes one attempt as a consumer and returns the partition's response."""
