@@ -226,7 +226,8 @@ impl ClusterStatus {
 fn node(state: &ClusterState, id: BrokerId, load: BrokerLoad) -> NodeStatus {
     let (broker, settings) = (state.brokers.get(&id), state.settings.get(&id));
     let voter = state.quorum.as_ref().and_then(|quorum| quorum.voter(id));
-    let is_controller = voter.is_some() || settings.is_some_and(|it| it.is_controller);
+    let is_configured = || state.quorum.is_none() && state.configured_voters().contains(&id);
+    let is_controller = voter.is_some() || settings.map_or_else(is_configured, |it| it.is_controller);
     let endpoint = broker.map(|broker| &broker.node).or_else(|| voter?.endpoint.as_ref());
     let roles = [broker.map(|_| "broker"), is_controller.then_some("controller")];
     NodeStatus {

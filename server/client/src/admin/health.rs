@@ -95,7 +95,11 @@ impl ClusterState {
             }
             None => faults.push(ClusterFault::new(
                 FaultKind::NoQuorum,
-                &[],
+                &Vec::from_iter(
+                    self.configured_voters()
+                        .into_iter()
+                        .filter(|id| self.brokers.contains_key(id) && !self.is_running(*id)),
+                ),
                 "No active controller answers. Failed leaders are not replaced, and this report may be out of date."
                     .to_owned(),
                 "Start a majority of the voters, and check that all nodes reach their controller listeners.",
@@ -109,7 +113,7 @@ impl ClusterState {
     fn partition_faults(&self) -> Vec<ClusterFault> {
         let mut found: BTreeMap<FaultKind, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
         for (name, partition) in &self.partitions {
-            if let Some((kind, missing)) = diagnose(partition) {
+            if let Some((kind, missing)) = self.stranded(partition).or_else(|| diagnose(partition)) {
                 let (nodes, partitions) = found.entry(kind).or_default();
                 nodes.extend(missing);
                 partitions.push(name.clone());
@@ -140,6 +144,14 @@ impl ClusterState {
         faults.collect()
     }
 
+    /// Without a controller, a partition stays with its dead leader.
+    fn stranded(&self, partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
+        let leader = partition
+            .leader
+            .filter(|id| self.quorum.is_none() && !self.is_running(*id))?;
+        Some((FaultKind::OfflinePartitions, vec![leader]))
+    }
+
     fn partition_remedy(&self, kind: FaultKind, nodes: &[BrokerId], partitions: &[TopicPartition]) -> String {
         let (running, down): (Vec<BrokerId>, Vec<BrokerId>) = nodes.iter().partition(|id| self.is_running(**id));
         let mut steps = Vec::new();
@@ -150,7 +162,9 @@ impl ClusterState {
             if !running.is_empty() {
                 steps.push(format!("Restore the log directories of {}.", brokers(&running)));
             }
-            steps.push("If that data is gone, `millstream cluster elect --unclean` elects another replica and loses the records that it lacks.".to_owned());
+            if self.quorum.is_some() {
+                steps.push("If that data is gone, `millstream cluster elect --unclean` elects another replica and loses the records that it lacks.".to_owned());
+            }
         } else if !running.is_empty() {
             steps.push(format!(
                 "Wait for {} to catch up. If the lag does not fall, check disks and network.",
@@ -327,6 +341,19 @@ mod tests {
                 "fenced_broker [2]",
                 "unreachable_broker [1]"
             ]
+        );
+    }
+
+    #[test]
+    fn without_a_quorum_dead_voters_and_the_partitions_they_lead_are_named() {
+        let mut state = cluster("aaa", &[&[1, 2], &[2, 1]]);
+        state.brokers.get_mut(&BrokerId::new(2)).unwrap().directories = None;
+        assert_eq!(found(&state), ["unreachable_broker [2]"]);
+        state.quorum = None;
+        state.settings.entry(BrokerId::new(1)).or_default().voters = vec!["1@h1:9093".into(), "2@h2:9093".into()];
+        assert_eq!(
+            found(&state),
+            ["no_quorum [2]", "offline_partitions [2]", "unreachable_broker [2]"]
         );
     }
 

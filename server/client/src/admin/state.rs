@@ -1,6 +1,6 @@
 //! A cluster's nodes, quorum and replicas at one moment. Health checks and move plans are functions of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicName, TopicPartition};
@@ -141,6 +141,15 @@ impl ClusterState {
             }
         }
         loads
+    }
+
+    /// The ids in any node's `controller.quorum.voters`. Without an active controller, nothing else names the voters.
+    #[must_use]
+    pub fn configured_voters(&self) -> BTreeSet<BrokerId> {
+        let entries = self.settings.values().flat_map(|it| &it.voters);
+        entries
+            .filter_map(|entry| BrokerId::from_wire(entry.split_once('@')?.0.parse().ok()?))
+            .collect()
     }
 
     /// Whether the broker is unfenced and answered.
