@@ -49,6 +49,7 @@ pub(super) async fn run(api: &HttpClient, args: LogsArgs) -> anyhow::Result<()> 
     if !query.is_empty() {
         path = format!("{path}?{}", query.join("&"));
     }
+    tell_of_other_brokers(api, &args.name).await?;
     if args.follow {
         let stream = api.open(&path).await?;
         return follow(stream, json).await;
@@ -61,6 +62,26 @@ pub(super) async fn run(api: &HttpClient, args: LogsArgs) -> anyhow::Result<()> 
     }
     for entry in found["entries"].as_array().map_or(&[][..], Vec::as_slice) {
         print_line(&render(entry, json))?;
+    }
+    Ok(())
+}
+
+/// A broker has only the log of its own tasks.
+async fn tell_of_other_brokers(api: &HttpClient, name: &Processor) -> anyhow::Result<()> {
+    let logs = api.get(&format!("{}/logs?limit=1", name.path())).await?;
+    let Some(broker) = logs["broker"].as_i64() else {
+        return Ok(());
+    };
+    let status = api.get(&format!("{}/status", name.path())).await?;
+    if status["tasks"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|task| task["broker"] != broker)
+    {
+        tell(&format!(
+            "this is the log of broker {broker} only; `wasm status` shows where the other tasks run"
+        ));
     }
     Ok(())
 }
