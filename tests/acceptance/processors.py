@@ -545,6 +545,34 @@ def a_compacted_changelog_restores_the_whole_state(node):
         node.server.start()
 
 
+def an_old_store_does_not_revive_a_window_whose_tombstone_is_gone(node):
+    node.create("a-in", 1)
+    node.create("a-out", 1)
+    eager = {"segment.ms": "1", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": "0"}
+    node.create("a-changelog", 1, {"cleanup.policy": "compact", **eager})
+    node.deploy("a", topics=False, module=node.upload("window-aggregates"), emit="final")
+    node.send("a-in", [("old", "1")])
+    node.await_status("a", processed=1)
+    node.server.stop()
+    saved = shutil.copytree(node.stores, node.server.directory / "saved")
+    node.server.settings["log.cleaner.backoff.ms"] = "50"
+    node.server.start()
+    node.send("a-in", [("old", "1")])
+
+    def is_forgotten():
+        node.send("a-in", [("new", "1", START + MINUTE)])
+        return not any(record.key().endswith(b"old") for record in node.read("a-changelog"))
+
+    harness.wait_for(is_forgotten, "the tombstone is compacted", WAIT_SECONDS)
+    node.server.stop()
+    shutil.rmtree(node.stores)
+    shutil.copytree(saved, node.stores)
+    node.server.start()
+    node.send("a-in", [("new", "1", START + 2 * MINUTE)])
+    node.await_count("a-out", 2)
+    assert node.latest("a-out")["old", START] == 2
+
+
 def a_new_version_does_not_show_the_rejections_of_the_last(node):
     node.create("a-in", 1)
     deployment = node.deploy("a", module=node.upload("delay-statistics"), config={"value_field": "x"})
@@ -625,6 +653,7 @@ CASES = [
     plugins_stay_with_the_topic_they_were_bound_to,
     a_restore_fails_only_if_it_needs_deleted_changelog_records,
     a_compacted_changelog_restores_the_whole_state,
+    an_old_store_does_not_revive_a_window_whose_tombstone_is_gone,
     a_new_version_does_not_show_the_rejections_of_the_last,
     grouping_several_partitions_by_another_key_logs_one_warning,
     long_windows_over_live_data_deliver_their_results,

@@ -77,6 +77,8 @@ def released_node_grows_to_three_and_is_then_lost(cluster, admin):
     expect_replicas(user_topics + changelogs, 3)
 
     first.kill()
+    for node in (second, third):
+        until_equal(200, lambda: node.request("GET", "modules")[0], f"the status once {node} has compiled the modules")
     for topic in topics:
         topic.expect(isr={2, 3})
     # The tasks now run on the second node. The third must answer for them.

@@ -5,7 +5,7 @@ import concurrent.futures
 import tarfile
 
 import server as harness
-from cluster import until, until_equal
+from cluster import until_equal
 from steps.scenario import equal, scenario
 from steps.topic import Topic
 

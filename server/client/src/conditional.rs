@@ -163,3 +163,53 @@ impl Client {
         Ok(if is_same { Append::Committed } else { Append::Conflict })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use model::Timestamp;
+    use model::record_batch::{BatchBuilder, BatchOptions};
+
+    use super::*;
+    use crate::fake_node::{FakeNode, Fault, partition, topic};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_retry_tells_its_own_batch_from_that_of_another_writer() {
+        let node = FakeNode::with_partitions(1);
+        let topic_id = node.state().topics[&topic("first")].id;
+        for (fault, offset, value, expected) in [
+            (Fault::Refuse(ErrorCode::UnknownTopicId), 0, "a", Append::Committed),
+            (
+                Fault::RefuseAfter(ErrorCode::NotLeaderOrFollower),
+                1,
+                "b",
+                Append::Committed,
+            ),
+            (Fault::Refuse(ErrorCode::NotLeaderOrFollower), 1, "c", Append::Conflict),
+        ] {
+            let mut builder = BatchBuilder::new(BatchOptions::default());
+            builder
+                .append(Timestamp::from_millis(1), None, Some(value.as_bytes()), &[])
+                .unwrap();
+            let batch = ConditionalBatch {
+                partition: partition("first", 0),
+                topic_id,
+                offset: Offset::new(offset),
+                batch: builder.build().unwrap(),
+            };
+            node.fail_next(ApiKey::Produce, [fault]);
+            let outcome = node.client().append_at(&CallContext::anonymous(), &batch).await;
+            assert_eq!(outcome.unwrap(), expected, "{value}");
+        }
+        assert_eq!(node.values(0), ["a", "b"]);
+    }
+
+    #[test]
+    fn a_condition_that_is_no_offset_is_refused() {
+        for field in [&[][..], &[0; 9], &[0xff; 8]] {
+            let mut data = PartitionProduceData::default();
+            data.unknown_tagged_fields
+                .push(EXPECTED_OFFSET_TAG, Bytes::from_static(field));
+            assert_eq!(expected_offset(&data), Err(ErrorCode::InvalidRequest));
+        }
+    }
+}

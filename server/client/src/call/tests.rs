@@ -241,3 +241,24 @@ async fn who_cannot_be_reached_is_named() {
         "{error:?}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_read_waits_for_a_leader_that_is_new_or_behind() {
+    let node = FakeNode::with_partitions(1);
+    let unknown = ErrorCode::UnknownTopicOrPartition;
+    let codes = [
+        unknown,
+        unknown,
+        ErrorCode::NotLeaderOrFollower,
+        ErrorCode::OffsetNotAvailable,
+    ];
+    for api_key in [ApiKey::ListOffsets, ApiKey::Fetch] {
+        node.fail_next(api_key, codes.map(Fault::Refuse));
+    }
+    let (context, limits) = (CallContext::anonymous(), crate::FetchLimits::default());
+    node.client()
+        .fetch(&context, &partition("first", 0), crate::Start::Latest, &limits)
+        .await
+        .unwrap();
+    assert_eq!((node.asked(ApiKey::ListOffsets), node.asked(ApiKey::Fetch)), (5, 5));
+}

@@ -45,6 +45,7 @@ impl Log {
         let header = header(batch);
         let (id, first) = (header.producer_id, header.base_sequence);
         match self.producers.get(&id) {
+            _ if id < 0 => {}
             Some((_, last_first, offset)) if *last_first == first => return Ok(*offset),
             Some((next, _, _)) if *next != first => return Err(ErrorCode::OutOfOrderSequenceNumber),
             None if first != 0 => return Err(ErrorCode::OutOfOrderSequenceNumber),
@@ -90,6 +91,9 @@ impl State {
         for row in &request.topic_data {
             let rows = row.partition_data.iter().map(|data| {
                 let batch = data.records.clone().unwrap();
+                let expected = crate::conditional::expected_offset(data).unwrap();
+                let conflict = expected.filter(|it| it.get() != self.topics[&*row.name].partitions[0].end());
+                let refusal = refusal.or(conflict.map(|_| crate::conditional::CONFLICT));
                 let (outcome, record_errors) = self.append(&row.name, data.index, &batch, refusal);
                 PartitionProduceResponse {
                     index: data.index,
