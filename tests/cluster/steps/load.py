@@ -101,6 +101,9 @@ class LibrdkafkaLoad(Load):
     def _consume(self, bootstrap):
         settings = {"group.id": GROUP, "auto.offset.reset": "earliest", "auto.commit.interval.ms": 100}
         settings |= {"fetch.error.backoff.ms": 50, "fetch.wait.max.ms": 100, "heartbeat.interval.ms": 200}
+        # librdkafka retries offset validation against a dead leader without asking for metadata. Only its periodic
+        # refresh ends that, by default after five minutes.
+        settings |= {"topic.metadata.refresh.interval.ms": 3000, "metadata.max.age.ms": 900_000}
         with contextlib.closing(Consumer(client_config(bootstrap, settings))) as consumer:
             consumer.subscribe([self.topic.name], on_lost=lambda _, lost: self.errors.append(f"lost {lost}"))
             while not self._consumer_stops.is_set():
