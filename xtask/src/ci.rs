@@ -79,16 +79,38 @@ const STAGES: &[Stage] = &[
         environment: &[],
     },
     Stage {
+        name: "build",
+        limit_seconds: 1800,
+        command: &[
+            "cargo",
+            "build",
+            "--release",
+            "--package",
+            "millstream",
+            "--package",
+            "simulator",
+        ],
+        environment: &[],
+    },
+    // About 200 s, beside the next stages.
+    Stage {
+        name: "chaos",
+        limit_seconds: 900,
+        command: &["tests/chaos/run", "--seconds", "180"],
+        environment: &[],
+    },
+    // About 10 s.
+    Stage {
+        name: "simulator",
+        limit_seconds: 600,
+        command: &["sh", "-c", "${CARGO_TARGET_DIR:-target}/release/simulator --seeds 500"],
+        environment: &[],
+    },
+    Stage {
         name: "tests",
         limit_seconds: 1200,
         command: &["cargo", "test", "--workspace"],
         environment: LINTED,
-    },
-    Stage {
-        name: "build",
-        limit_seconds: 1800,
-        command: &["cargo", "build", "--release", "--package", "millstream"],
-        environment: &[],
     },
     // About 10 s.
     Stage {
@@ -124,6 +146,13 @@ const STAGES: &[Stage] = &[
         command: &["tests/run"],
         environment: &[],
     },
+    // About 70 s.
+    Stage {
+        name: "cluster",
+        limit_seconds: 1200,
+        command: &["tests/cluster/run"],
+        environment: &[],
+    },
     Stage {
         name: "wasm-refusals",
         limit_seconds: 300,
@@ -144,28 +173,9 @@ const STAGES: &[Stage] = &[
         environment: &[],
     },
     Stage {
-        name: "restart",
-        limit_seconds: 300,
-        command: &["tests/acceptance/restart.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "processors",
-        limit_seconds: 600,
-        command: &["tests/acceptance/processors.py"],
-        environment: &[],
-    },
-    Stage {
         name: "retention-keys",
         limit_seconds: 120,
         command: &["tests/acceptance/retention-keys.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "compaction",
-        limit_seconds: 600,
-        // Kafka's tester and the full comparison with Kafka take minutes. `cargo xtask accept compaction` runs them.
-        command: &["tests/acceptance/compaction.py", "--only", "worked"],
         environment: &[],
     },
     Stage {
@@ -178,6 +188,41 @@ const STAGES: &[Stage] = &[
         name: "stop",
         limit_seconds: 300,
         command: &["tests/acceptance/stop.py"],
+        environment: &[],
+    },
+    Stage {
+        name: "fsync-order",
+        limit_seconds: 180,
+        command: &["tests/acceptance/fsync-order.py"],
+        environment: &[],
+    },
+    Stage {
+        name: "hostile-fields",
+        limit_seconds: 300,
+        command: &["tests/acceptance/hostile-fields.py"],
+        environment: &[],
+    },
+];
+
+/// The stages that do not fit into the 30 minutes of CI. `cargo xtask soak acceptance` runs them, in about 160 s.
+const SOAK_STAGES: &[Stage] = &[
+    Stage {
+        name: "restart",
+        limit_seconds: 300,
+        command: &["tests/acceptance/restart.py"],
+        environment: &[],
+    },
+    Stage {
+        name: "processors",
+        limit_seconds: 600,
+        command: &["tests/acceptance/processors.py"],
+        environment: &[],
+    },
+    Stage {
+        name: "compaction",
+        limit_seconds: 600,
+        // Kafka's tester and the full comparison with Kafka take minutes. `cargo xtask accept compaction` runs them.
+        command: &["tests/acceptance/compaction.py", "--only", "worked"],
         environment: &[],
     },
     Stage {
@@ -200,37 +245,47 @@ const STAGES: &[Stage] = &[
         command: &["tests/acceptance/bit-flips.py", "--flips", "100"],
         environment: &[],
     },
-    Stage {
-        name: "fsync-order",
-        limit_seconds: 180,
-        command: &["tests/acceptance/fsync-order.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "hostile-fields",
-        limit_seconds: 300,
-        command: &["tests/acceptance/hostile-fields.py"],
-        environment: &[],
-    },
 ];
 
+/// This stage mostly waits and has its own network, so the following stages run beside it.
+const BACKGROUND_STAGE: &str = "chaos";
+
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
+    run_stages(STAGES, arguments)
+}
+
+pub(crate) fn run_soak(arguments: &[String]) -> anyhow::Result<()> {
+    run_stages(SOAK_STAGES, arguments)
+}
+
+fn run_stages(stages: &[Stage], arguments: &[String]) -> anyhow::Result<()> {
     let root = root::path()?;
     for name in arguments {
-        if !STAGES.iter().any(|stage| stage.name == name) {
-            let names: Vec<&str> = STAGES.iter().map(|stage| stage.name).collect();
+        if !stages.iter().any(|stage| stage.name == name) {
+            let names: Vec<&str> = stages.iter().map(|stage| stage.name).collect();
             bail!("unknown stage {name}; the stages are {}", names.join(", "));
         }
     }
-    let mut summary = Vec::new();
-    for stage in STAGES {
-        if !arguments.is_empty() && !arguments.iter().any(|name| name == stage.name) {
-            continue;
-        }
+    let timed = |stage: &Stage| {
         let begin = Instant::now();
-        run_stage(&root, stage)?;
-        summary.push(format!("{} {} s", stage.name, begin.elapsed().as_secs()));
-    }
+        run_stage(&root, stage).map(|()| format!("{} {} s", stage.name, begin.elapsed().as_secs()))
+    };
+    let summary = std::thread::scope(|scope| {
+        let (mut summary, mut background) = (Vec::new(), None);
+        for stage in stages
+            .iter()
+            .filter(|it| arguments.is_empty() || arguments.iter().any(|name| name == it.name))
+        {
+            match stage.name {
+                BACKGROUND_STAGE => background = Some(scope.spawn(|| timed(stage))),
+                _ => summary.push(timed(stage)?),
+            }
+        }
+        if let Some(thread) = background {
+            summary.push(thread.join().ok().context("the background stage panicked")??);
+        }
+        anyhow::Ok(summary)
+    })?;
     console::line(&format!("every stage passed: {}", summary.join(", ")));
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, bail, ensure};
 
-use crate::root;
+use crate::{ci, root};
 
 /// Each name, its command and the arguments to use if none are given.
 const COMMANDS: &[(&str, &[&str], &[&str])] = &[
@@ -30,13 +30,14 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         .split_first()
         .map_or(("", arguments), |(name, rest)| (name, rest));
     let (command, defaults) = match (name, COMMANDS.iter().find(|(known, ..)| *known == name)) {
+        ("acceptance", _) => return ci::run_soak(rest),
         ("log", _) => return log::run(arguments),
         ("broken-rules", _) => return broken_rules::run(rest),
         (_, Some((_, command, defaults))) => (command, if rest.is_empty() { *defaults } else { &[] }),
         (_, None) => {
             let names: Vec<&str> = COMMANDS.iter().map(|(name, ..)| *name).collect();
             bail!(
-                "usage: soak NAME [ARGS…], where NAME is broken-rules, log, {}",
+                "usage: soak NAME [ARGS…], where NAME is acceptance, broken-rules, log, {}",
                 names.join(", ")
             );
         }

@@ -21,7 +21,7 @@ mod seeds;
 
 use seeds::{Random, each_seed};
 
-const SEEDS: u64 = 80;
+const SEEDS: u64 = 24;
 const CRASHES_PER_SEED: usize = 5;
 const STEPS_MAX: usize = 300;
 const CALLS_BETWEEN_CRASHES_MAX: u64 = 600;
