@@ -42,7 +42,7 @@ impl Status {
 /// Why there is no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ControllerError {
-    #[error("the controller does not support this API")]
+    #[error("the controller does not support this API, or its disk is too full to respond")]
     NotServed,
     #[error("the controller has stopped")]
     Stopped,

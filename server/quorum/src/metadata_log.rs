@@ -12,6 +12,7 @@
 mod batches;
 mod error;
 mod snapshots;
+mod truncation;
 mod view;
 
 use std::io;
@@ -26,7 +27,7 @@ use protocol::internal_records::control::ControlRecord;
 use protocol::internal_records::metadata::MetadataRecord;
 pub use raft::METADATA_TOPIC;
 use raft::{Log, QuorumState, QuorumStateError, ReplicaKey, SnapshotId, VoterHistory, VoterSet};
-use storage::disk::{Disk, read_small_file, replace_file};
+use storage::disk::{Disk, is_full, read_small_file, replace_file};
 use storage::{
     AppendAs, LogOptions, Offsets, Origin, PartitionLog, RECOVERY_POINT_CHECKPOINT, Read, ReadError, ReadRequest,
     Start, SyncDone, SyncHandle, Wait, read_checkpoint, write_checkpoint,
@@ -386,26 +387,6 @@ impl<D: Disk> MetadataLog<D> {
         Ok(())
     }
 
-    /// Removes the records from `end` on, with any voter sets among them.
-    pub(crate) fn truncate(&mut self, end: Offset, now: Timestamp) -> Result<(), MetadataLogError> {
-        let end = self
-            .log
-            .truncate_to(end, now, |point| record_point(&self.disk, &self.directory, point));
-        let end = end.map_err(MetadataLogError::io("cannot truncate the metadata log"))?;
-        self.history.truncate(end);
-        Ok(())
-    }
-
-    fn restart_at(&mut self, start: Offset, now: Timestamp) -> Result<(), MetadataLogError> {
-        let record = |point| record_point(&self.disk, &self.directory, point);
-        let restarted = self.log.restart_at(start, now, record).and_then(record);
-        restarted.map_err(MetadataLogError::io(
-            "cannot restart the metadata log at the snapshot's end offset",
-        ))?;
-        self.log.recovery_point_recorded(start);
-        Ok(())
-    }
-
     pub(crate) fn begin_sync(&mut self) -> Option<SyncHandle<D>> {
         self.log.begin_sync()
     }
@@ -415,9 +396,12 @@ impl<D: Disk> MetadataLog<D> {
         let io = MetadataLogError::io;
         let synced = self.log.synced(done).map_err(io("cannot sync the metadata log"))?;
         if self.log.recovery_point_due() {
-            record_point(&self.disk, &self.directory, synced)
-                .map_err(io("cannot write the recovery point of the metadata log"))?;
-            self.log.recovery_point_recorded(synced);
+            match record_point(&self.disk, &self.directory, synced) {
+                Ok(()) => self.log.recovery_point_recorded(synced),
+                // The old point stays valid, and the next sync tries again.
+                Err(error) if is_full(&error) => {}
+                Err(error) => return Err(io("cannot write the recovery point of the metadata log")(error)),
+            }
         }
         Ok(synced)
     }

@@ -5,6 +5,7 @@
 
 mod active;
 mod effects;
+mod full_disk;
 mod output;
 mod unwritten;
 
@@ -19,7 +20,7 @@ use metadata::{Entropy, Image, Replay};
 use model::{BrokerId, Monotonic, Offset};
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::{Request, Response};
-use raft::{Log, Raft, RequestId, SendError, SnapshotId};
+use raft::{Log, QuorumState, Raft, RequestId, SendError, SnapshotId};
 use storage::{Disk, SyncDone, SyncHandle};
 
 use crate::describe_quorum;
@@ -32,7 +33,7 @@ use active::Active;
 pub use active::Call;
 pub use output::{NodeError, Output};
 
-/// The interval of the active controller's periodic work.
+/// The interval of the active controller's periodic work, and of attempts to write `quorum-state` to a full disk.
 const ACTIVE_TICK: Duration = Duration::from_millis(100);
 /// The interval of the periodic work of other nodes.
 const STANDBY_TICK: Duration = Duration::from_secs(1);
@@ -48,6 +49,8 @@ pub struct Node<D: Disk> {
     options: NodeOptions,
     log: MetadataLog<D>,
     raft: Raft,
+    /// The core's state, while the disk is too full to save it.
+    unsaved: Option<QuorumState>,
     bootstrap: Vec<MetadataRecord>,
     role: Role,
     /// The state from which the active controller started.
@@ -90,6 +93,7 @@ impl<D: Disk> Node<D> {
             high_watermark: loaded.replay.image().end_offset,
             role: Role::Standby(Box::new(loaded.replay)),
             before_activation: Replay::default(),
+            unsaved: None,
             bootstrap: loaded.bootstrap,
             latest: Arc::default(),
             dead_brokers: BTreeMap::new(),
@@ -166,15 +170,17 @@ impl<D: Disk> Node<D> {
     /// The time of the next [`Node::tick`]. Any input may change it.
     #[must_use]
     pub fn wake_at(&self) -> Monotonic {
-        let periodic = self
-            .last_tick
-            .plus(if self.is_active() { ACTIVE_TICK } else { STANDBY_TICK });
+        let is_busy = self.is_active() || self.unsaved.is_some();
+        let periodic = self.last_tick.plus(if is_busy { ACTIVE_TICK } else { STANDBY_TICK });
         self.raft.wake_at().map_or(periodic, |at| at.min(periodic))
     }
 
     /// Acts on timeouts and runs periodic work.
     pub fn tick(&mut self, now: Moment, entropy: &mut dyn Entropy) -> Result<(), NodeError> {
         self.last_tick = now.monotonic;
+        if let Some(state) = self.unsaved.clone() {
+            self.save(state)?;
+        }
         // After a pause of the process, the leader must resign before it takes the silence for expired sessions.
         self.proceed(now)?;
         if let Role::Active(active) = &mut self.role {
@@ -182,8 +188,11 @@ impl<D: Disk> Node<D> {
         }
         if now.monotonic.since(self.last_clean) >= self.options.clean_interval {
             self.last_clean = now.monotonic;
-            self.log
-                .clean(self.high_watermark.min(self.log.synced_offset()), now.wall)?;
+            let committed = self.high_watermark.min(self.log.synced_offset());
+            match self.log.clean(committed, now.wall) {
+                Err(error) if self.can_wait_out(&error) => {}
+                cleaned => cleaned?,
+            }
         }
         self.proceed(now)
     }

@@ -27,7 +27,7 @@ pub enum SendError {
 /// An action for the caller. Each must be complete before the next begins.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Write, sync and rename the file. A failure is fatal, because the vote may or may not be on disk.
+    /// Write, sync and rename the file. Until that succeeds, no message may leave and nothing may be appended.
     SaveQuorumState(QuorumState),
     /// Send a request and report its outcome to [`crate::Raft::on_response`].
     Send {

@@ -11,7 +11,7 @@ use storage::{AppendError, CheckpointError, OpenError, ReadError};
 
 use crate::snapshot_file::SnapshotError;
 
-/// Why the metadata log cannot be read or written. The node stops.
+/// Why the metadata log cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataLogError {
     #[error("{what}")]
@@ -77,6 +77,14 @@ pub enum MetadataLogError {
 }
 
 impl MetadataLogError {
+    pub(crate) fn is_disk_full(&self) -> bool {
+        match self {
+            MetadataLogError::Io { error, .. } => storage::disk::is_full(error),
+            MetadataLogError::Append(error) => matches!(error, AppendError::DiskFull),
+            _ => false,
+        }
+    }
+
     pub(crate) fn io(what: &'static str) -> impl FnOnce(io::Error) -> Self {
         move |error| MetadataLogError::Io { what, error }
     }

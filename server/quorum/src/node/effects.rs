@@ -5,7 +5,7 @@ use std::sync::Arc;
 use metadata::{Controller, Delta, Image, Replay};
 use model::{ControllerEpoch, Offset};
 use protocol::internal_records::control::ControlRecord;
-use raft::{Effect, Log, Raft, SnapshotId, Step};
+use raft::{Effect, Log, Raft, RequestId, SendError, SnapshotId, Step};
 use storage::Disk;
 use tracing::{error, info};
 
@@ -34,10 +34,21 @@ impl<D: Disk> Node<D> {
             },
         );
         let has_effects = !effects.is_empty();
+        let mut unsent = Vec::new();
         for effect in effects {
-            self.execute(effect, now)?;
+            match effect {
+                Effect::Send { id, .. } if self.unsaved.is_some() => unsent.push(id),
+                effect => self.execute(effect, now)?,
+            }
+        }
+        for id in unsent {
+            self.report_lost(id, now)?;
         }
         Ok(has_effects)
+    }
+
+    fn report_lost(&mut self, id: RequestId, now: Moment) -> Result<bool, NodeError> {
+        self.step(now, |raft, step| raft.on_response(id, Err(SendError::Lost), step))
     }
 
     /// Does everything that is possible without another input.
@@ -61,11 +72,11 @@ impl<D: Disk> Node<D> {
 
     fn execute(&mut self, effect: Effect, now: Moment) -> Result<(), NodeError> {
         match effect {
-            Effect::SaveQuorumState(state) => self.log.save_quorum_state(&state)?,
+            Effect::SaveQuorumState(state) => self.save(state)?,
             Effect::Send { id, to, request } => self.outputs.push(Output::Send { id, to, request }),
             Effect::Respond { call, response } => self.outputs.push(Output::Respond {
                 call,
-                response: Some(response),
+                response: self.unsaved.is_none().then_some(response),
             }),
             Effect::AppendControl(records) => self.append_control(records, now)?,
             Effect::AppendFetched(bytes) => {
@@ -74,8 +85,14 @@ impl<D: Disk> Node<D> {
             }
             Effect::Truncate(offset) => {
                 self.check_uncommitted(offset)?;
-                info!(%offset, "truncating the metadata log to where it matches the leader's");
-                self.log.truncate(offset, now.wall)?;
+                match self
+                    .log
+                    .check_space()
+                    .and_then(|()| self.log.truncate(offset, now.wall))
+                {
+                    Ok(()) => info!(%offset, "truncated the metadata log to where it matches the leader's"),
+                    Err(error) => self.fetch_again_later(error, now)?,
+                }
             }
             Effect::WriteSnapshot {
                 id,
@@ -110,11 +127,27 @@ impl<D: Disk> Node<D> {
             active.append_control(records, now);
             return Ok(());
         }
+        if self.unsaved.is_some() {
+            return self.step(now, Raft::resign).map(drop);
+        }
         match self.log.append_control(self.raft.epoch(), &records, now.wall) {
             Ok(_) => Ok(()),
+            Err(error) if self.can_wait_out(&error) => {
+                self.step(now, Raft::resign)?;
+                self.write_failed(error, now)
+            }
             // The epoch cannot begin, and no other node can take over.
             Err(error) if self.log.voters().is_only(self.raft.node()) => Err(error.into()),
             Err(error) => self.write_failed(error, now),
+        }
+    }
+
+    /// The log could not be truncated. If the disk is only full, the leader's next response asks for it again.
+    fn fetch_again_later(&mut self, error: MetadataLogError, now: Moment) -> Result<(), NodeError> {
+        if self.can_wait_out(&error) {
+            self.write_failed(error, now)
+        } else {
+            Err(error.into())
         }
     }
 
@@ -148,6 +181,9 @@ impl<D: Disk> Node<D> {
         now: Moment,
     ) -> Result<(), NodeError> {
         self.check_uncommitted(id.end_offset)?;
+        if let Err(error) = self.log.check_space() {
+            return self.fetch_again_later(error, now);
+        }
         let image = self.log.install_snapshot(id, size_bytes, contents, now.wall)?.settled();
         info!(%id, "replaced the metadata log with the leader's snapshot");
         self.role = standby(&image);

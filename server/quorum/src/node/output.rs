@@ -14,7 +14,7 @@ use crate::metadata_log::MetadataLogError;
 pub enum Output {
     /// Metadata was committed. The first delta of a node covers the whole image.
     Committed(Delta, Arc<Image>),
-    /// `response` is `None` if the node does not handle the request's API.
+    /// `response` is `None` if the node does not handle the request's API, or cannot write `quorum-state`.
     Respond {
         call: CallId,
         response: Option<Box<Response>>,

@@ -22,6 +22,7 @@ use crate::format::{FormatRequest, format};
 mod crashes;
 mod logs;
 mod requests;
+mod three_voters;
 
 pub(crate) const CLUSTER_ID: &str = "BdapmVWEy080AAdoE0wltw";
 
