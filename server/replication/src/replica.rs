@@ -153,6 +153,7 @@ impl<D: Disk> Replica<D> {
             leader.on_state(&state, now);
         }
         self.state = state;
+        self.note_lost_epochs();
         if !self.is_leader() {
             fail(&mut self.producers, ErrorCode::NotLeaderOrFollower, effects);
             fail(&mut self.deletions, ErrorCode::NotLeaderOrFollower, effects);

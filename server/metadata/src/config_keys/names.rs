@@ -18,7 +18,7 @@ pub enum Notice {
     NotYet(String),
     /// A key in the file that resembles no known key.
     Unknown(String),
-    /// A replication factor that was lowered to 1.
+    /// A replication factor that a single node cannot meet.
     OneReplica(&'static str),
     /// Environment variables that look like configuration but set no key.
     IgnoredVariables(Vec<String>),
@@ -34,7 +34,7 @@ impl std::fmt::Display for Notice {
             Notice::NotYet(name) => write!(f, "{name} is accepted but not yet in effect"),
             Notice::OneReplica(name) => write!(
                 f,
-                "{name} is lowered to 1: this is a single node, so data is NOT replicated"
+                "{name} is ignored: this file describes a single node, so data is NOT replicated by default"
             ),
             Notice::Unknown(name) => write!(f, "{name} is ignored: it is not a known configuration key"),
             Notice::IgnoredVariables(names) => write!(

@@ -58,6 +58,23 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
+    /// A repair needs the epochs of the missing records. If they are gone too, as when the partition's directory was
+    /// deleted, a follower that is out of sync treats the range as a torn tail and fetches everything from there again.
+    pub(super) fn note_lost_epochs(&mut self) {
+        if !matches!(self.role, Role::Follower(_)) || self.state.in_sync.contains(&self.broker) {
+            return;
+        }
+        let (reader, start) = (self.log.reader(), self.log.log_start_offset());
+        let damage = self.log.damage();
+        let lost = damage
+            .iter()
+            .find(|it| it.to > start && reader.epoch_of(it.from.max(start)).is_none());
+        if let Some(range) = lost {
+            self.torn_from = Some(range.from);
+            self.high_watermark = self.high_watermark.min(range.from);
+        }
+    }
+
     pub(super) fn torn_from(&self) -> Option<Offset> {
         self.torn_from.filter(|from| *from >= self.high_watermark)
     }

@@ -100,7 +100,9 @@ impl Partition {
         now: Timestamp,
         mut lower_checkpoints: impl FnMut(Offset) -> io::Result<()>,
     ) -> Result<Option<Committed>, FollowError> {
-        if fetched.size_bytes() > 0 && !self.has_room(self.internal) {
+        // A truncation rewrites small files. If that fails halfway, the log stays offline until a restart.
+        let truncates = matches!(fetched, Fetched::Diverged(_) | Fetched::OutOfRange { .. });
+        if (fetched.size_bytes() > 0 || truncates) && !self.has_room(self.internal) {
             return Err(FollowError::DiskFull);
         }
         let mut state = self.lock();

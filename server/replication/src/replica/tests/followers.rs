@@ -188,3 +188,23 @@ fn an_uncleanly_elected_leader_reports_its_recovery_until_it_gets_through() {
     a.on_tick(LAG_MAX, Monotonic::default(), &mut Vec::new());
     assert_eq!(a.take_proposal(), Some(proposal));
 }
+
+#[test]
+fn a_follower_whose_directory_was_deleted_fetches_everything_again() {
+    let [mut a, ..] = replicas(Durability::Replicated, &[1, 3]);
+    append(&mut a, &["x", "y"], false);
+    let (recovery_point, options) = (Offset::new(2), options(Durability::Replicated));
+    let start = Start {
+        recovery_point,
+        ..Start::default()
+    };
+    let (log, _) = PartitionLog::open(SimDisk::new(1), Path::new("/t-0"), options, start, NOW).unwrap();
+    let mut b = Replica::open(BrokerId::new(2), log, recovery_point).unwrap();
+    tell(&mut b, state(1, 0, 0, &[1, 3]));
+    assert_eq!(b.fetch_position(a.broker), None, "it would rejoin without its records");
+    b.settle_torn_tail(NOW, Monotonic::default(), &mut |_| Ok(()), &mut Vec::new())
+        .unwrap();
+    fetch(&mut b, &mut a);
+    assert_eq!(b.log().size_bytes(), a.log().size_bytes());
+    assert!(b.log().damage().is_empty());
+}
