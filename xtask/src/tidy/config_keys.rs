@@ -11,7 +11,13 @@ use crate::root;
 
 const PARSERS: &str = "server/metadata/src/config_keys";
 const TABLE: &str = "server/metadata/src/config_keys/keys";
-const USERS: [&str; 3] = ["server/broker/src", "server/millstream/src", "server/metadata/src"];
+const USERS: [&str; 5] = [
+    "server/broker/src",
+    "server/quorum/src",
+    "server/replication/src",
+    "server/millstream/src",
+    "server/metadata/src",
+];
 
 pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let (mut parsers, mut users) = (String::new(), String::new());
