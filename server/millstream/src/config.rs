@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use metadata::Image;
 use metadata::config_keys::{BrokerSettings, Configs, DEFAULT_LOG_DIRECTORY, ServerProperties, Setting, decode_text};
+use metadata::image::ConfigResource;
 use storage::log_directory::META_PROPERTIES;
 use tracing::warn;
 
@@ -136,6 +138,24 @@ fn read_bounded(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 fn holds_data(log_directory: &Path) -> bool {
     log_directory.join(META_PROPERTIES).exists()
+}
+
+/// Founding copies `min.insync.replicas` to the cluster's configuration, so a later edit of the file has no effect.
+pub(crate) fn warn_about_min_in_sync(static_configs: &Configs, image: &Image) {
+    const KEY: &str = "min.insync.replicas";
+    let number = |text: &str| text.trim().parse::<i32>().ok();
+    if let Some(own) = static_configs.get(KEY).and_then(|it| number(it))
+        && let Some(shared) = image
+            .configs
+            .get(&ConfigResource::all_brokers(), KEY)
+            .and_then(|it| number(it))
+        && own != shared
+    {
+        warn!(
+            "{KEY} is {own} in this node's configuration, but the cluster-wide value {shared} overrides it; to change \
+             that, run `millstream config set --all-brokers {KEY}={own}`"
+        );
+    }
 }
 
 /// A file from a larger cluster asks for replicas that one node cannot provide.

@@ -19,7 +19,7 @@ use quorum::{ControllerDispatch, Quorum};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::info;
 
-use crate::config::{NodeConfig, ServeArgs, controller_port, warn_about_replication};
+use crate::config::{NodeConfig, ServeArgs, controller_port, warn_about_min_in_sync, warn_about_replication};
 use crate::directories::{Directories, draw, stored_cluster_id};
 use crate::listeners::Listeners;
 use crate::membership::Membership;
@@ -81,11 +81,18 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
     if status.is_leader && status.voter_count == 1 && quorum.image().cluster.brokers.len() <= 1 {
         warn_about_replication(settings, &prepared.config.static_configs);
     }
+    let static_configs = prepared.config.static_configs.clone();
     let http_url = prepared.listeners.http_url();
     let greeting = greeting(&prepared.advertised.bootstrap(), http_url.as_deref());
-    let Some(role) = node.run_until(BrokerRole::start(prepared, quorum)).await?.transpose()? else {
+    let Some(role) = node
+        .run_until(BrokerRole::start(prepared, quorum.clone()))
+        .await?
+        .transpose()?
+    else {
         return node.stop(None).await;
     };
+    // The broker has caught up, so the image has the current value.
+    warn_about_min_in_sync(&static_configs, &quorum.image());
     announce(&greeting);
     on_ready(http_url);
     if let Some(why) = node.run_until(role.broker.failed()).await? {
