@@ -11,6 +11,7 @@
 
 mod batches;
 mod error;
+mod pending_write;
 mod snapshots;
 mod truncation;
 mod view;
@@ -29,8 +30,8 @@ pub use raft::METADATA_TOPIC;
 use raft::{Log, QuorumState, QuorumStateError, ReplicaKey, SnapshotId, VoterHistory, VoterSet};
 use storage::disk::{Disk, is_full, read_small_file, replace_file};
 use storage::{
-    AppendAs, LogOptions, Offsets, Origin, PartitionLog, RECOVERY_POINT_CHECKPOINT, Read, ReadError, ReadRequest,
-    Start, SyncDone, SyncHandle, Wait, read_checkpoint, write_checkpoint,
+    AppendAs, DamagedRange, LogOptions, Offsets, Origin, PartitionLog, RECOVERY_POINT_CHECKPOINT, Read, ReadError,
+    ReadRequest, Start, SyncDone, SyncHandle, Wait, read_checkpoint, write_checkpoint,
 };
 
 use crate::snapshot_file::{self, append_control, leader_epoch};
@@ -96,6 +97,8 @@ pub(crate) struct MetadataLog<D: Disk> {
     snapshots: Vec<Snapshot>,
     /// The leader's snapshot of which a part has been written.
     receiving: Option<SnapshotId>,
+    /// Whether the file `pending-write` may exist.
+    has_pending_write: bool,
     history: VoterHistory,
     /// `controller.quorum.voters`
     listed_voters: VoterSet,
@@ -140,13 +143,6 @@ impl<D: Disk> MetadataLog<D> {
             log_start_offset: ids.last().map_or(Offset::ZERO, |id| id.end_offset.min(recovery_point)),
         };
         let (log, recovery) = PartitionLog::open(disk.clone(), &directory, log_options(options), start, now)?;
-        let snapshot_end = ids.last().map_or(Offset::ZERO, |id| id.end_offset);
-        if let Some(damage) = recovery.damage.iter().find(|damage| damage.to > snapshot_end) {
-            return Err(MetadataLogError::Damaged {
-                from: damage.from,
-                to: damage.to,
-            });
-        }
         if recovery.bytes_cut > 0 {
             tracing::warn!(
                 bytes = recovery.bytes_cut,
@@ -168,34 +164,62 @@ impl<D: Disk> MetadataLog<D> {
             options,
             log,
             receiving: None,
+            has_pending_write: false,
             history: VoterHistory::default(),
             listed_voters,
         };
-        // A crash may have lost the end of the log, or come before the leader's snapshot had replaced the log.
-        let is_ahead = |id: &SnapshotId| {
-            this.log.log_end_offset() < id.end_offset
-                || this
-                    .log
-                    .latest_epoch()
-                    .is_some_and(|epoch| epoch < leader_epoch(id.epoch))
-        };
-        if let Some(id) = newest.filter(is_ahead) {
-            this.restart_at(id.end_offset, now)?;
-        }
-        if !recovery.damage.is_empty() {
-            // The snapshot covers the damage. Other nodes must be sent the snapshot instead of these records.
-            let skipped = this.log.delete_records_before(snapshot_end, snapshot_end);
-            skipped
-                .map_err(io::Error::other)
-                .map_err(io("cannot advance the start offset of the metadata log"))?;
-        }
+        this.repair(newest, recovery.damage, now)?;
         let loaded = this.load(newest)?;
+        // The last process may have been killed before its removal of `pending-write` was durable.
+        if this.voters().len() > 1 {
+            this.disk
+                .sync_directory(&this.directory)
+                .map_err(io("cannot sync the recovered metadata log"))?;
+        }
         if this.log.synced_offset() < this.log.log_end_offset() {
             this.log
                 .sync_now()
                 .map_err(io("cannot sync the recovered metadata log"))?;
         }
+        this.end_pending_write()?;
         Ok((this, loaded))
+    }
+
+    /// Makes the recovered log continue the newest snapshot. Fails if records after that snapshot are corrupt.
+    fn repair(
+        &mut self,
+        newest: Option<SnapshotId>,
+        damage: Vec<DamagedRange>,
+        now: Timestamp,
+    ) -> Result<(), MetadataLogError> {
+        let io = MetadataLogError::io;
+        let damage = self.recover_pending_write(damage, now)?;
+        let snapshot_end = newest.map_or(Offset::ZERO, |id| id.end_offset);
+        if let Some(damage) = damage.iter().find(|damage| damage.to > snapshot_end) {
+            return Err(MetadataLogError::Damaged {
+                from: damage.from,
+                to: damage.to,
+            });
+        }
+        // A crash may have lost the end of the log, or come before the leader's snapshot had replaced the log.
+        let is_ahead = |id: &SnapshotId| {
+            self.log.log_end_offset() < id.end_offset
+                || self
+                    .log
+                    .latest_epoch()
+                    .is_some_and(|epoch| epoch < leader_epoch(id.epoch))
+        };
+        if let Some(id) = newest.filter(is_ahead) {
+            self.restart_at(id.end_offset, now)?;
+        }
+        if !damage.is_empty() {
+            // The snapshot covers the damage. Other nodes must be sent the snapshot instead of these records.
+            let skipped = self.log.delete_records_before(snapshot_end, snapshot_end);
+            skipped
+                .map_err(io::Error::other)
+                .map_err(io("cannot advance the start offset of the metadata log"))?;
+        }
+        Ok(())
     }
 
     /// Whether the disk has space for new user data.
@@ -382,6 +406,9 @@ impl<D: Disk> MetadataLog<D> {
             end.offset = batch.header.next_offset();
             note_voters(bytes, &batch, &mut history)?;
         }
+        if Batches::new(bytes).nth(1).is_some_and(|second| second.is_ok()) {
+            self.begin_pending_write(end.offset)?;
+        }
         self.log.append(bytes, AppendAs::Follower, now)?;
         self.history = history;
         Ok(())
@@ -395,6 +422,7 @@ impl<D: Disk> MetadataLog<D> {
     pub(crate) fn synced(&mut self, done: SyncDone) -> Result<Offset, MetadataLogError> {
         let io = MetadataLogError::io;
         let synced = self.log.synced(done).map_err(io("cannot sync the metadata log"))?;
+        self.end_pending_write()?;
         if self.log.recovery_point_due() {
             match record_point(&self.disk, &self.directory, synced) {
                 Ok(()) => self.log.recovery_point_recorded(synced),

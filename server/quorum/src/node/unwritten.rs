@@ -1,6 +1,6 @@
 //! Buffers operations until the previous sync completes. They are already replayed and will be written as one batch.
 //!
-//! The log never holds more than one unsynced batch, because a power failure can keep a later write and lose an earlier
+//! A leader never has more than one unsynced batch, because a power failure can keep a later write and lose an earlier
 //! one. With one batch, the worst case is an incomplete tail, which is truncated. A gap followed by valid batches would
 //! be indistinguishable from corruption of acknowledged records.
 

@@ -1,6 +1,9 @@
 //! Disk faults in a quorum of three, over a network without delay or loss.
 
+use std::io::IoSlice;
+
 use raft::Address;
+use storage::disk::{File, OpenMode};
 
 use super::*;
 
@@ -44,6 +47,9 @@ impl Voters {
         let disks: Vec<SimDisk> = (0..3).map(SimDisk::new).collect();
         let start = |(index, disk): (usize, &SimDisk)| {
             disk.create_directory(&metadata_directory(&directory())).unwrap();
+            for parent in directory().ancestors() {
+                disk.sync_directory(parent).unwrap();
+            }
             open(disk, voter_options(index), at(0)).unwrap()
         };
         let nodes = disks.iter().enumerate().map(start).collect();
@@ -177,5 +183,50 @@ fn a_truncation_or_a_snapshot_waits_for_space() {
         assert_eq!((voters.nodes[0].log.end(), &voters.nodes[0].unsaved), (diverged, &None));
         voters.assert_recovers(0);
         assert_eq!(voters.nodes[0].log.start_offset() > Offset::ZERO, needs_snapshot);
+    }
+}
+
+#[test]
+fn a_gap_is_truncated_only_in_a_write_that_was_not_acknowledged() {
+    // The gap's position is relative to the start of the write.
+    for (is_synced, gap, starts) in [
+        (false, 0, true),
+        (false, 300, true),
+        (false, -60, false),
+        (true, 300, false),
+    ] {
+        let mut voters = Voters::found();
+        voters.isolated = Some(2);
+        voters.run(10_000);
+        let (disk, now) = (voters.disks[2].clone(), at(voters.millis));
+        let path = metadata_directory(&directory()).join("00000000000000000000.log");
+        let segment = disk.open(&path, OpenMode::ReadWrite).unwrap();
+        let position = segment.size_bytes().unwrap().checked_add_signed(gap).unwrap();
+        let acknowledged = voters.nodes[2].log.end();
+        let batches = voters.nodes[0].log.read(acknowledged.offset, 1 << 20).unwrap();
+        voters.nodes[2]
+            .log
+            .append_fetched(&batches, acknowledged.epoch, now.wall)
+            .unwrap();
+        if is_synced {
+            voters.nodes[2].settle(now).unwrap();
+        }
+        segment.write_all_at(&[IoSlice::new(&[0; 512])], position).unwrap();
+        segment.sync().unwrap();
+        disk.restart();
+        let opened = open(&disk, voter_options(2), now);
+        if !starts {
+            assert!(matches!(
+                opened,
+                Err(NodeError::Log(crate::MetadataLogError::Damaged { .. }))
+            ));
+            continue;
+        }
+        voters.nodes[2] = opened.unwrap();
+        assert!(voters.nodes[2].log.end() >= acknowledged);
+        voters.isolated = None;
+        voters.assert_recovers(2);
+        disk.restart();
+        open(&disk, voter_options(2), now).unwrap();
     }
 }
