@@ -18,6 +18,7 @@ use model::{BrokerId, PartitionIndex, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
 
+use crate::assignments::LOST_DIRECTORY;
 use crate::errors::describe;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::node::Broker;
@@ -190,7 +191,7 @@ impl<'a> Update<'a> {
                     }
                     self.assign(&running, &assigned);
                 }
-                None if partition.leader.is_none() => opening::look_for_leaderless(self.workers, &assigned),
+                None if partition.leader.is_none() => opening::look_for_leaderless(self.workers, self.image, &assigned),
                 None => self.unopened.push(assigned),
             }
         }
@@ -265,7 +266,12 @@ impl<'a> Update<'a> {
         // directory only when it is in sync.
         let recorded = partition.directory_of(broker.id());
         let has_joined = new.contains(&broker.id()) && !old.contains(&broker.id());
-        if (has_joined || recorded.is_reserved())
+        let is_due = match recorded {
+            // All replicas withdrew at the same time, and this one was the last.
+            LOST_DIRECTORY => partition.last_known_leaders == [broker.id()],
+            recorded => recorded.is_reserved(),
+        };
+        if (has_joined || is_due)
             && let Some(directory) = broker.directories().current_directory(&assigned.name())
             && directory != recorded
         {

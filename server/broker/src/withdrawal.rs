@@ -2,22 +2,20 @@
 //!
 //! The causes are a full or read-only disk and a log that does not open. The broker is alive, so the controller would
 //! leave it the leader. The broker therefore assigns the replica to the *lost* directory (KIP-858). It keeps the log,
-//! reports the real directory again afterwards, and rejoins by fetching once it can write.
+//! rejoins by fetching once it can write, and then reports the real directory again.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::image::ConfigResource;
-use model::DirectoryId;
 use replication::{PartitionKey, PartitionState};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::assignments::Assignments;
+use crate::assignments::{Assignments, LOST_DIRECTORY};
 use crate::node::Broker;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const LOST_DIRECTORY: DirectoryId = DirectoryId::from_bytes(2u128.to_be_bytes());
 
 /// Runs until the task is aborted.
 pub(crate) async fn withdraw_unwritable(broker: Arc<Broker>, assignments: Arc<Assignments>) {

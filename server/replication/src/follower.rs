@@ -68,6 +68,7 @@ impl Follower {
     pub(crate) fn on_fetched<D: Disk>(
         &mut self,
         log: &mut PartitionLog<D>,
+        high_watermark: Offset,
         asked: FetchPosition,
         fetched: &Fetched,
         now: Timestamp,
@@ -86,6 +87,10 @@ impl Follower {
             }
             Fetched::Diverged(leader_end) => {
                 let target = common_end(log, *leader_end);
+                // After an unclean election, this may be the last copy of acknowledged records.
+                if target < high_watermark {
+                    log.save_tail(target, self.leader_epoch)?;
+                }
                 lower(target)?;
                 log.truncate_to(target, now, lower)?;
                 Ok(())

@@ -79,7 +79,7 @@ impl<D: Disk> Replica<D> {
     /// # Errors
     /// If the disk fails.
     pub fn open(broker: BrokerId, mut log: PartitionLog<D>, high_watermark: Offset) -> io::Result<Self> {
-        let torn_from = torn_tail::find(&log);
+        let torn_from = torn_tail::find(&log, high_watermark);
         if !log.is_synced() {
             log.sync_now()?;
         }

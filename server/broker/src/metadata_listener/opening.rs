@@ -3,12 +3,13 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use metadata::config_keys::TopicSettings;
-use metadata::image::{Image, PartitionImage, TopicImage};
+use metadata::image::{ConfigResource, Image, PartitionImage, TopicImage};
 use model::{LeaderEpoch, PartitionIndex, TopicPartition};
 use replication::Replica;
 use storage::{LogOptions, PartitionLog};
 use tracing::{error, warn};
 
+use crate::assignments::LOST_DIRECTORY;
 use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, LogDisk, Partition, PartitionParts, Placement};
@@ -81,6 +82,13 @@ fn open_log(
         Some(log) => log,
         None => {
             directories.refuse_foreign(&name, image)?;
+            // An empty log must not stand in for a deleted one while the controller could elect it. The other replicas
+            // would truncate to match it.
+            let recorded = assigned.partition.directory_of(broker.id());
+            if assigned.partition.replicas.len() > 1 && directories.has_lost(&name, topic.id, recorded)? {
+                workers.assignments.add(topic.id, assigned.index, LOST_DIRECTORY);
+                return Err(LogDirectoriesError::Deleted);
+            }
             let placement = placement(broker, assigned.partition);
             directories.open(&topic.name, topic.id, assigned.index, placement, options, now)?
         }
@@ -117,7 +125,7 @@ fn placement(broker: &Broker, partition: &PartitionImage) -> Placement {
 
 /// Locates the log of a leaderless local partition. Its directory may be offline, or the log may be in another
 /// directory.
-pub(super) fn look_for_leaderless(workers: &Workers, leaderless: &Assigned<'_>) {
+pub(super) fn look_for_leaderless(workers: &Workers, image: &Image, leaderless: &Assigned<'_>) {
     let (
         broker,
         &Assigned {
@@ -136,6 +144,12 @@ pub(super) fn look_for_leaderless(workers: &Workers, leaderless: &Assigned<'_>) 
         match broker.directories().directory_of(&place, topic.id) {
             Ok(Some(found)) if found != assigned => workers.assignments.add(topic.id, index, found),
             Ok(Some(_)) => {}
+            Ok(None) if may_restart_empty(broker, image, leaderless) => {
+                warn!(topic = %topic.name, partition = %index, "the only replica is lost; the partition starts again empty");
+                if let Some(directory) = broker.directories().ids().first() {
+                    workers.assignments.add(topic.id, index, *directory);
+                }
+            }
             Ok(None) => warn!(
                 topic = %topic.name,
                 partition = %index,
@@ -148,6 +162,18 @@ pub(super) fn look_for_leaderless(workers: &Workers, leaderless: &Assigned<'_>) 
         }
     }
     broker.partitions().note_unopened(&topic.name, topic.id, index);
+}
+
+/// Whether the operator has given up the records of a partition whose only replica was on a replaced disk. This takes a
+/// setting on the topic itself, because a directory may also be missing by mistake.
+fn may_restart_empty(broker: &Broker, image: &Image, assigned: &Assigned<'_>) -> bool {
+    let topic = ConfigResource::topic(assigned.topic.name.as_str());
+    let unclean = image.configs.get(&topic, "unclean.leader.election.enable");
+    unclean.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        && assigned.partition.replicas.len() == 1
+        && broker
+            .directories()
+            .is_replaced(assigned.partition.directory_of(broker.id()))
 }
 
 /// Applies `act` to each item on up to `threads` threads and returns the results in order.

@@ -44,6 +44,8 @@ pub enum LogDirectoriesError {
     None,
     #[error("the partition's log directory is offline")]
     Offline,
+    #[error("the partition's directory was deleted; the replica is refilled when another one leads")]
+    Deleted,
     #[error("the log was moved to a log directory that is missing")]
     MovedAway,
     #[error("directory {0} has the topic id of another existing topic: restore its original partition.metadata")]
@@ -233,6 +235,32 @@ impl LogDirectories {
             None => state.holder(place, topic_id, None)?,
         };
         Ok(at.and_then(|at| state.directories[at].id()))
+    }
+
+    /// Whether a log is gone although the checkpoint in its directory says that it had committed records.
+    pub(crate) fn has_lost(
+        &self,
+        place: &TopicPartition,
+        topic_id: TopicId,
+        directory: DirectoryId,
+    ) -> Result<bool, LogDirectoriesError> {
+        let state = self.lock();
+        let assigned = state
+            .directories
+            .iter()
+            .find(|it| it.id() == Some(directory) && it.is_readable());
+        let Some(Directory { log_directory, .. }) = assigned else {
+            return Ok(false);
+        };
+        Ok(log_directory.high_watermark_of(place).get() > 0
+            && !log_directory.has_folder(place)?
+            && state.holders(place, topic_id)?.is_empty())
+    }
+
+    /// Whether all of `log.dirs` are online and none of them is this one.
+    pub(crate) fn is_replaced(&self, id: DirectoryId) -> bool {
+        let state = self.lock();
+        !id.is_reserved() && state.all_are_online() && state.directories.iter().all(|it| it.id() != Some(id))
     }
 
     /// Whether this is the node's only directory, so that no log can be elsewhere.

@@ -41,7 +41,14 @@ impl<D: Disk> Replica<D> {
         let (Role::Follower(follower), false) = (&mut self.role, self.offline) else {
             return Ok(None);
         };
-        let applied = follower.on_fetched(&mut self.log, asked, fetched, now, lower_checkpoints);
+        let applied = follower.on_fetched(
+            &mut self.log,
+            self.high_watermark,
+            asked,
+            fetched,
+            now,
+            lower_checkpoints,
+        );
         let log_end = self.log.log_end_offset();
         self.high_watermark = self.high_watermark.min(log_end).max(self.log.log_start_offset());
         self.advance(effects);

@@ -1,4 +1,4 @@
-//! Corruption that a crash left above the recovery point, with valid batches after it.
+//! Corruption that a crash left above the recorded high watermark, with valid batches after it.
 //!
 //! Either the disk wrote unsynced pages out of order, or acknowledged records have rotted. Recovery cannot tell which
 //! and keeps everything. The other replicas settle the question:
@@ -16,12 +16,12 @@ use super::{Effect, Replica, Role, fail};
 use crate::follower::LowerCheckpoints;
 use crate::leader::Leader;
 
-/// Returns the start of the first corrupt range that was not known to be synced in a newly opened log.
-pub(super) fn find<D: Disk>(log: &PartitionLog<D>) -> Option<Offset> {
+/// Returns the start of the first corrupt range of a newly opened log that is not known to be committed.
+pub(super) fn find<D: Disk>(log: &PartitionLog<D>, high_watermark: Offset) -> Option<Offset> {
     log.damage()
         .iter()
         .map(|range| range.from)
-        .find(|from| *from >= log.synced_offset())
+        .find(|from| *from >= high_watermark)
 }
 
 impl<D: Disk> Replica<D> {
@@ -41,6 +41,9 @@ impl<D: Disk> Replica<D> {
             return Ok(());
         };
         if let Some(end) = self.safe_end(torn_from) {
+            if self.is_leader() {
+                self.log.save_tail(end, self.state.leader_epoch)?;
+            }
             lower_checkpoints(end)?;
             self.log.truncate_to(end, wall, lower_checkpoints)?;
             if self.is_leader() {

@@ -1,16 +1,19 @@
 //! Truncates uncommitted records from the end of the log.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::{Offset, Timestamp};
+use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::{Active, PartitionLog};
-use crate::disk::{Disk, File, OpenMode, remove_file_if_there};
-use crate::file_names::Kind;
+use crate::disk::{Disk, File, OpenMode, read_exact_at, remove_file_if_there};
+use crate::file_names::{Kind, suffixed};
 use crate::recovery;
 use crate::segment::{Segment, Wait};
+
+/// The size of each read and write of a copy.
+const COPY_BYTES: usize = 1 << 20;
 
 impl<D: Disk> PartitionLog<D> {
     /// Truncates the log to the start of the batch that contains `target`, and returns the new log end offset. Blocks
@@ -67,6 +70,31 @@ impl<D: Disk> PartitionLog<D> {
             self.shared.offline.store(true, Ordering::Release);
         }
         cut.map(|()| end)
+    }
+
+    /// Durably copies the batches from `from` on to `OFFSET.log.EPOCH.truncated` files, which only an operator reads or
+    /// removes.
+    ///
+    /// # Errors
+    /// Returns any I/O error.
+    pub fn save_tail(&self, from: Offset, epoch: LeaderEpoch) -> io::Result<()> {
+        for segment in self.segments().iter().filter(|it| it.end_max() > from) {
+            let first = from.max(segment.base_offset);
+            let path = suffixed(&Kind::Log.path(&self.directory, first), &format!(".{epoch}.truncated"));
+            let file = self.disk.open(&path, OpenMode::Create)?;
+            let start = segment
+                .find(first, Wait::Allowed)
+                .ok()
+                .flatten()
+                .map_or(0, |it| it.position);
+            for position in (start..segment.size()).step_by(COPY_BYTES) {
+                let mut buffer = vec![0; COPY_BYTES.min((segment.size() - position) as usize)];
+                read_exact_at(&segment.log, &mut buffer, position)?;
+                file.write_all_at(&[IoSlice::new(&buffer)], position - start)?;
+            }
+            file.sync()?;
+        }
+        self.disk.sync_directory(&self.directory)
     }
 
     /// Deletes all records and restarts the log at `start`. Used when the leader's log starts above this log's end.

@@ -118,7 +118,7 @@ impl Partition {
         self.carry_out(state);
         let (topic, partition) = (&self.topic, self.index);
         if offset < committed {
-            warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks");
+            warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks; a copy is in the partition's *.truncated files");
             self.cleaning_state().cleaned_to = None;
         } else if offset < old_end {
             info!(%topic, %partition, %offset, %old_end, "truncated the log to match the leader's epochs");

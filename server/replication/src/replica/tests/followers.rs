@@ -208,3 +208,21 @@ fn a_follower_whose_directory_was_deleted_fetches_everything_again() {
     assert_eq!(b.log().size_bytes(), a.log().size_bytes());
     assert!(b.log().damage().is_empty());
 }
+
+#[test]
+fn committed_records_that_an_unclean_election_discards_are_kept_in_a_file() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
+    append(&mut a, &["acknowledged"], false);
+    fetch(&mut b, &mut a);
+    fetch(&mut b, &mut a);
+    let disk = a.log().disk().clone();
+    let read = |suffix| {
+        let path = format!("/log/first-0/00000000000000000000.log{suffix}");
+        storage::disk::read_small_file(&disk, Path::new(&path), 1000).unwrap()
+    };
+    let before = read("");
+    tell(&mut c, state(3, 1, 1, &[3]));
+    tell(&mut a, state(3, 1, 1, &[3]));
+    fetch(&mut a, &mut c);
+    assert_eq!((read("").len(), read(".1.truncated")), (0, before));
+}
