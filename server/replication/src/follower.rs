@@ -79,7 +79,7 @@ impl Follower {
         }
         match fetched {
             Fetched::Records { records, ends } => {
-                self.append(log, records, now, lower)?;
+                self.append(log, records, ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;
                 let committed = ends.high_watermark.min(log.log_end_offset());
                 log.delete_records_before(ends.log_start_offset.min(committed), committed)?;
@@ -109,6 +109,7 @@ impl Follower {
         &self,
         log: &mut PartitionLog<D>,
         records: &[u8],
+        leader_start: Offset,
         now: Timestamp,
         lower: &mut LowerCheckpoints<'_>,
     ) -> Result<(), FollowError> {
@@ -116,8 +117,10 @@ impl Follower {
         let Ok(first) = BatchHeader::parse(records) else {
             return Ok(());
         };
-        // DeleteRecords can put the log start offset inside a batch.
-        if first.first_offset() < log.log_end_offset() && is_empty(log) {
+        // DeleteRecords can put a log start offset inside a batch. All records before that offset are deleted.
+        if first.first_offset() < log.log_end_offset()
+            && log.log_end_offset() <= leader_start.max(log.log_start_offset())
+        {
             restart(log, first.first_offset(), now, lower)?;
         }
         log.append(records, AppendAs::Follower, now)?;

@@ -226,3 +226,21 @@ fn committed_records_that_an_unclean_election_discards_are_kept_in_a_file() {
     fetch(&mut a, &mut c);
     assert_eq!((read("").len(), read(".1.truncated")), (0, before));
 }
+
+#[test]
+fn a_log_that_diverged_below_the_leaders_start_is_replaced() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2, 3]);
+    append(&mut a, &["lost"], false);
+    for replica in [&mut a, &mut b, &mut c] {
+        tell(replica, state(2, 1, 1, &[2, 3]));
+    }
+    append(&mut b, &["x", "y"], false);
+    fetch(&mut c, &mut b);
+    fetch(&mut c, &mut b);
+    b.delete_records_before(Offset::new(1), &mut Vec::new()).unwrap();
+    fetch(&mut a, &mut b);
+    assert_eq!(
+        (a.log().log_start_offset().get(), a.log().log_end_offset().get()),
+        (1, 2)
+    );
+}
