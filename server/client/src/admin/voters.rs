@@ -131,7 +131,8 @@ impl Client {
         .await
     }
 
-    /// Retries while another change is pending. The error `done` means that an earlier attempt took effect.
+    /// Retries while another change is pending. The error `done` may mean that an earlier attempt took effect. It is
+    /// also the answer for the last voter and for a voter with another directory, so the quorum must confirm it.
     async fn change_voters(
         &self,
         context: &CallContext,
@@ -148,9 +149,21 @@ impl Client {
             Error::check(code, message.as_deref(), || what.to_owned())
         });
         match changed.await {
-            Err(error) if error.code() == done => Ok(()),
+            Err(error) if error.code() == done => match is_applied(&request, &self.describe_quorum(context).await?) {
+                true => Ok(()),
+                false => Err(error),
+            },
             other => other,
         }
+    }
+}
+
+fn is_applied(change: &Request, quorum: &Quorum) -> bool {
+    let directory = |id| Some(quorum.voter(BrokerId::from_wire(id)?)?.directory);
+    match change {
+        Request::AddRaftVoter(added) => directory(added.voter_id) == Some(added.voter_directory_id),
+        Request::RemoveRaftVoter(removed) => directory(removed.voter_id).is_none(),
+        _ => false,
     }
 }
 
@@ -248,6 +261,23 @@ fn lacking(what: &str) -> Error {
 mod tests {
     use super::*;
     use crate::admin::state::fixture::cluster;
+
+    #[test]
+    fn a_change_is_applied_only_if_the_quorum_shows_it() {
+        let mut quorum = cluster("aaa", &[]).quorum.unwrap();
+        let remove = removal(&quorum, BrokerId::new(3)).unwrap();
+        let add = Request::from(AddRaftVoterRequest {
+            voter_id: 3,
+            voter_directory_id: quorum.voters[2].directory,
+            ..Default::default()
+        });
+        let applied = |quorum: &Quorum| [&add, &remove].map(|change| is_applied(change, quorum));
+        assert_eq!(applied(&quorum), [true, false]);
+        quorum.voters[2].directory = model::DirectoryId::ONE;
+        assert_eq!(applied(&quorum), [false, false]);
+        quorum.voters.pop();
+        assert_eq!(applied(&quorum), [false, true]);
+    }
 
     #[test]
     fn a_removal_must_leave_a_running_majority() {
