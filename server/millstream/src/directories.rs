@@ -18,6 +18,7 @@ use tracing::error;
 
 /// The maximum attempts to generate a valid random id.
 const DRAWS_MAX: usize = 100;
+const METADATA_LOG: &str = "__cluster_metadata-0";
 
 /// The open log directories. Each is locked against other processes while it is open.
 pub(crate) struct Directories {
@@ -43,6 +44,7 @@ impl Directories {
             paths.push(metadata_directory.clone());
         }
         check_not_zookeeper(&paths, &metadata_directory)?;
+        check_metadata_location(&paths, &metadata_directory)?;
         let mut missing = Vec::new();
         let mut usable = Vec::new();
         for path in paths {
@@ -114,13 +116,27 @@ pub(crate) fn stored_cluster_id(settings: &BrokerSettings) -> Option<String> {
 /// Rejects the data of a ZooKeeper-mode broker before anything in it changes: opening would upgrade `meta.properties`.
 fn check_not_zookeeper(paths: &[PathBuf], metadata_directory: &Path) -> anyhow::Result<()> {
     let is_zookeeper = |path: &&PathBuf| MetaProperties::read(&RealDisk, path).is_ok_and(|it| it.version == 0);
-    if !metadata_directory.join("__cluster_metadata-0").exists()
+    if !metadata_directory.join(METADATA_LOG).exists()
         && let Some(path) = paths.iter().find(is_zookeeper)
     {
         bail!(
             "{} belongs to a Kafka broker that keeps its metadata in ZooKeeper. Use an empty directory, or migrate that broker \
              to KRaft and run `millstream log import`",
             path.display()
+        );
+    }
+    Ok(())
+}
+
+/// Rejects a configuration that looks for the metadata log in the wrong directory, as after reordering `log.dirs`.
+fn check_metadata_location(paths: &[PathBuf], metadata_directory: &Path) -> anyhow::Result<()> {
+    if matches!(metadata_directory.join(METADATA_LOG).try_exists(), Ok(false))
+        && let Some(path) = paths.iter().find(|path| path.join(METADATA_LOG).exists())
+    {
+        bail!(
+            "the metadata log is in {0}, not in {1}: set metadata.log.dir={0} (the default is the first of log.dirs)",
+            path.display(),
+            metadata_directory.display()
         );
     }
     Ok(())
@@ -315,6 +331,19 @@ mod tests {
         std::fs::rename(temporary.path().join("away"), &second).unwrap();
         let found = open(&[&first, &second]).unwrap();
         assert_eq!((ids(&found), found.missing.len()), (known, 0));
+    }
+
+    #[test]
+    fn a_metadata_log_in_another_listed_directory_is_named() {
+        let temporary = tempfile::tempdir().unwrap();
+        let (first, second) = (temporary.path().join("1"), temporary.path().join("2"));
+        open(&[&first, &second]).unwrap();
+        std::fs::create_dir(first.join(METADATA_LOG)).unwrap();
+        let refused = open(&[&second, &first]).err().unwrap().to_string();
+        assert!(
+            refused.contains(&format!("metadata.log.dir={}", first.display())),
+            "{refused}"
+        );
     }
 
     #[test]
