@@ -1,6 +1,10 @@
 """Every verb of `millstream cluster`, once on the command line and once over HTTP."""
 
-from cluster import BROKER, COMBINED, CONTROLLER, until, until_equal
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import server as harness
+from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, until, until_equal
 from steps import quorum
 from steps.admin import THROTTLE_SIDES, config_on
 from steps.operator import CommandLine, Http, expect_refusal
@@ -72,10 +76,43 @@ def health_names_the_faults_of_a_lost_broker(cluster, admin):
         faults = expect_faults(operator, **dict.fromkeys(codes, [2]))
         named = [[name for name in it["partitions"] if not name.startswith("__")] for it in faults]
         equal([["offline-0"], ["strict-0"], [], ["lenient-0"]], named, "the partitions of each fault")
-    expect_refusal("Start broker 2.", CommandLine(first).run, "health")
+        contains(faults[0]["remedy"], "only replica is gone")
+    for advice in ("Start broker 2.", "1 topic with only one replica"):
+        expect_refusal(advice, CommandLine(first).run, "health")
+    for hint, *words in (("on the topic itself", "--unclean", "--yes"), ("down or out of sync",)):
+        expect_refusal(hint, CommandLine(first).run, "elect", "offline", *words)
     second.start()
     for operator in both(second):
         expect_faults(operator)
+
+
+@scenario
+def commands_name_an_offline_partition_and_consume_can_be_stopped(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1)
+    topic = admin.create("lost", [2])
+    second.kill()
+    topic.expect(leader=NO_LEADER)
+    command = [harness.binary(), "--bootstrap", first.bootstrap]
+    with subprocess.Popen([*command, "topic", "consume", "lost"], stderr=subprocess.PIPE, text=True) as consumer:
+        warning = consumer.stderr.readline()
+        consumer.terminate()
+        equal(0, consumer.wait(WAIT_SECONDS), "the exit code after SIGTERM")
+    contains(warning, "lost-0 is offline")
+    move = [*command, "cluster", "move", "lost", "--replicas", "1"]
+    contains(subprocess.run(move, capture_output=True, text=True, timeout=WAIT_SECONDS).stderr, "lost-0 is offline")
+
+
+@scenario
+def stopped_replica_is_not_in_sync_without_a_quorum(cluster, admin):
+    first, second, controller = cluster.form(controllers=1, brokers=2, settings=NO_TIMEOUTS)
+    admin.create("strict", [1, 2], configs={"min.insync.replicas": 2})
+    controller.kill()
+    second.kill()
+    until(
+        lambda: {fault["code"]: fault["partitions"] for fault in Http(first).health()["faults"]},
+        "the partition is below its minimum",
+        lambda it: "strict-0" in it.get("under_min_isr_partitions", []),
+    )
 
 
 @extended_scenario
@@ -159,6 +196,30 @@ def broker_is_drained_and_unregistered(cluster, admin):
         operator.unregister(leaving)
         expect_faults(operator)
         equal(["record"], topic.read(), "records")
+
+
+@scenario
+def drain_that_cannot_start_undoes_only_its_own_cordon(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1, settings={"replica.fetch.max.bytes": 2500})
+    admin.create("kept", [2]).write(*numbered(20, size=2000))
+    operator = CommandLine(first)
+    # The controller refuses this throttle, which is set after the cordon.
+    expect_refusal("throttled.rate", operator.drain, second, throttle=2**63)
+    admin.create("wide", partitions=1, replication_factor=2)
+    operator.drain(second, reduce_replication=True, throttle=1)
+    until_equal([False, True], lambda: broker_figures(operator, "cordoned"), "the cordoned state")
+    expect_refusal("cluster undrain 2", operator.drain, second, reduce_replication=True, throttle=2**63)
+
+
+@scenario
+def concurrent_removals_of_all_voters_report_only_true_successes(cluster, _admin):
+    nodes = cluster.form(combined=3)
+    operator = CommandLine(nodes[0])
+    quorum.expect_voters(cluster, nodes)
+    with ThreadPoolExecutor() as pool:
+        removals = {node.id: pool.submit(operator.remove_voter, node) for node in nodes}
+    removed = {node_id for node_id, removal in removals.items() if not removal.exception()}
+    until(operator.voters, f"{removed} have no vote", lambda it: removed.isdisjoint(v["id"] for v in it["voters"]))
 
 
 @scenario

@@ -36,7 +36,7 @@ pub enum Error {
     },
     #[error("the broker at {address} did not answer and has left the cluster")]
     Fenced { address: String },
-    #[error("the node does not support {0:?}")]
+    #[error("the node does not support {:?}{}", .0, listener_hint(*.0))]
     Unsupported(ApiKey),
     #[error("{what} timed out after {} ms", waited.as_millis())]
     Timeout { what: String, waited: Duration },
@@ -75,6 +75,14 @@ pub enum Error {
 
 fn said(message: Option<&str>) -> String {
     message.map(|message| format!(" ({message})")).unwrap_or_default()
+}
+
+/// Every broker serves Metadata.
+fn listener_hint(unsupported: ApiKey) -> &'static str {
+    match unsupported {
+        ApiKey::Metadata => "; this may be a controller listener, so use the address of a broker",
+        _ => "",
+    }
 }
 
 fn missing_log(broker: BrokerId, directories: &[String]) -> String {

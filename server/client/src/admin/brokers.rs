@@ -18,7 +18,8 @@ impl Client {
     /// that no other broker can take is dropped.
     ///
     /// # Errors
-    /// If the broker is unknown or a replica has nowhere to go. Nothing has changed then.
+    /// If the broker is unknown, a replica has nowhere to go or a move is refused. The cordon is undone then, or the
+    /// error says how to undo it. Moves that have started continue.
     pub async fn drain(
         &self,
         context: &CallContext,
@@ -26,20 +27,43 @@ impl Client {
         may_reduce: bool,
         options: MoveOptions,
     ) -> Result<Vec<Move>, Error> {
-        let mut state = self.planning_state(context).await?;
-        let mut moves = state.plan_drain(id, may_reduce)?;
+        let state = self.planning_state(context).await?;
+        let moves = state.plan_drain(id, may_reduce)?;
         // A broker that was unregistered too early still has replicas to replace.
         if moves.is_empty() {
             state.broker(id)?;
         }
-        if !options.validate_only && state.brokers.contains_key(&id) {
+        if options.validate_only || !state.brokers.contains_key(&id) {
+            self.start_moves(context, &state, &moves, options).await?;
+            return Ok(moves);
+        }
+        let start = async {
             self.cordon(context, &state, id, true).await?;
             // Partitions may have been placed on it in the meantime.
-            state = self.planning_state(context).await?;
-            moves = state.plan_drain(id, may_reduce)?;
+            let state = self.planning_state(context).await?;
+            let moves = state.plan_drain(id, may_reduce)?;
+            self.start_moves(context, &state, &moves, options).await?;
+            Ok(moves)
+        };
+        match start.await {
+            Ok(moves) => Ok(moves),
+            Err(error) => Err(self.abandon_drain(context, &state, id, error).await),
         }
-        self.start_moves(context, &state, &moves, options).await?;
-        Ok(moves)
+    }
+
+    /// Undoes the cordon of a drain that failed to start, or adds to `error` how to do that.
+    async fn abandon_drain(&self, context: &CallContext, before: &ClusterState, id: BrokerId, error: Error) -> Error {
+        // The cordon of an earlier drain must stay. A broker that is down does not report whether it has one.
+        let was_open = before.settings.get(&id).is_some_and(|settings| !settings.cordoned);
+        if was_open && !error.leaves_outcome_open() && self.cordon(context, before, id, false).await.is_ok() {
+            return error;
+        }
+        let cause = error.message().map_or_else(|| error.to_string(), str::to_owned);
+        let reason = format!(
+            "{}; the broker may still be cordoned: drain it again, or run `millstream cluster undrain {id}`",
+            cause.trim_end_matches('.')
+        );
+        refusal(error.code(), format!("draining broker {id}"), &reason)
     }
 
     /// Lets a drained broker take new replicas again. Moves that are under way continue.

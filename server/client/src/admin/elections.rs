@@ -10,6 +10,10 @@ use super::probe::partition_from;
 use super::state::Selection;
 use crate::{CallContext, Client, Error, Target};
 
+const NO_REPLICA_HINT: &str = "no running broker has a usable replica; start a broker that has one. If the only \
+    replica lost its disk, set unclean.leader.election.enable=true on the topic itself to restart the partition empty";
+const NO_PREFERRED_HINT: &str = "the first replica is down or out of sync; try again when it has caught up";
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Election {
     /// Makes the first replica the leader if it is in sync.
@@ -60,14 +64,22 @@ impl Client {
                     .filter(|row| row.error_code != ErrorCode::ElectionNotNeeded.code());
                 elected.extend(needed.filter_map(|row| {
                     let name = partition_from(&topic.topic, row.partition_id)?;
-                    let result = Error::check(row.error_code, row.error_message.as_deref(), || {
-                        format!("electing a leader of {name}")
-                    });
+                    let message = hint(row.error_code).or(row.error_message.as_deref());
+                    let result = Error::check(row.error_code, message, || format!("electing a leader of {name}"));
                     Some((name, result))
                 }));
             }
             Ok(elected)
         })
         .await
+    }
+}
+
+/// The controller's messages for these codes only restate them.
+fn hint(code: i16) -> Option<&'static str> {
+    match ErrorCode::from_code(code)? {
+        ErrorCode::EligibleLeadersNotAvailable => Some(NO_REPLICA_HINT),
+        ErrorCode::PreferredLeaderNotAvailable => Some(NO_PREFERRED_HINT),
+        _ => None,
     }
 }

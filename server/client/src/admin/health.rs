@@ -76,6 +76,11 @@ impl ClusterFault {
     }
 }
 
+const ELECT_REMEDY: &str = "If that data is gone, `millstream cluster elect --unclean` elects another replica and loses \
+    the records that it lacks.";
+const ONLY_REPLICA_REMEDY: &str = "If a partition's only replica is gone, delete the topic. Or restart the partition \
+    empty: run a broker with the same node.id, and set unclean.leader.election.enable=true on the topic.";
+
 impl ClusterState {
     /// The faults, worst first. A healthy cluster has none.
     #[must_use]
@@ -119,7 +124,9 @@ impl ClusterState {
                 partitions.push(name.clone());
             }
         }
-        let faults = found.into_iter().map(|(kind, (nodes, partitions))| {
+        let faults = found.into_iter().map(|(kind, (nodes, mut partitions))| {
+            // Reports show only the first few, and internal topics have many.
+            partitions.sort_by_key(|name| name.topic.as_str().starts_with("__"));
             let nodes: Vec<BrokerId> = nodes.into_iter().collect();
             let subject = match partitions.len() {
                 1 => "1 partition is".to_owned(),
@@ -163,11 +170,17 @@ impl ClusterState {
                 steps.push(format!("Restore the log directories of {}.", brokers(&running)));
             }
             if self.quorum.is_some() {
-                steps.push("If that data is gone, `millstream cluster elect --unclean` elects another replica and loses the records that it lacks.".to_owned());
+                let is_alone = |name| self.partitions[name].replicas.len() == 1;
+                if !partitions.iter().all(is_alone) {
+                    steps.push(ELECT_REMEDY.to_owned());
+                }
+                if partitions.iter().any(is_alone) {
+                    steps.push(ONLY_REPLICA_REMEDY.to_owned());
+                }
             }
         } else if !running.is_empty() {
             steps.push(format!(
-                "Wait for {} to catch up. If the lag does not fall, check disks and network.",
+                "Wait for {0} to catch up. If the lag does not fall, read the server log of {0}, and check disks and network.",
                 brokers(&running)
             ));
             if partitions.iter().any(|name| self.partitions[name].throttled) {
@@ -316,6 +329,13 @@ mod tests {
             (partition.leader, partition.min_in_sync) = (partition.in_sync.first().copied(), Some(2));
             assert_eq!(found(&state).concat(), expected);
         }
+    }
+
+    #[test]
+    fn the_remedy_for_a_running_replica_that_lags_names_its_server_log() {
+        let mut state = cluster("aaa", &[&[1, 2, 3]]);
+        state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
+        assert!(state.faults()[0].remedy.contains("read the server log of broker 3"));
     }
 
     #[test]

@@ -110,9 +110,11 @@ impl ClusterState {
             );
             let factor = current.len().min(kept.len() + candidates.len());
             if factor == 0 || (factor < current.len() && !may_reduce) {
-                let reason = format!(
-                    "no other running broker can take its replica of {name}; add a broker or reduce replication"
-                );
+                let remedy = match factor {
+                    0 => "add, start or undrain a broker",
+                    _ => "add a broker, or reduce replication with --reduce-replication",
+                };
+                let reason = format!("no other running broker can take its replica of {name}; {remedy}");
                 return Err(refusal(
                     ErrorCode::InvalidReplicationFactor,
                     format!("draining broker {broker}"),

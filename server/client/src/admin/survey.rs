@@ -44,6 +44,19 @@ struct BrokerReport {
     directories: Option<Vec<DescribeLogDirsResult>>,
 }
 
+/// Without a controller, nothing removes a stopped broker from the in-sync sets.
+fn discount_stopped_replicas(state: &mut ClusterState) {
+    let running: Vec<BrokerId> = state
+        .brokers
+        .keys()
+        .copied()
+        .filter(|id| state.is_running(*id))
+        .collect();
+    for partition in state.partitions.values_mut() {
+        partition.in_sync.retain(|id| running.contains(id));
+    }
+}
+
 impl Client {
     /// Describes the nodes, the quorum and all replicas. Works without a controller and while brokers are down.
     ///
@@ -52,7 +65,7 @@ impl Client {
     pub async fn cluster_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
         let mut state = self.layout(context).await?;
         let entry = self.any_broker(None).await?;
-        let (reports, (quorum, settings), moves, configs, awaited) = tokio::join!(
+        let (reports, (quorum, settings), moves, mut configs, awaited) = tokio::join!(
             self.broker_reports(context, &state),
             self.probe_quorum(context, &entry, &state),
             self.probe(context, &entry, ListPartitionReassignmentsRequest::default().into()),
@@ -62,6 +75,10 @@ impl Client {
         (state.quorum, state.settings) = (quorum, settings);
         add_moves(&mut state, moves.and_then(|it| moves_from(it).ok()).unwrap_or_default());
         add_reports(&mut state, reports);
+        if state.quorum.is_none() {
+            discount_stopped_replicas(&mut state);
+            configs.extend(self.configs_of_lagging(context, &entry, &state).await);
+        }
         for (name, partition) in &mut state.partitions {
             if let Some(values) = configs.get(name.topic.as_str()) {
                 partition.min_in_sync = values.get(MIN_IN_SYNC).and_then(|text| text.parse().ok());

@@ -41,7 +41,7 @@ pub(crate) struct HttpArgs {
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
-    #[error("{url} cannot be reached")]
+    #[error("{url} cannot be reached (choose a node with --http or MILLSTREAM_URL)")]
     Connect {
         url: String,
         #[source]

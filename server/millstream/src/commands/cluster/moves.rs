@@ -1,5 +1,6 @@
 //! `cluster move`, `cluster moves` and `cluster drain`.
 
+use anyhow::Context;
 use clap::Args;
 use client::admin::{Destination, Move, MoveOptions, Selection};
 use gateway::cluster_documents::PartitionMoves;
@@ -112,12 +113,14 @@ pub(super) async fn drain(session: &Session, args: DrainArgs) -> anyhow::Result<
         .client
         .drain(&session.context, id, reduce_replication, how.options())
         .await?;
-    if !how.dry_run {
-        tell(&format!(
-            "broker {id} takes no new replicas until `millstream cluster undrain {id}`"
-        ));
+    if how.dry_run {
+        return how.follow(session, &moves).await;
     }
-    how.follow(session, &moves).await
+    let undo = format!("`millstream cluster undrain {id}`");
+    tell(&format!("broker {id} takes no new replicas until {undo}"));
+    how.follow(session, &moves)
+        .await
+        .with_context(|| format!("broker {id} stays cordoned (drain it again, or run {undo})"))
 }
 
 pub(super) async fn manage(session: &Session, args: MovesArgs) -> anyhow::Result<()> {
@@ -130,6 +133,7 @@ pub(super) async fn manage(session: &Session, args: MovesArgs) -> anyhow::Result
     }
     let moves = client.selected_moves(context, selection.as_ref()).await?;
     print(&moves, args.output)?;
+    warn_of_offline(session, &moves).await;
     if moves.is_empty() {
         tell("no partition is moving");
     } else if args.wait {
@@ -151,6 +155,7 @@ impl StartArgs {
 
     async fn follow(&self, session: &Session, moves: &[Move]) -> anyhow::Result<()> {
         print(moves, self.output)?;
+        warn_of_offline(session, moves).await;
         let count = counted(moves.len(), "move");
         if moves.is_empty() {
             tell("nothing to move");
@@ -168,6 +173,22 @@ impl StartArgs {
             ));
         }
         Ok(())
+    }
+}
+
+/// A move copies from the leader, so it stands still without one.
+async fn warn_of_offline(Session { client, context }: &Session, moves: &[Move]) {
+    for of_topic in moves.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
+        // The moves have started, so a failed look-up must not fail the command.
+        let Ok(topic) = client.describe_topic(context, &of_topic[0].partition.topic).await else {
+            return;
+        };
+        let mut names = of_topic.iter().map(|it| &it.partition);
+        if let Some(name) = names.find(|name| topic.partition(name.partition).is_some_and(|it| it.leader.is_none())) {
+            tell(&format!(
+                "warning: {name} is offline, and cannot move until it has a leader; see `millstream cluster health`"
+            ));
+        }
     }
 }
 

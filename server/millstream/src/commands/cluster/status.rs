@@ -1,5 +1,8 @@
 //! `cluster describe` and `cluster health`.
 
+use std::collections::BTreeSet;
+
+use client::admin::ClusterState;
 use gateway::cluster_documents::{BrokerStatus, ClusterFault, ClusterHealth, ClusterStatus, NodeStatus, QuorumStatus};
 use serde_json::json;
 
@@ -45,12 +48,35 @@ pub(super) async fn health(Session { client, context }: &Session, output: Output
     } else {
         health.faults.iter().try_for_each(print_fault)
     })?;
+    if !output.is_json() {
+        tell_notes(&state);
+    }
     anyhow::ensure!(
         health.healthy,
         "the cluster has {}",
         counted(health.faults.len(), "fault")
     );
     Ok(())
+}
+
+/// Mentions what may be intended, and so is not a fault.
+fn tell_notes(state: &ClusterState) {
+    let unreplicated = state.partitions.iter().filter(|(_, it)| it.replicas.len() == 1);
+    let topics: BTreeSet<_> = unreplicated
+        .map(|(name, _)| &name.topic)
+        .filter(|topic| !topic.as_str().starts_with("__"))
+        .collect();
+    if state.brokers.len() > 1 && !topics.is_empty() {
+        tell(&format!(
+            "note: {} with only one replica; add more with `millstream cluster move TOPIC --replication-factor COUNT`",
+            counted(topics.len(), "topic")
+        ));
+    }
+    for id in state.brokers.keys().filter(|id| state.is_cordoned(**id)) {
+        tell(&format!(
+            "note: broker {id} takes no new replicas until `millstream cluster undrain {id}`"
+        ));
+    }
 }
 
 fn print_fault(fault: &ClusterFault) -> std::io::Result<()> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use client::group_member::Reset;
-use client::{GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, TailOptions};
+use client::{GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, Tail, TailOptions};
 use model::record_batch::Record;
 use model::{GroupId, TopicName, TopicPartition};
 
@@ -134,20 +134,34 @@ impl ConsumeArgs {
     }
 }
 
-async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Printer) -> anyhow::Result<()> {
+/// Looks up the partitions and their start offsets.
+async fn open(session: &Session, args: &ConsumeArgs) -> anyhow::Result<(Tail, BTreeSet<TopicPartition>)> {
     let Session { client, context } = session;
     let mut starts = Vec::new();
     for name in &args.topics {
         let topic = client.describe_topic(context, name).await?;
         let partitions = chosen_partitions(&topic, &args.partitions)?;
+        let is_offline = |name: &&TopicPartition| topic.partition(name.partition).is_some_and(|it| it.leader.is_none());
+        if let Some(offline) = partitions.iter().find(is_offline) {
+            tell(&format!(
+                "warning: {offline} is offline; choose other partitions with -p, or see `millstream cluster health`"
+            ));
+        }
         starts.extend(
             partitions
                 .into_iter()
                 .map(|partition| (partition, args.position().start())),
         );
     }
-    let mut unfinished: BTreeSet<TopicPartition> = starts.iter().map(|(partition, _)| partition.clone()).collect();
-    let mut tail = client.tail(context, starts, args.tail_options()).await?;
+    let partitions = starts.iter().map(|(partition, _)| partition.clone()).collect();
+    Ok((client.tail(context, starts, args.tail_options()).await?, partitions))
+}
+
+async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Printer) -> anyhow::Result<()> {
+    let (mut tail, mut unfinished) = tokio::select! {
+        () = printer.stop.requested() => return Ok(()),
+        opened = open(session, args) => opened?,
+    };
     loop {
         let chunk = tokio::select! {
             biased;
@@ -178,7 +192,11 @@ async fn consume_in_group(
     };
     // A group accepts a subscription to a missing topic and assigns its partitions once it exists.
     for name in &args.topics {
-        match session.client.describe_topic(&session.context, name).await {
+        let described = tokio::select! {
+            () = printer.stop.requested() => return Ok(()),
+            described = session.client.describe_topic(&session.context, name) => described,
+        };
+        match described {
             Ok(_) => {}
             Err(error) if !args.exit && error.code() == model::ErrorCode::UnknownTopicOrPartition => {
                 tell(&format!("warning: topic {name} does not exist; waiting for it"))
