@@ -1,5 +1,7 @@
 """Replicas that lose a disk or hold a damaged batch are restored from their peers."""
 
+import shutil
+
 from cluster import until
 from steps.errors import Error
 from steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
@@ -66,6 +68,35 @@ def last_in_sync_replica_does_not_lead_with_an_empty_disk(cluster, admin):
     admin.elect(topic, "unclean")
     topic.expect(leader=stale.id, isr={1, 2})
     topic.expect_stored([replaced, stale], VALUES)
+
+
+@scenario
+def replica_that_cannot_be_written_hands_over_and_rejoins(cluster, admin):
+    blocked, *_ = cluster.form(controllers=1, brokers=3, settings=NO_TIMEOUTS)
+    # Files take the place of the directories. The broker would lead one partition and follow the other.
+    obstacles = [blocked.log_directory / f"blocked-{partition}" for partition in range(2)]
+    for path in obstacles:
+        path.touch()
+    topic = admin.create("blocked", [1, 2, 3], [2, 1, 3], configs={"min.insync.replicas": 2})
+    topic.expect(leader=2, isr={2, 3})
+    for partition, path in enumerate(obstacles):
+        topic.write("meanwhile", partition=partition)
+        path.unlink()
+    topic.wait_in_sync()
+    cluster[2].stop()
+    cluster[3].stop()
+    topic.expect(leader=blocked.id)
+    for partition in range(2):
+        topic.expect_stored([blocked, cluster[2]], ["meanwhile"], partition)
+
+
+@scenario
+def deleted_partition_directory_is_refilled(cluster, admin):
+    topic, follower = replicated_topic(cluster, admin), cluster[2]
+    follower.stop()
+    shutil.rmtree(*topic.directories(follower))
+    follower.start()
+    expect_repaired(topic, follower)
 
 
 def replicated_topic(cluster, admin):
