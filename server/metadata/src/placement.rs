@@ -89,6 +89,7 @@ pub fn place(
         placed.push(place_one(&mut candidates, replication_factor, entropy));
     }
     even_out_leaders(&mut placed, &candidates);
+    stagger_successors(&mut placed);
     for (place, id) in placed.iter().flat_map(|replicas| replicas.iter().enumerate()) {
         if let Some(broker) = brokers.iter_mut().find(|broker| broker.id == *id) {
             broker.count_replica(place == 0);
@@ -215,6 +216,16 @@ fn place_one(candidates: &mut [Candidate<'_>], replication_factor: usize, entrop
 fn shuffle<T>(items: &mut [T], entropy: &mut dyn Entropy) {
     for last in (1..items.len()).rev() {
         items.swap(last, entropy.below(last + 1));
+    }
+}
+
+/// Spreads the second replicas of each leader, so that its partitions fail over to different brokers.
+fn stagger_successors(placed: &mut [Vec<BrokerId>]) {
+    let mut uses: BTreeMap<(BrokerId, BrokerId), usize> = BTreeMap::new();
+    for replicas in placed.iter_mut().filter(|replicas| replicas.len() > 2) {
+        let leader = replicas[0];
+        replicas[1..].sort_by_key(|id| uses.get(&(leader, *id)).copied());
+        *uses.entry((leader, replicas[1])).or_default() += 1;
     }
 }
 
