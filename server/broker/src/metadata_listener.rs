@@ -267,8 +267,8 @@ impl<'a> Update<'a> {
         let recorded = partition.directory_of(broker.id());
         let has_joined = new.contains(&broker.id()) && !old.contains(&broker.id());
         let is_due = match recorded {
-            // All replicas withdrew at the same time, and this one was the last.
-            LOST_DIRECTORY => partition.last_known_leaders == [broker.id()],
+            // If all replicas withdrew at the same time, the last one must return without a leader.
+            LOST_DIRECTORY => running.is_in_sync() || partition.last_known_leaders == [broker.id()],
             recorded => recorded.is_reserved(),
         };
         if (has_joined || is_due)

@@ -287,7 +287,10 @@ fn append(
     now: Timestamp,
 ) -> Result<(Offset, Option<Committed>), WriteError> {
     let refused = |code: ErrorCode| {
-        warn!(topic = %partition.topic(), partition = %partition.index(), %code, "cannot append group coordinator records");
+        // The change of the in-sync replicas is already logged, and every commit would repeat this.
+        if code != ErrorCode::NotEnoughReplicas {
+            warn!(topic = %partition.topic(), partition = %partition.index(), %code, "cannot append group coordinator records");
+        }
         WriteError::Refused(code)
     };
     let mut last = None;
