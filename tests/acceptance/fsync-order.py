@@ -91,7 +91,7 @@ def violations(calls, offsets, batch_bytes, first_offset, answer_bytes):
         sent = [call for call in calls if call.target.startswith("TCP") and call.target.endswith(f":{port}]")]
         sends += len(sent)
         answers = list(begins(sent, answer_bytes))
-        if len(answers) != len(base_offsets):
+        if len(answers) - len(base_offsets) not in (0, 1):
             wrong.append(f"connection {port}: {len(base_offsets)} answers, but {len(answers)} written on the socket")
         for answer, offset in zip(answers, base_offsets):
             needed = (offset - first_offset + 1) * batch_bytes
@@ -115,6 +115,9 @@ def run(server, directory):
         answer_bytes = connections[0].received_bytes - received
         watched = strace.Strace(server.process_id(), str(pathlib.Path(directory) / f"strace-{depth}.txt"))
         offsets, errors = load(connections, depth)
+        # A response can arrive before strace has seen its write return. Only this extra one may be missed.
+        for connection in connections:
+            produces(connection)
         calls = watched.stop()
         for connection in connections:
             connection.close()
