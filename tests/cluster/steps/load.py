@@ -86,7 +86,9 @@ class LibrdkafkaLoad(Load):
         self._consumer.join()
 
     def _produce(self, bootstrap):
-        producer, number = Producer(client_config(bootstrap, {"enable.idempotence": True})), 0
+        # With more in flight, librdkafka 2.16 can skip a batch at a leader change, raise its epoch and write duplicates.
+        # The Java producer and the chaos test keep five requests in flight.
+        producer, number = Producer(client_config(bootstrap, {"enable.idempotence": True, "max.in.flight": 1})), 0
         while not self._producer_stops.wait(1 / RECORDS_PER_SECOND):
             producer.produce(
                 self.topic.name,
