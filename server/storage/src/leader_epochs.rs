@@ -143,6 +143,20 @@ impl LeaderEpochs {
         }
     }
 
+    /// Moves the start of `epoch` back to `start`, in place of the epochs in between. Returns true if anything changed.
+    pub(crate) fn start_earlier(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
+        let Some(entry) = self
+            .entries
+            .iter_mut()
+            .find(|it| it.epoch == epoch && it.start_offset > start)
+        else {
+            return false;
+        };
+        entry.start_offset = start;
+        self.entries.retain(|it| it.epoch >= epoch || it.start_offset < start);
+        true
+    }
+
     pub fn clear(&mut self) {
         self.entries.clear();
     }

@@ -26,7 +26,7 @@ fn open(disk: &SimDisk, recovery_point: Offset) -> Log {
         .0
 }
 
-/// Three segments, each with four batches of two records.
+/// Three segments, each with four batches of two records. The next epoch begins at offset 20.
 fn filled(seed: u64, epoch: i32) -> Log {
     let disk = SimDisk::new(seed);
     disk.create_directory(Path::new("/log")).unwrap();
@@ -40,7 +40,7 @@ fn filled(seed: u64, epoch: i32) -> Log {
         for _ in 0..2 {
             batch.append(NOW, None, Some(&[number]), &[]).unwrap();
         }
-        let (epoch, origin) = (LeaderEpoch::new(epoch), Origin::Client);
+        let (epoch, origin) = (LeaderEpoch::new(epoch + i32::from(number >= 10)), Origin::Client);
         log.append(&batch.build().unwrap(), AppendAs::Leader { epoch, origin }, NOW)
             .unwrap();
     }
@@ -129,4 +129,19 @@ fn a_crash_at_any_step_of_a_repair_loses_nothing_more() {
         }
         assert_eq!(contents(&log), contents(&peer), "call {call}");
     }
+}
+
+#[test]
+fn the_first_batch_of_an_epoch_is_repaired_although_its_entry_was_lost_too() {
+    let (disk, peer) = (filled(1, 3).disk().clone(), filled(0, 3));
+    for name in ["leader-epoch-checkpoint", "leader-epoch-checkpoint.copy"] {
+        disk.remove_file(&Path::new("/log/t-0").join(name)).unwrap();
+    }
+    disk.flip_bit(Path::new(ACTIVE), 225, 0);
+    let mut log = open(&disk, Offset::ZERO);
+    assert_eq!(log.reader().epoch_of(Offset::new(20)), Some(LeaderEpoch::new(3)));
+    repair(&mut log, &peer).unwrap();
+    assert_eq!(contents(&log), contents(&peer));
+    disk.restart();
+    assert_eq!(contents(&open(&disk, END)), contents(&peer));
 }

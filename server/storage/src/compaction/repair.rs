@@ -2,15 +2,17 @@
 //!
 //! The segment is rewritten from its own valid batches and the peer's copies of the others, and swapped in like a
 //! cleaned segment. Nothing is truncated, and the old file stays until the new one is durable. A peer's batch is used
-//! only if its leader epoch is the one that this log lists for its offsets, which proves that it is the same batch.
+//! only if its leader epoch is the one that this log lists for its offsets, which proves that it is the same batch. The
+//! epoch of the next valid batch proves that too. A crash can lose the first batch of an epoch together with its entry.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use model::record_batch::{Batch, Batches};
-use model::{Offset, Timestamp};
+use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::cleaner::{CleanedSegment, Output, remove_cleaned};
 use super::{CleanError, Pace, SwapError};
@@ -47,6 +49,8 @@ pub struct RepairedSegment<D: Disk> {
     end: Offset,
     /// A list of base offsets vouches for gaps between batches, but a gap after the last one would count as a loss.
     needs_bases: bool,
+    /// The epochs that begin earlier than the log lists them.
+    earlier_starts: BTreeMap<LeaderEpoch, Offset>,
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -90,6 +94,15 @@ impl<D: Disk> PartitionLog<D> {
     /// See [`PartitionLog::swap_in`].
     pub fn complete_repair(&mut self, repaired: RepairedSegment<D>) -> Result<Removed, SwapError> {
         let segment = repaired.cleaned.segment.clone();
+        if self
+            .segments()
+            .iter()
+            .any(|it| Arc::ptr_eq(it, &repaired.cleaned.replaced[0]))
+        {
+            for (epoch, start) in repaired.earlier_starts {
+                self.change_epochs(|epochs| epochs.start_earlier(epoch, start))?;
+            }
+        }
         let removed = self.swap_in(repaired.cleaned)?;
         if !repaired.needs_bases {
             segment.set_bases(None);
@@ -125,9 +138,14 @@ impl<D: Disk> Repair<D> {
         let base = self.segment.base_offset;
         let mut output = Output::create(&self.disk, &self.directory, base, BUFFER_BYTES, self.now)?;
         let (mut next, mut written_end, mut has_gaps) = (base.max(self.reader.log_start_offset()), base, false);
+        let mut earlier_starts = BTreeMap::new();
         while next < self.end {
             let (batches, after) = self.batches(next, peers)?;
             for batch in Batches::new(&batches).map_while(Result::ok) {
+                let listed = self.reader.epoch_of(batch.header.last_offset());
+                if let Some(epoch) = batch.header.leader_epoch().filter(|epoch| Some(*epoch) != listed) {
+                    earlier_starts.entry(epoch).or_insert(batch.header.first_offset());
+                }
                 has_gaps |= batch.header.first_offset() != written_end;
                 written_end = batch.header.next_offset();
                 output.append(&batch.header, batch.bytes(), &self.options, pace)?;
@@ -141,6 +159,7 @@ impl<D: Disk> Repair<D> {
                 replaced: vec![self.segment.clone()],
             },
             end: self.end,
+            earlier_starts,
             needs_bases: has_gaps && written_end == self.end,
         })
     }
@@ -174,7 +193,7 @@ impl<D: Disk> Repair<D> {
         let usable = peers(from).into_iter().find_map(|copy| {
             let (mut size, mut next) = (0, from);
             for batch in Batches::new(&copy).map_while(Result::ok) {
-                if next >= to || !self.continues_at(next, &batch) {
+                if next >= to || !self.continues_at(next, to, &batch) {
                     break;
                 }
                 if batch.header.first_offset() >= to {
@@ -191,10 +210,11 @@ impl<D: Disk> Repair<D> {
         usable.ok_or(CleanError::Damaged(from))
     }
 
-    fn continues_at(&self, next: Offset, batch: &Batch<'_>) -> bool {
+    fn continues_at(&self, next: Offset, damage_end: Offset, batch: &Batch<'_>) -> bool {
         let (first, last) = (batch.header.first_offset(), batch.header.last_offset());
         let holds_log_start = next == self.reader.log_start_offset() && (first..=last).contains(&next);
         let is_placed = first == next || holds_log_start || (first > next && self.options.compact);
-        is_placed && batch.header.leader_epoch() == self.reader.epoch_of(last) && batch.check_crc().is_ok()
+        let epochs = [last, damage_end.max(last)].map(|offset| self.reader.epoch_of(offset));
+        is_placed && epochs.contains(&batch.header.leader_epoch()) && batch.check_crc().is_ok()
     }
 }
