@@ -162,6 +162,11 @@ class Member:
             client.subscribe([of])
             while self._running:
                 client.poll(timeout_ms=100)
+                # kafka-python 3.0 drops a join that ends between two polls, and its heartbeats stay off. No public call
+                # completes a join.
+                if client._coordinator.rejoining:
+                    client._coordinator.request_rejoin()
+                    client._coordinator.ensure_active_group(timeout_ms=READ_MILLIS_MAX)
                 self.owned = len(client.assignment())
         finally:
             client.close()
