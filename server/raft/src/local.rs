@@ -158,7 +158,7 @@ impl Local {
         now.plus(timeout + self.jitter(timeout))
     }
 
-    /// A Kafka node halts if it is told of a leader without an address, so the hint has both or neither.
+    /// A Kafka node halts if a response names a leader without an address, so the hint has both or neither.
     pub(crate) fn hint(&self) -> LeaderHint {
         LeaderHint {
             epoch: self.state.epoch,
