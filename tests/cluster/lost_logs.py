@@ -1,11 +1,14 @@
 """The replica that everything depends on has lost its log."""
 
 import shutil
+from contextlib import contextmanager
 
-from steps.scenario import equal, scenario
+from cluster import until
+from steps.scenario import NO_TIMEOUTS, equal, scenario
 from steps.topic import NO_LEADER, numbered
 
 VALUES = numbered(12)
+TRUNCATED = "truncated the log at records"
 
 
 @scenario
@@ -36,3 +39,43 @@ def only_replica_restarts_empty_if_its_topic_allows_it(cluster, admin):
     given_up.write("new")
     equal(["new"], given_up.read(), "records")
     equal(NO_LEADER, admin.describe(kept)[0].leader, "the leader")
+
+
+@scenario
+def eligible_replica_with_a_deleted_directory_is_not_elected(cluster, admin):
+    with interrupted_refill(cluster, admin) as (follower, directory):
+        shutil.rmtree(directory)
+        follower.start()
+        until(follower.log, "the log starts again", lambda log: TRUNCATED in log)
+
+
+@scenario
+def eligible_replica_that_truncated_is_not_elected(cluster, admin):
+    with interrupted_refill(cluster, admin) as (follower, directory):
+        for path in directory.iterdir():
+            if path.name != "partition.metadata":
+                path.unlink()
+        follower.start()
+        until(follower.log, "the log starts again", lambda log: TRUNCATED in log)
+
+
+@contextmanager
+def interrupted_refill(cluster, admin):
+    """Yields a stopped eligible replica and its directory. The leader dies before that replica can fetch again."""
+    leader, follower, _ = cluster.form(controllers=1, brokers=2, settings=NO_TIMEOUTS)
+    topic = admin.create("precious", [1, 2], configs={"min.insync.replicas": 2})
+    # The follower learns from the second write that the first is committed.
+    topic.write(*VALUES)
+    topic.write("last")
+    follower.stop()
+    topic.expect(isr={1}, elr={2})
+    leader.freeze()
+    yield follower, follower.log_directory / "precious-0"
+    follower.stop()
+    leader.kill()
+    follower.start()
+    admin.create("other", [2]).write("the broker serves other topics")
+    leader.start()
+    topic.expect(isr={1, 2})
+    equal([*VALUES, "last"], topic.read(), "records")
+    topic.expect_stored([leader, follower], [*VALUES, "last"])

@@ -19,8 +19,6 @@ use tracing::{debug, info, warn};
 
 use crate::node::Broker;
 
-/// A replica assigned to this directory leaves the in-sync replicas and is not elected.
-pub(crate) const LOST_DIRECTORY: DirectoryId = DirectoryId::from_bytes(2u128.to_be_bytes());
 /// The delay before a request to the controller is retried.
 const RETRY_WAIT: Duration = Duration::from_secs(1);
 /// The maximum number of partitions per request, as in Kafka.

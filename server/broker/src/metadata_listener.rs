@@ -13,12 +13,11 @@ use std::sync::atomic::Ordering;
 
 use metadata::Delta;
 use metadata::config_keys::{BrokerSettings, TopicSettings};
-use metadata::image::{ConfigResource, ConfigResourceType, Image, TopicImage};
+use metadata::image::{ConfigResource, ConfigResourceType, Image, LOST_DIRECTORY, TopicImage};
 use model::{BrokerId, PartitionIndex, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
 
-use crate::assignments::LOST_DIRECTORY;
 use crate::errors::describe;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::node::Broker;

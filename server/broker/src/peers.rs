@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use metadata::config_keys::Address;
 use model::{BrokerId, ErrorCode};
 use network::{CallError, Peer};
 use protocol::messages::fetch_request::FetchRequest;
@@ -35,12 +36,12 @@ pub(crate) async fn connect(broker: &Broker, to: BrokerId, purpose: &str) -> Res
     let listener = &settings.listeners.inter_broker_name;
     let endpoint = image.cluster.broker(to).and_then(|it| it.endpoint(listener));
     let endpoint = endpoint.ok_or_else(|| PeerError::NoListener(listener.clone()))?;
-    let address = match endpoint.host.contains(':') {
-        true => format!("[{}]:{}", endpoint.host, endpoint.port),
-        false => format!("{}:{}", endpoint.host, endpoint.port),
+    let address = Address {
+        host: endpoint.host.to_string(),
+        port: endpoint.port,
     };
     let client_id = format!("broker-{}-{purpose}", broker.id());
-    let connected = timeout(CONNECT_WAIT_MAX, Peer::connect(&address, &client_id)).await;
+    let connected = timeout(CONNECT_WAIT_MAX, Peer::connect(&address.to_string(), &client_id)).await;
     Ok(connected.map_err(|_| PeerError::Silent)??)
 }
 

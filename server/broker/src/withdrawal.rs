@@ -3,16 +3,18 @@
 //! The causes are a full or read-only disk and a log that does not open. The broker is alive, so the controller would
 //! leave it the leader. The broker therefore assigns the replica to the *lost* directory (KIP-858). It keeps the log,
 //! rejoins by fetching once it can write, and then reports the real directory again.
+//!
+//! An eligible leader replica that must truncate corrupt records gives up its eligibility in the same way.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::image::ConfigResource;
+use metadata::image::{ConfigResource, LOST_DIRECTORY};
 use replication::{PartitionKey, PartitionState};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::assignments::{Assignments, LOST_DIRECTORY};
+use crate::assignments::Assignments;
 use crate::node::Broker;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,7 +31,7 @@ pub(crate) async fn withdraw_unwritable(broker: Arc<Broker>, assignments: Arc<As
         if !keys.is_empty() {
             warn!(
                 partitions = keys.len(),
-                "cannot write these replicas; taking them out of the in-sync replicas"
+                "cannot write these replicas; taking them out of the in-sync and eligible replicas"
             );
         }
         for (topic, index) in keys {
@@ -40,13 +42,18 @@ pub(crate) async fn withdraw_unwritable(broker: Arc<Broker>, assignments: Arc<As
 
 fn to_withdraw(broker: &Broker) -> Vec<PartitionKey> {
     let mut keys = broker.partitions().unopened();
-    let running = broker.partitions().all().into_iter();
+    let running = broker.partitions().all();
     keys.extend(
         running
+            .iter()
             .filter(|it| it.is_replicated() && it.is_in_sync() && !it.accepts_records())
             .map(|it| it.key()),
     );
     keys.retain(|key| is_dispensable(broker, *key) == Some(true));
+    let corrupt = running
+        .iter()
+        .filter(|it| !it.is_in_sync() && it.with_replica(|replica| replica.must_withdraw()));
+    keys.extend(corrupt.map(|it| it.key()));
     keys
 }
 

@@ -1,6 +1,6 @@
 //! What the controller has decided about a partition.
 
-use metadata::image::{LeaderRecoveryState, PartitionImage};
+use metadata::image::{LOST_DIRECTORY, LeaderRecoveryState, PartitionImage};
 use model::{BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId};
 
 /// Identifies a partition. A topic that is deleted and created again has other keys.
@@ -14,6 +14,8 @@ pub struct PartitionState {
     pub partition_epoch: i32,
     pub replicas: Vec<BrokerId>,
     pub in_sync: Vec<BrokerId>,
+    /// The replicas that are out of sync, but that the controller may elect as having all committed records (KIP-966).
+    pub eligible: Vec<BrokerId>,
     /// How many replicas must be in sync for a commit.
     pub in_sync_min: usize,
     /// The leader was elected uncleanly and has not yet reported its recovery (KIP-704).
@@ -26,12 +28,16 @@ impl PartitionState {
     #[must_use]
     pub fn of(partition: &PartitionImage, configured_min: usize) -> Self {
         let established = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
+        // A Kafka controller may keep a lost replica in the list, but does not elect it.
+        let mut eligible = partition.eligible_leader_replicas.clone();
+        eligible.retain(|id| partition.directory_of(*id) != LOST_DIRECTORY);
         PartitionState {
             leader: partition.leader,
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch.get(),
             replicas: partition.replicas.clone(),
             in_sync: partition.in_sync_replicas.clone(),
+            eligible,
             in_sync_min: configured_min.min(established),
             is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,
         }

@@ -3,13 +3,12 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use metadata::config_keys::TopicSettings;
-use metadata::image::{ConfigResource, Image, PartitionImage, TopicImage};
+use metadata::image::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
 use model::{LeaderEpoch, PartitionIndex, TopicPartition};
 use replication::Replica;
 use storage::{LogOptions, PartitionLog};
 use tracing::{error, warn};
 
-use crate::assignments::LOST_DIRECTORY;
 use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, LogDisk, Partition, PartitionParts, Placement};
@@ -137,11 +136,7 @@ pub(super) fn look_for_leaderless(workers: &Workers, image: &Image, leaderless: 
     ) = (&workers.broker, leaderless);
     let assigned = partition.directory_of(broker.id());
     if !broker.directories().has_only(assigned) {
-        let place = TopicPartition {
-            topic: topic.name.clone(),
-            partition: index,
-        };
-        match broker.directories().directory_of(&place, topic.id) {
+        match broker.directories().directory_of(&leaderless.name(), topic.id) {
             Ok(Some(found)) if found != assigned => workers.assignments.add(topic.id, index, found),
             Ok(Some(_)) => {}
             Ok(None) if may_restart_empty(broker, image, leaderless) => {

@@ -7,7 +7,7 @@ use protocol::internal_records::metadata::{BrokerRegistrationChangeRecord, Metad
 
 use super::partition_change::ReplicaLog;
 use super::{Controller, Outcome};
-use crate::image::{BrokerEpoch, BrokerRegistration};
+use crate::image::{BrokerEpoch, BrokerRegistration, LOST_DIRECTORY};
 
 impl Controller {
     /// Ends the session of a broker whose process is known to have died. [`Controller::fence_stale_broker`] then fences
@@ -69,7 +69,8 @@ impl Controller {
                 change.set_directory(id, *lost);
             }
             let directory = change.next.directory_of(id);
-            let is_intact = clean && (directory.is_reserved() || directories.contains(&directory));
+            let is_unassigned = directory.is_reserved() && directory != LOST_DIRECTORY;
+            let is_intact = clean && (is_unassigned || directories.contains(&directory));
             let log = if is_intact {
                 ReplicaLog::Intact
             } else {

@@ -12,7 +12,7 @@ use protocol::messages::assign_replicas_to_dirs_response::{
 use super::config_layers::ElectionSettings;
 use super::partition_change::ReplicaLog;
 use super::{Controller, Outcome, Refusal, check_batch};
-use crate::image::BrokerRegistration;
+use crate::image::{BrokerRegistration, LOST_DIRECTORY};
 
 impl Controller {
     /// # Errors
@@ -78,7 +78,10 @@ impl Controller {
         }
         // A replica found in a registered directory can become the leader again.
         change.set_directory(broker.id, directory);
-        if !broker.has_online_directory(directory) {
+        if directory == LOST_DIRECTORY {
+            // The broker may now truncate or refill the log.
+            change = change.without(broker.id, ReplicaLog::Suspect);
+        } else if !broker.has_online_directory(directory) {
             change = change.without(broker.id, ReplicaLog::Intact);
         }
         Ok(change.into_record())

@@ -212,6 +212,9 @@ impl PartitionImage {
     }
 }
 
+/// A replica assigned to this directory is not elected. It leaves the in-sync and the eligible replicas.
+pub const LOST_DIRECTORY: DirectoryId = DirectoryId::from_bytes(2u128.to_be_bytes());
+
 /// The value in a change record that keeps the leader and its epoch.
 pub(crate) const NO_LEADER_CHANGE: i32 = -2;
 

@@ -15,7 +15,10 @@ impl<D: Disk> Replica<D> {
     pub fn fetch_position(&self, leader: BrokerId) -> Option<FetchPosition> {
         match &self.role {
             Role::Follower(follower)
-                if self.state.leader == Some(leader) && !self.offline && self.torn_from().is_none() =>
+                if self.state.leader == Some(leader)
+                    && !self.offline
+                    && self.torn_from().is_none()
+                    && !self.must_withdraw() =>
             {
                 follower.position(&self.log)
             }

@@ -3,6 +3,7 @@
 //! Either the disk wrote unsynced pages out of order, or acknowledged records have rotted. Recovery cannot tell which
 //! and keeps everything. The other replicas settle the question:
 //! - A follower truncates. It left the in-sync replicas with its crash, and its leader has all committed records.
+//!   After a clean restart it may still be an eligible leader replica, and must withdraw first.
 //! - A leader admits no follower until the range is repaired, or until all followers have shown that they lack it too.
 //!   A commit that needs two replicas then never covered it, and the leader truncates.
 //! - A leader that commits alone passes the range at once. It is ordinary corruption from then on.
@@ -64,18 +65,35 @@ impl<D: Disk> Replica<D> {
     /// A repair needs the epochs of the missing records. If they are gone too, as when the partition's directory was
     /// deleted, a follower that is out of sync treats the range as a torn tail and fetches everything from there again.
     pub(super) fn note_lost_epochs(&mut self) {
-        if !matches!(self.role, Role::Follower(_)) || self.state.in_sync.contains(&self.broker) {
+        if !matches!(self.role, Role::Follower(_)) || self.state.in_sync.contains(&self.broker) || self.is_eligible() {
             return;
         }
-        let (reader, start) = (self.log.reader(), self.log.log_start_offset());
-        let damage = self.log.damage();
-        let lost = damage
-            .iter()
-            .find(|it| it.to > start && reader.epoch_of(it.from.max(start)).is_none());
-        if let Some(range) = lost {
-            self.torn_from = Some(range.from);
-            self.high_watermark = self.high_watermark.min(range.from);
+        if let Some(from) = self.epochs_lost_from() {
+            self.torn_from = Some(from);
+            self.high_watermark = self.high_watermark.min(from);
         }
+    }
+
+    /// Whether this follower needs to truncate, but the controller still counts on its records. The caller must then
+    /// assign it to the lost directory. It does not fetch meanwhile.
+    #[must_use]
+    pub fn must_withdraw(&self) -> bool {
+        matches!(self.role, Role::Follower(_))
+            && self.is_eligible()
+            && (self.torn_from().is_some() || self.epochs_lost_from().is_some())
+    }
+
+    fn is_eligible(&self) -> bool {
+        self.state.eligible.contains(&self.broker)
+    }
+
+    fn epochs_lost_from(&self) -> Option<Offset> {
+        let (reader, start) = (self.log.reader(), self.log.log_start_offset());
+        self.log
+            .damage()
+            .iter()
+            .find(|it| it.to > start && reader.epoch_of(it.from.max(start)).is_none())
+            .map(|range| range.from)
     }
 
     pub(super) fn torn_from(&self) -> Option<Offset> {
@@ -85,6 +103,7 @@ impl<D: Disk> Replica<D> {
     fn safe_end(&self, torn_from: Offset) -> Option<Offset> {
         let replicated_end = match self.role {
             Role::Idle => return None,
+            Role::Follower(_) if self.is_eligible() => return None,
             Role::Follower(_) => torn_from,
             Role::Leader(_) => self
                 .followers()

@@ -1,6 +1,6 @@
 //! The broker's requests to the controller: registration, heartbeats, directories and in-sync replicas.
 
-use metadata::image::FeaturesImage;
+use metadata::image::{FeaturesImage, LOST_DIRECTORY};
 use model::Uuid;
 use protocol::Response;
 use protocol::messages::assign_replicas_to_dirs_request::{
@@ -32,7 +32,11 @@ impl BrokerHalf {
             ..Default::default()
         };
         self.send(BrokerCall::Lifecycle, controller, heartbeat, around);
-        if let Some(request) = self.refilled(broker_epoch) {
+        let directories = [self.directory_id(), LOST_DIRECTORY];
+        for request in directories
+            .into_iter()
+            .filter_map(|id| self.assignments(id, broker_epoch))
+        {
             self.send(BrokerCall::Lifecycle, controller, request, around);
         }
     }
@@ -67,18 +71,19 @@ impl BrokerHalf {
         }
     }
 
-    /// Reports the replicas on a replaced disk that are in sync again.
-    fn refilled(&self, broker_epoch: i64) -> Option<AssignReplicasToDirsRequest> {
-        let (topic, broker, id) = (
-            self.image.topics.by_name(TOPIC)?,
-            self.process.node,
-            self.directory_id(),
-        );
-        let refilled = topic
-            .partitions
-            .iter()
-            .filter(|(_, it)| it.in_sync_replicas.contains(&broker) && it.directory_of(broker) != id);
-        let partitions: Vec<_> = refilled
+    /// Assigns the replicas that must withdraw to the lost directory, and those that may lead again to the real one.
+    fn assignments(&self, id: Uuid, broker_epoch: i64) -> Option<AssignReplicasToDirsRequest> {
+        let (topic, broker) = (self.image.topics.by_name(TOPIC)?, self.process.node);
+        let due = topic.partitions.iter().filter(|(index, it)| {
+            if id == LOST_DIRECTORY {
+                let hosted = self.hosted.get(&(topic.id, **index));
+                return hosted.is_some_and(|it| it.replica.must_withdraw());
+            }
+            let recorded = it.directory_of(broker);
+            let withdrew_last = recorded == LOST_DIRECTORY && it.last_known_leaders == [broker];
+            withdrew_last || (it.in_sync_replicas.contains(&broker) && recorded != id)
+        });
+        let partitions: Vec<_> = due
             .map(|(index, _)| PartitionData {
                 partition_index: index.get(),
                 ..Default::default()

@@ -320,6 +320,18 @@ fn a_replica_is_where_its_broker_says_and_nothing_is_recorded_twice() {
 }
 
 #[test]
+fn a_replica_that_was_reported_lost_is_not_elected_when_it_is_found() {
+    let mut cluster = super::in_sync::three();
+    let directory = cluster.partition("t", 0).directories[0];
+    [2, 0, 1].into_iter().for_each(|id| cluster.fence(id));
+    assert!(cluster.state("t", 0).contains("elr [0, 1]"));
+    assign(&mut cluster, "t", 0, crate::image::LOST_DIRECTORY);
+    cluster.unfence(0);
+    assign(&mut cluster, "t", 0, directory);
+    assert!(cluster.state("t", 0).starts_with("leader None isr [] elr [1]"));
+}
+
+#[test]
 fn what_lies_in_a_failed_directory_has_no_leader_until_the_broker_comes_back_with_it() {
     let (mut cluster, directories) = with_two_directories();
     let offline = BrokerHeartbeatRequest {

@@ -17,6 +17,7 @@ fn state(leader: i32, leader_epoch: i32, partition_epoch: i32, in_sync: &[i32]) 
         partition_epoch,
         replicas: [1, 2, 3].map(BrokerId::new).to_vec(),
         in_sync: in_sync.iter().copied().map(BrokerId::new).collect(),
+        eligible: Vec::new(),
         in_sync_min: 2,
         is_recovering: false,
     }
@@ -207,6 +208,35 @@ fn a_follower_whose_directory_was_deleted_fetches_everything_again() {
     fetch(&mut b, &mut a);
     assert_eq!(b.log().size_bytes(), a.log().size_bytes());
     assert!(b.log().damage().is_empty());
+}
+
+#[test]
+fn an_eligible_follower_truncates_only_after_it_has_withdrawn() {
+    // The missing records are a torn tail with the first high watermark, and have lost their epochs with the second.
+    for high_watermark in [0, 2].map(Offset::new) {
+        let start = Start {
+            recovery_point: Offset::new(2),
+            ..Start::default()
+        };
+        let options = options(Durability::Replicated);
+        let (log, _) = PartitionLog::open(SimDisk::new(1), Path::new("/t-0"), options, start, NOW).unwrap();
+        let mut b = Replica::open(BrokerId::new(2), log, high_watermark).unwrap();
+        let mut settle = |eligible| {
+            tell(
+                &mut b,
+                PartitionState {
+                    eligible,
+                    ..state(1, 0, 0, &[1])
+                },
+            );
+            b.settle_torn_tail(NOW, Monotonic::default(), &mut |_| Ok(()), &mut Vec::new())
+                .unwrap();
+            let fetches = b.fetch_position(BrokerId::new(1)).is_some();
+            (b.log().log_end_offset().get(), b.must_withdraw(), fetches)
+        };
+        assert_eq!(settle(vec![BrokerId::new(2)]), (2, true, false));
+        assert_eq!(settle(Vec::new()), (0, false, true));
+    }
 }
 
 #[test]
