@@ -20,6 +20,11 @@ const PARTITIONS_MAX: usize = 2000;
 pub(crate) async fn watch_followers(broker: Arc<Broker>) {
     loop {
         sleep(TICK_INTERVAL).await;
+        broker
+            .partitions()
+            .queues()
+            .shared_reads()
+            .expire(broker.clock().monotonic());
         let mut leaders = broker.partitions().all();
         leaders.retain(|it| it.is_leader() && (it.is_replicated() || it.assignment().is_recovering));
         if leaders.is_empty() {

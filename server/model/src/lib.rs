@@ -3,6 +3,7 @@
 //! All other crates use these types. Protocol sentinels such as `-1` become `Option`s at the protocol boundary, so
 //! these types always hold valid values. The crate is deterministic and uses no clock, disk or socket.
 
+pub mod checksum;
 pub mod epoch;
 pub mod error_code;
 pub mod ids;

@@ -13,6 +13,7 @@ mod in_sync_replicas;
 mod leader;
 mod partition_state;
 mod replica;
+mod shared_reads;
 mod throttle;
 mod waiters;
 
@@ -24,5 +25,6 @@ pub use in_sync_replicas::{Proposal, ProposalOutcome};
 pub use leader::FollowerStatus;
 pub use partition_state::{PartitionKey, PartitionState};
 pub use replica::{Effect, FollowerRead, Produced, Replica};
+pub use shared_reads::{ReadStart, SharedReads};
 pub use throttle::Throttle;
 pub use waiters::WaiterId;

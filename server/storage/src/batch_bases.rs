@@ -80,14 +80,14 @@ impl Writer {
         bytes.extend_from_slice(&log_bytes.to_be_bytes());
         bytes.extend_from_slice(&self.fingerprint.to_be_bytes());
         bytes.extend_from_slice(&self.entries);
-        let checksum = crc32c::crc32c(&bytes[CHECKSUMMED_FROM..]);
+        let checksum = model::checksum::crc32c(&bytes[CHECKSUMMED_FROM..]);
         bytes[4..CHECKSUMMED_FROM].copy_from_slice(&checksum.to_be_bytes());
         bytes
     }
 }
 
 fn fingerprint_with(fingerprint: u32, header: &BatchHeader) -> u32 {
-    crc32c::crc32c_append(fingerprint, &header.crc.to_be_bytes())
+    model::checksum::crc32c_append(fingerprint, &header.crc.to_be_bytes())
 }
 
 impl<F: File> BatchBases<F> {
@@ -121,7 +121,7 @@ impl<F: File> BatchBases<F> {
         let entries_bytes = usize::try_from(self.entries).unwrap_or(usize::MAX) * ENTRY_BYTES;
         let mut bytes = vec![0; HEADER_BYTES + entries_bytes];
         read_exact_at(&self.file, &mut bytes, 0)?;
-        if bytes[4..CHECKSUMMED_FROM] != crc32c::crc32c(&bytes[CHECKSUMMED_FROM..]).to_be_bytes() {
+        if bytes[4..CHECKSUMMED_FROM] != model::checksum::crc32c(&bytes[CHECKSUMMED_FROM..]).to_be_bytes() {
             return Ok(None);
         }
         let (mut fingerprint, mut position) = (0, 0);

@@ -106,7 +106,7 @@ pub(crate) fn is_copy(file_name: &str) -> bool {
 }
 
 fn with_checksum(text: &str) -> String {
-    format!("{:08x}\n{text}", crc32c::crc32c(text.as_bytes()))
+    format!("{:08x}\n{text}", model::checksum::crc32c(text.as_bytes()))
 }
 
 fn to_text(offsets: &Offsets) -> String {

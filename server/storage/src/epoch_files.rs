@@ -59,7 +59,7 @@ pub(crate) fn write_durably<D: Disk>(disk: &D, directory: &Path, epochs: &Leader
 /// Returns the contents of the copy for `checkpoint`.
 pub(crate) fn copy_of<D: Disk>(disk: &D, checkpoint: &str) -> String {
     let behind = format!("{}\n{checkpoint}", disk.boot_id().unwrap_or_default());
-    format!("{:08x}\n{behind}", crc32c::crc32c(behind.as_bytes()))
+    format!("{:08x}\n{behind}", model::checksum::crc32c(behind.as_bytes()))
 }
 
 /// Reads the copy. Returns `None` if it is missing or invalid.
@@ -76,7 +76,7 @@ pub(crate) fn read_copy<D: Disk>(disk: &D, directory: &Path) -> io::Result<Optio
 
 fn parse_copy(bytes: &[u8]) -> Option<(&str, LeaderEpochs)> {
     let (checksum, behind) = std::str::from_utf8(bytes).ok()?.split_once('\n')?;
-    if checksum != format!("{:08x}", crc32c::crc32c(behind.as_bytes())) {
+    if checksum != format!("{:08x}", model::checksum::crc32c(behind.as_bytes())) {
         return None;
     }
     let (boot, checkpoint) = behind.split_once('\n')?;

@@ -174,7 +174,7 @@ impl<'f, F: File> Window<'f, F> {
             if part.is_empty() {
                 return Ok(false);
             }
-            crc = crc32c::crc32c_append(crc, part);
+            crc = model::checksum::crc32c_append(crc, part);
             at += part.len() as u64;
         }
         Ok(crc == header.crc)

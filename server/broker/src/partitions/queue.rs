@@ -1,9 +1,9 @@
 //! A set of partitions that need the attention of one task. A partition is in it at most once, which bounds its size.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use replication::PartitionKey;
+use replication::{PartitionKey, SharedReads};
 use tokio::sync::Notify;
 
 #[derive(Default)]
@@ -12,13 +12,21 @@ pub(crate) struct PartitionQueue {
     added: Notify,
 }
 
-/// The queues through which partitions ask the broker's tasks for work.
+/// The queues through which partitions pass work to the broker's tasks.
 #[derive(Default)]
 pub(crate) struct Queues {
     /// Partitions with unsynced data that no request waits for.
     pub(crate) unsynced: PartitionQueue,
     /// Leaders that propose new in-sync replicas.
     pub(crate) proposing: PartitionQueue,
+    shared_reads: Mutex<SharedReads>,
+}
+
+impl Queues {
+    /// Locks the records that wait for a leader's other followers.
+    pub(crate) fn shared_reads(&self) -> MutexGuard<'_, SharedReads> {
+        self.shared_reads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl PartitionQueue {

@@ -31,6 +31,9 @@ const SYNC_WAIT_MAX: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// The number of failures in a row from which they are logged. A few are normal at each change of leader.
 const FAILURES_LOGGED_MIN: u32 = 8;
+/// The largest response that is applied without a blocking thread.
+const QUICK_BYTES_MAX: usize = 2 << 20;
+const QUICK_PARTITIONS_MAX: usize = 64;
 const EARLIEST_TIMESTAMP: i64 = -2;
 
 /// What all fetchers of a broker share.
@@ -164,7 +167,12 @@ impl Task {
             return;
         }
         let shared = self.shared.clone();
-        let Ok(applied) = tokio::task::spawn_blocking(move || shared.apply(answers)).await else {
+        // As for a produce request, a change of threads would cost more than the write to the page cache.
+        let applied = match are_quick_appends(&answers) {
+            true => Ok(shared.apply(answers)),
+            false => tokio::task::spawn_blocking(move || shared.apply(answers)).await,
+        };
+        let Ok(applied) = applied else {
             return self.fetcher.reset();
         };
         let deadline = Instant::now() + SYNC_WAIT_MAX;
@@ -294,6 +302,24 @@ async fn leader_log_start(
     Ok(answer
         .filter(|it| it.error_code == 0)
         .and_then(|it| Offset::from_wire(it.offset)))
+}
+
+/// Whether the answers only extend logs that keep up with their leader. A truncation, a new epoch and a new log start
+/// offset each wait for the disk, and a replica that catches up can write faster than its disk.
+fn are_quick_appends(answers: &[Answer]) -> bool {
+    let only_extends = |Answer {
+                            partition,
+                            asked,
+                            fetched,
+                        }: &Answer| {
+        matches!(fetched, Fetched::Records { ends, .. } if ends.log_start_offset <= asked.log_start_offset)
+            && asked.log_start_offset < asked.offset
+            && asked.last_epoch == asked.leader_epoch
+            && partition.is_in_sync()
+    };
+    answers.len() <= QUICK_PARTITIONS_MAX
+        && answers.iter().map(|it| it.fetched.size_bytes()).sum::<usize>() <= QUICK_BYTES_MAX
+        && answers.iter().all(only_extends)
 }
 
 /// A lasting failure is logged at growing intervals.

@@ -1,6 +1,7 @@
 //! Parses, validates and patches the 61-byte batch header.
 
 use super::{BatchError, Compression};
+use crate::checksum::{crc32c, crc32c_append};
 use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 /// The size of a batch without records.
@@ -224,7 +225,7 @@ impl BatchHeader {
     /// Recomputes the checksum over this header and `payload`.
     pub fn seal(&mut self, payload: &[u8]) {
         let bytes = self.to_bytes();
-        self.crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[CHECKSUMMED_FROM..]), payload);
+        self.crc = crc32c_append(crc32c(&bytes[CHECKSUMMED_FROM..]), payload);
     }
 
     /// Sets the timestamp type and max timestamp. If either changes, call [`BatchHeader::seal`] to update the checksum.
@@ -370,7 +371,7 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// [`BatchError::Checksum`] if the checksum does not match.
     pub fn check_crc(&self) -> Result<(), BatchError> {
-        let computed = crc32c::crc32c(&self.bytes[CHECKSUMMED_FROM..]);
+        let computed = crc32c(&self.bytes[CHECKSUMMED_FROM..]);
         if computed == self.header.crc {
             Ok(())
         } else {
@@ -482,7 +483,7 @@ impl<'a> BatchMut<'a> {
         self.header.max_timestamp = max_timestamp;
         self.put(ATTRIBUTES_AT, &attributes.bits().to_be_bytes());
         self.put(MAX_TIMESTAMP_AT, &max_timestamp.to_be_bytes());
-        self.header.crc = crc32c::crc32c(&self.bytes[CHECKSUMMED_FROM..]);
+        self.header.crc = crc32c(&self.bytes[CHECKSUMMED_FROM..]);
         let crc = self.header.crc.to_be_bytes();
         self.put(CRC_AT, &crc);
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use model::record_batch::Batches;
 use model::{ErrorCode, Monotonic, Offset, Timestamp};
 use storage::{
     AppendError, Appended, DeleteRecordsError, Disk, IncomingBatch, LogReader, Origin, ReadError, ReadRequest, Wait,
@@ -225,6 +226,14 @@ impl FollowerRead {
             Err(ReadError::Io(_)) => Fetched::Refused(ErrorCode::KafkaStorageError),
         };
         Some((refusal, false))
+    }
+
+    /// Like [`FollowerRead::read`], with the records that were read for another follower at the same offset.
+    #[must_use]
+    pub fn with_records(&self, records: bytes::Bytes) -> (Fetched, bool) {
+        let last = Batches::new(&records).flatten().last();
+        let (ends, has_more) = (self.ends, last.is_none_or(|it| it.header.next_offset() < self.log_end));
+        (Fetched::Records { records, ends }, has_more)
     }
 
     /// Like [`FollowerRead::read`], but leaves all records for later.

@@ -45,7 +45,7 @@ impl ProducerStates {
             body.extend_from_slice(&producer.transaction_first_offset.unwrap_or(-1).to_be_bytes());
         }
         let mut bytes = VERSION.to_be_bytes().to_vec();
-        bytes.extend_from_slice(&crc32c::crc32c(&body).to_be_bytes());
+        bytes.extend_from_slice(&model::checksum::crc32c(&body).to_be_bytes());
         bytes.extend_from_slice(&body);
         bytes
     }
@@ -57,7 +57,7 @@ impl ProducerStates {
             return Err(SnapshotError::Version(version));
         }
         let (crc, body) = rest.split_first_chunk::<4>().ok_or(SnapshotError::Size)?;
-        if crc32c::crc32c(body) != u32::from_be_bytes(*crc) {
+        if model::checksum::crc32c(body) != u32::from_be_bytes(*crc) {
             return Err(SnapshotError::Checksum);
         }
         let (count, body) = body.split_first_chunk::<4>().ok_or(SnapshotError::Size)?;

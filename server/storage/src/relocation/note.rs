@@ -40,7 +40,7 @@ pub enum MoveMarkerState {
 impl MoveMarker {
     fn to_text(self) -> String {
         let body = format!("version: 0\nmove: {}\nfrom: {}\nto: {}\n", self.id, self.from, self.to);
-        let checksum = crc32c::crc32c(body.as_bytes());
+        let checksum = model::checksum::crc32c(body.as_bytes());
         format!("{body}checksum: {checksum:08x}\n")
     }
 

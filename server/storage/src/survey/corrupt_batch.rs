@@ -57,7 +57,7 @@ impl CorruptBatch {
             let size = (position - self.checked_to).min(READ_BYTES_MAX as u64);
             let bytes = &mut buffer[..size as usize];
             read_exact_at(file, bytes, self.checked_to)?;
-            self.checksum = crc32c::crc32c_append(self.checksum, bytes);
+            self.checksum = model::checksum::crc32c_append(self.checksum, bytes);
             self.checked_to += size;
         }
         Ok(self.checked_to == position && self.stored_checksum == Some(self.checksum))

@@ -125,7 +125,7 @@ fn a_transaction_that_nobody_ended_is_seen() {
     body.extend([0; 16]);
     body.extend(30i64.to_be_bytes());
     let mut bytes = vec![0, 1];
-    bytes.extend(crc32c::crc32c(&body).to_be_bytes());
+    bytes.extend(model::checksum::crc32c(&body).to_be_bytes());
     bytes.extend(&body);
     put(&disk, "/d/first-0/00000000000000000033.snapshot", &bytes);
     let inventory = stock(&disk, Path::new(SOURCE), APART).unwrap();

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use model::{BrokerId, ErrorCode, Monotonic, Offset, Timestamp};
-use replication::{FetchPosition, Fetched, FollowError, FollowerIdentity, FollowerStatus, SessionRead};
+use replication::{FetchPosition, Fetched, FollowError, FollowerIdentity, FollowerStatus, ReadStart, SessionRead};
 use storage::Wait;
 use tracing::{info, warn};
 
@@ -52,16 +52,30 @@ impl Partition {
             watchers.push(fetch.watcher.clone());
         }
         self.carry_out(state);
-        let answer = match accepted {
-            Ok(accepted) if is_throttled => accepted.without_records(read),
-            Ok(accepted) => accepted.read(&self.current_log.load().reader, read, fetch.wait)?,
-            Err(answer) => (answer, false),
+        let accepted = match accepted {
+            Ok(accepted) if is_throttled => return Some(accepted.without_records(read)),
+            Ok(accepted) => accepted,
+            Err(answer) => return Some((answer, false)),
         };
+        let start = ReadStart {
+            partition: self.key(),
+            leader_epoch,
+            offset: read.position.offset,
+        };
+        if let Some(records) = self.queues.shared_reads().take(start, read.bytes_max, fetch.now) {
+            return Some(accepted.with_records(records));
+        }
+        let answer = accepted.read(&self.current_log.load().reader, read, fetch.wait)?;
         // The read took no lock. In a later epoch, this replica may have replaced the records.
-        Some(match self.assignment.load().check_leader_epoch(Some(leader_epoch)) {
-            Ok(()) => answer,
-            Err(code) => (Fetched::Refused(code), false),
-        })
+        let assignment = self.assignment.load();
+        if let Err(code) = assignment.check_leader_epoch(Some(leader_epoch)) {
+            return Some((Fetched::Refused(code), false));
+        }
+        if let (Fetched::Records { records, .. }, true) = (&answer.0, assignment.in_sync.contains(&fetch.follower.id)) {
+            let others = assignment.in_sync.len().saturating_sub(2);
+            self.queues.shared_reads().offer(start, records, others, fetch.now);
+        }
+        Some(answer)
     }
 
     /// Returns the followers, or none if this broker does not lead.

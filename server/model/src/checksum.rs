@@ -1,0 +1,45 @@
+//! CRC-32C, the checksum of record batches and of the files beside the log.
+
+use crc_fast::{CrcAlgorithm, Digest};
+
+#[must_use]
+pub fn crc32c(bytes: &[u8]) -> u32 {
+    crc_fast::crc32_iscsi(bytes)
+}
+
+/// Returns the checksum of the data that had `checksum`, followed by `bytes`. The checksum of no data is 0.
+#[must_use]
+pub fn crc32c_append(checksum: u32, bytes: &[u8]) -> u32 {
+    // A checksum is the complement of the running state.
+    let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, (!checksum).into());
+    digest.update(bytes);
+    digest.finalize() as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn append_bit_by_bit(checksum: u32, byte: u8) -> u32 {
+        let shift = |state: u32, _| (state >> 1) ^ ((state & 1) * 0x82f6_3b78);
+        !(0..8).fold(!checksum ^ u32::from(byte), shift)
+    }
+
+    /// The library picks its code by the length and the alignment.
+    #[test]
+    fn every_length_and_alignment_matches_the_definition() {
+        assert_eq!(crc32c(b"123456789"), 0xe306_9283);
+        let data: Vec<u8> = (0..2_200u32)
+            .map(|at| (at.wrapping_mul(2_654_435_761) >> 13) as u8)
+            .collect();
+        for start in 0..64 {
+            let mut expected = 0;
+            for end in start..data.len() {
+                let (head, tail) = data[start..end].split_at((end - start) / 3);
+                assert_eq!(crc32c(&data[start..end]), expected);
+                assert_eq!(crc32c_append(crc32c(head), tail), expected);
+                expected = append_bit_by_bit(expected, data[end]);
+            }
+        }
+    }
+}
