@@ -1,6 +1,6 @@
 """The controller quorum: failover, changes of voters, and snapshots."""
 
-from cluster import BROKER, COMBINED, CONTROLLER, until, until_equal
+from cluster import BROKER, COMBINED, CONTROLLER, claim_port, until, until_equal
 from steps import quorum
 from steps.admin import config_on
 from steps.errors import Error, refused
@@ -170,3 +170,52 @@ def nodes_catch_up_from_a_snapshot(cluster, admin):
     cluster.start()
     kept.wait_in_sync()
     equal(["before"], kept.read(), "records after a restart from snapshots")
+
+
+@scenario
+def snapshot_takes_a_new_node_past_a_corrupt_metadata_batch(cluster, admin):
+    (first,) = cluster.form(combined=1, settings={"metadata.log.max.record.bytes.between.snapshots": 1024})
+    topic = admin.create("needle", [1])
+    damaged, (segment,) = quorum.describe(cluster).high_watermark, Topic(cluster, quorum.METADATA_TOPIC).segments(first)
+
+    def grow_log():
+        admin.configure("topics", topic.name, {"retention.ms": 10**9 + quorum.describe(cluster).high_watermark})
+        return max(int(path.name[:20]) for path in segment.parent.glob("0*.checkpoint"))
+
+    until(grow_log, "a snapshot covers the topic", lambda end: end > damaged)
+    with open(segment, "r+b") as file:
+        file.seek(file.read().index(b"needle"))
+        file.write(b"N")
+    cluster.start(cluster.add(2, BROKER))
+    equal(1, len(topic.seen_by(cluster[2])), "the partitions that the new node knows")
+
+
+@scenario
+def voters_elect_a_leader_after_all_their_addresses_changed(cluster, admin):
+    nodes = cluster.form(combined=3)
+    topic = admin.create("kept", [1, 2, 3])
+    topic.write("before")
+    for node in nodes:
+        node.kill()
+        node.controller_port = claim_port()
+        node.controller_address = f"127.0.0.1:{node.controller_port}"
+        node.settings["listeners"] = f"PLAINTEXT://{node.bootstrap},CONTROLLER://{node.controller_address}"
+    for node in nodes:
+        node.settings["controller.quorum.voters"] = ",".join(f"{it.id}@{it.controller_address}" for it in nodes)
+    cluster.start()
+    until_equal({it.id: it.controller_port for it in nodes}, lambda: quorum.describe(cluster).ports, "the voters' ports")
+    topic.wait_in_sync()
+    equal(["before"], topic.read(), "records")
+
+
+@scenario
+def wiped_voter_that_founds_again_stays_out_of_the_first_quorum(cluster, _admin):
+    nodes = cluster.form(combined=3)
+    before = quorum.describe(cluster)
+    leader, wiped = cluster[before.leader], next(it for it in nodes if it.id != before.leader)
+    wiped.kill()
+    wiped.wipe()
+    wiped.settings["controller.quorum.voters"] = f"{wiped.id}@{wiped.controller_address}"
+    wiped.start()
+    equal(Error.INVALID_VOTER_KEY, announce_leader(cluster, wiped, leader, before.epoch + 5), "the answer")
+    equal(1, quorum.led_by(wiped).epoch, "the epoch of the second quorum")

@@ -25,7 +25,8 @@ impl Ballot {
     }
 
     pub(crate) fn record(&mut self, voter: BrokerId, is_granted: bool) {
-        self.votes.insert(voter, is_granted);
+        // A refusal may come from another node at the voter's old address.
+        *self.votes.entry(voter).or_default() |= is_granted;
     }
 
     pub(crate) fn is_won(&self, voters: &VoterSet) -> bool {
@@ -55,7 +56,13 @@ impl Ballot {
                     log_end: step.log.end(),
                     is_pre_vote: self.is_pre_vote,
                 };
-                local.send(Purpose::Vote(voter.id), &address, &Rpc::Vote(vote), step);
+                // Only a leader can record a voter's new address, so until then only the configuration has it.
+                let listed = local.options.listed_voters.get(voter.id);
+                let listed = listed.and_then(|it| it.address(&local.options.listener));
+                let request = Rpc::Vote(vote);
+                for to in [Some(address), listed].iter().flatten() {
+                    local.send(Purpose::Vote(voter.id), to, &request, step);
+                }
             }
         }
     }

@@ -143,7 +143,15 @@ impl Leader {
     fn send_records(&self, caller: Caller, fetch: &Fetch, local: &Local, step: &mut Step<'_>) {
         let bytes_max = fetch.bytes_max.min(local.options.tuning.fetch_bytes_max);
         let Some(bytes) = step.log.read(fetch.log_end.offset, bytes_max) else {
-            return local.respond(caller, ErrorCode::UnknownServerError, Body::None, step);
+            // A snapshot takes the replica past a corrupt batch.
+            return match step
+                .log
+                .newest_snapshot()
+                .filter(|id| id.end_offset > fetch.log_end.offset)
+            {
+                Some(id) => local.respond(caller, ErrorCode::None, Body::Snapshot(id), step),
+                None => local.respond(caller, ErrorCode::UnknownServerError, Body::None, step),
+            };
         };
         let body = Body::Records {
             bytes,

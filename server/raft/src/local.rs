@@ -104,6 +104,11 @@ impl Local {
             .collect()
     }
 
+    /// Whether this node was elected as the only voter. Before that, a removed voter can still lead.
+    pub(crate) fn is_alone(&self, log: &dyn Log) -> bool {
+        log.voters().is_only(self.key()) && self.state.leader == Some(self.key().id)
+    }
+
     /// The offset of the latest voter set, unless it is known to be committed.
     pub(crate) fn uncommitted_change(&self, log: &dyn Log) -> Option<Offset> {
         log.history()

@@ -351,8 +351,14 @@ impl Raft {
         let outcome = outcome.and_then(|response| wire::read_response(response).ok_or(SendError::Lost));
         let before = (self.role(), self.local.hint());
         // An election may come to nothing while the old leader goes on. An observer that had adopted the election's
-        // epoch could not fetch from that leader any more.
-        if let Ok(Reply { leader: Some(hint), .. }) = &outcome
+        // epoch could not fetch from that leader any more. A node that is not the addressed voter may belong to
+        // another quorum.
+        if let Ok(Reply {
+            leader: Some(hint),
+            code,
+            ..
+        }) = &outcome
+            && *code != ErrorCode::InvalidVoterKey
             && (hint.id.is_some() || self.local.may_stand(step.log))
         {
             self.observe(hint.clone(), step);

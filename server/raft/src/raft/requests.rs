@@ -45,6 +45,11 @@ impl Raft {
 
     fn handle(&mut self, caller: Caller, rpc: Rpc, step: &mut Step<'_>) -> Result<(), ErrorCode> {
         match rpc {
+            // The only voter has no other leader. It has founded a second quorum on a new disk, with the same cluster
+            // id. With the epoch of the first, it could elect itself and overwrite that quorum's log.
+            Rpc::BeginEpoch { .. } | Rpc::EndEpoch { .. } if self.local.is_alone(step.log) => {
+                return Err(ErrorCode::InvalidVoterKey);
+            }
             Rpc::Vote(vote) => {
                 self.check_addressee(vote.addressee)?;
                 self.adopt(LeaderHint::leaderless(vote.epoch), step)?;
