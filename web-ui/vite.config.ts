@@ -13,8 +13,6 @@ export default defineConfig({
     // The Content Security Policy forbids data: URLs for scripts and styles.
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
-    // The pages are small, so they share one chunk.
-    chunkSizeWarningLimit: 600,
   },
   server: {
     host: "127.0.0.1",

@@ -6,7 +6,10 @@ import { createRoot } from "react-dom/client";
 import { ProblemError } from "./api/problem";
 import { pinBase } from "./base";
 import { router } from "./router";
-import "./styles.css";
+import "./styles/tokens.css";
+import "./styles/components.css";
+import "./styles/messages.css";
+import "./styles/processors.css";
 
 pinBase();
 

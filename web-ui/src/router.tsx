@@ -1,35 +1,20 @@
-// The routes and their query parameters.
-import { createRootRoute, createRoute, createRouter, Link, redirect } from "@tanstack/react-router";
+// The routes and their query parameters. The code of a page other than the overview is loaded when it is needed.
+import { createRootRoute, createRoute, createRouter, lazyRouteComponent, redirect } from "@tanstack/react-router";
 import { uiRoot } from "./base";
-import { BrokersPage } from "./brokers/BrokersPage";
 import { brokersSearch } from "./brokers/search";
-import { MessagesPage } from "./messages/MessagesPage";
 import { messagesSearch } from "./messages/search";
 import { OverviewPage } from "./overview/OverviewPage";
-import { Empty, ProblemNotice } from "./parts/Notice";
-import { Shell } from "./parts/Shell";
-import { LogsPage } from "./processors/LogsPage";
 import { logsSearch } from "./processors/logs";
-import { ProcessorPage } from "./processors/ProcessorPage";
 import { ProcessorsPage, processorsSearch } from "./processors/ProcessorsPage";
-import { ResultsPage } from "./processors/ResultsPage";
 import { resultsSearch } from "./processors/results";
-import { StatusPage } from "./processors/StatusPage";
 import { parseSearch, stringifySearch, textOf, zoneOf } from "./search";
-import { ConfigsPage } from "./topics/ConfigsPage";
-import { PartitionsPage } from "./topics/PartitionsPage";
-import { TopicPage } from "./topics/TopicPage";
+import { BrokenPage, MissingPage } from "./shell/ErrorPages";
+import { Shell } from "./shell/Shell";
 import { TopicsPage, topicsSearch } from "./topics/TopicsPage";
 
 const root = createRootRoute({
   component: Shell,
   validateSearch: zoneOf,
-  notFoundComponent: () => (
-    <Empty>
-      <h1>Page not found</h1>
-      <Link to="/">Overview</Link>
-    </Empty>
-  ),
 });
 const overview = createRoute({ getParentRoute: () => root, path: "/", component: OverviewPage });
 const topics = createRoute({
@@ -38,7 +23,11 @@ const topics = createRoute({
   validateSearch: topicsSearch,
   component: TopicsPage,
 });
-export const topic = createRoute({ getParentRoute: () => root, path: "/topics/$topic", component: TopicPage });
+export const topic = createRoute({
+  getParentRoute: () => root,
+  path: "/topics/$topic",
+  component: lazyRouteComponent(() => import("./topics/TopicPage"), "TopicPage"),
+});
 const topicIndex = createRoute({
   getParentRoute: () => topic,
   path: "/",
@@ -50,14 +39,18 @@ const messages = createRoute({
   getParentRoute: () => topic,
   path: "/messages",
   validateSearch: messagesSearch,
-  component: MessagesPage,
+  component: lazyRouteComponent(() => import("./messages/MessagesPage"), "MessagesPage"),
 });
-const partitions = createRoute({ getParentRoute: () => topic, path: "/partitions", component: PartitionsPage });
+const partitions = createRoute({
+  getParentRoute: () => topic,
+  path: "/partitions",
+  component: lazyRouteComponent(() => import("./topics/PartitionsPage"), "PartitionsPage"),
+});
 const configs = createRoute({
   getParentRoute: () => topic,
   path: "/configs",
   validateSearch: (raw: Record<string, unknown>): { filter?: string } => ({ filter: textOf(raw, "filter") }),
-  component: ConfigsPage,
+  component: lazyRouteComponent(() => import("./topics/ConfigsPage"), "ConfigsPage"),
 });
 const processors = createRoute({
   getParentRoute: () => root,
@@ -68,26 +61,30 @@ const processors = createRoute({
 export const processor = createRoute({
   getParentRoute: () => root,
   path: "/processors/$processor",
-  component: ProcessorPage,
+  component: lazyRouteComponent(() => import("./processors/ProcessorPage"), "ProcessorPage"),
 });
-const status = createRoute({ getParentRoute: () => processor, path: "/", component: StatusPage });
+const status = createRoute({
+  getParentRoute: () => processor,
+  path: "/",
+  component: lazyRouteComponent(() => import("./processors/StatusPage"), "StatusPage"),
+});
 const logs = createRoute({
   getParentRoute: () => processor,
   path: "/logs",
   validateSearch: logsSearch,
-  component: LogsPage,
+  component: lazyRouteComponent(() => import("./processors/LogsPage"), "LogsPage"),
 });
 const results = createRoute({
   getParentRoute: () => processor,
   path: "/results",
   validateSearch: resultsSearch,
-  component: ResultsPage,
+  component: lazyRouteComponent(() => import("./processors/ResultsPage"), "ResultsPage"),
 });
 const brokers = createRoute({
   getParentRoute: () => root,
   path: "/brokers",
   validateSearch: brokersSearch,
-  component: BrokersPage,
+  component: lazyRouteComponent(() => import("./brokers/BrokersPage"), "BrokersPage"),
 });
 
 export const router = createRouter({
@@ -102,7 +99,10 @@ export const router = createRouter({
   basepath: uiRoot.pathname,
   parseSearch,
   stringifySearch,
-  defaultErrorComponent: ({ error }) => <ProblemNotice error={error} title="Could not display this page" />,
+  defaultErrorComponent: BrokenPage,
+  defaultNotFoundComponent: MissingPage,
+  notFoundMode: "root",
+  defaultPreload: "intent",
 });
 
 declare module "@tanstack/react-router" {

@@ -1,4 +1,4 @@
-// Formats times, durations and sizes. Times always have milliseconds, a 24-hour clock and a zone.
+// Formats and parses times. They always have milliseconds, a 24-hour clock and a zone.
 
 export type Zone = "utc" | "local";
 
@@ -61,36 +61,4 @@ export function timeOfField(text: string, zone: Zone): Millis | null {
   return /^\d{4}-\d\d-\d\dT/.test(text) && Number.isFinite(millis) ? millis : parseMillis(text);
 }
 
-const UNITS: [name: string, millis: number][] = [
-  ["d", 86_400_000],
-  ["h", 3_600_000],
-  ["min", 60_000],
-  ["s", 1000],
-  ["ms", 1],
-];
-
-/** Uses the largest unit that divides the duration, for example `1 h` or `90 min`. */
-export function formatDuration(millis: number): string {
-  if (!Number.isSafeInteger(millis)) return `about ${millis} ms`;
-  const unit = UNITS.find(([, size]) => millis >= size && millis % size === 0);
-  return unit === undefined ? `${millis} ms` : `${millis / unit[1]} ${unit[0]}`;
-}
-
-const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
-
-export function formatCount(number: number | null): string {
-  return number === null ? "–" : NUMBER.format(number);
-}
-
-/** For example `1 topic` or `1,000 topics`. */
-export function formatQuantity(count: number, singular: string, plural = `${singular}s`): string {
-  return `${formatCount(count)} ${count === 1 ? singular : plural}`;
-}
-
-const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
-
-export function formatBytes(bytes: number): string {
-  if (bytes < 1024) return `${bytes} B`;
-  const power = Math.min(Math.floor(Math.log2(bytes) / 10), BYTE_UNITS.length - 1);
-  return `${(bytes / 1024 ** power).toFixed(1)} ${BYTE_UNITS[power]}`;
-}
+export { formatBytes, formatCount, formatDuration, formatQuantity } from "./format";

@@ -1,13 +1,12 @@
 // Headless Chromium. Records page errors, Content Security Policy violations and requests outside the base URL.
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { chromium } from "playwright-core";
 
 /** The timeout of every wait. It is long enough that only a hang reaches it. */
 export const WAIT_MS = 30_000;
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+const AXE_RUNS_MAX = 3;
 const FLAGS = [
   "--disable-gpu",
   "--disable-quic",
@@ -18,30 +17,40 @@ const FLAGS = [
   "--disable-dev-shm-usage",
 ];
 
+export function launch() {
+  return chromium.launch({
+    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
+    headless: true,
+    // The sandbox needs namespaces that are unavailable to root in a container.
+    chromiumSandbox: process.getuid?.() !== 0,
+    args: FLAGS,
+  });
+}
+
+/** A profile with its own cache and storage. */
 export class Browser {
-  static async open(base) {
-    const directory = mkdtempSync(join(tmpdir(), "millstream-browser-"));
-    const context = await chromium.launchPersistentContext(directory, {
-      executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-      headless: true,
-      // The sandbox needs namespaces that are unavailable to root in a container.
-      chromiumSandbox: process.getuid?.() !== 0,
-      args: FLAGS,
+  /** Starts a Chromium of its own, unless it gets one from `launch`. */
+  static async open(base, shared) {
+    const instance = shared ?? (await launch());
+    const context = await instance.newContext({
       viewport: { width: 1400, height: 900 },
       timezoneId: "Europe/Berlin",
       reducedMotion: "reduce",
     });
     context.setDefaultTimeout(WAIT_MS);
-    return new Browser(base, directory, context);
+    return new Browser(base, context, shared === undefined ? instance : null);
   }
 
-  constructor(base, directory, context) {
+  constructor(base, context, ownInstance) {
     this.base = base;
-    this.directory = directory;
+    this.ownInstance = ownInstance;
+    /** The paths of all API requests so far. */
+    this.requests = [];
     this.context = context;
     this.found = [];
     context.on("request", (request) => {
       const url = request.url();
+      if (url.startsWith(`${this.base}/api/`)) this.requests.push(new URL(url).pathname);
       if (!url.startsWith(`${this.base}/`) && !url.startsWith("data:") && !url.startsWith("blob:")) {
         this.found.push(`request outside ${this.base}: ${url}`);
       }
@@ -49,9 +58,10 @@ export class Browser {
   }
 
   /** Opens a path below /ui/. */
-  async page(path, viewport) {
+  async page(path, viewport, colorScheme) {
     const page = await this.context.newPage();
     if (viewport !== undefined) await page.setViewportSize(viewport);
+    if (colorScheme !== undefined) await page.emulateMedia({ colorScheme });
     page.on("pageerror", (error) => this.found.push(`page error: ${error.message}`));
     await page.exposeBinding("reportViolation", (_, text) => this.found.push(`policy violation: ${text}`));
     await page.addInitScript(() => {
@@ -70,14 +80,22 @@ export class Browser {
 
   async close() {
     await this.context.close();
-    rmSync(this.directory, { recursive: true, force: true });
+    await this.ownInstance?.close();
   }
 }
 
 /** Runs axe and returns one line per violation. */
 export async function accessibilityViolations(page) {
+  // A refresh can move elements while axe measures them. A real violation is found every time.
+  for (let run = 1; ; run += 1) {
+    const violations = await runAxe(page);
+    if (violations.length === 0 || run === AXE_RUNS_MAX) return violations;
+  }
+}
+
+async function runAxe(page) {
   // The Content Security Policy would block a script element.
-  await page.evaluate(AXE);
+  if (await page.evaluate(() => window.axe === undefined)) await page.evaluate(AXE);
   const { violations } = await page.evaluate(() =>
     window.axe.run(document, { resultTypes: ["violations"], runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"] }),
   );

@@ -3,7 +3,7 @@ import { Link } from "@tanstack/react-router";
 import { formatBytes, formatCount } from "../time";
 import styles from "./Brokers.module.css";
 import { Cell, Marked } from "./Marks";
-import { pageOf, Pager } from "./Pager";
+import { pageOf, Pager } from "../parts/Pager";
 import { isOffline, type Partition, partitionRows, replicaState, type Running, type Topic } from "./replicas";
 import { Rows } from "./Rows";
 

@@ -4,7 +4,7 @@ import { formatCount } from "../time";
 import { BrokerColumns } from "./BrokerColumns";
 import styles from "./Brokers.module.css";
 import { Cell, Marked } from "./Marks";
-import { pageOf, Pager } from "./Pager";
+import { pageOf, Pager } from "../parts/Pager";
 import { isOffline, type Partition, REPLICA_STATES, replicaState, type Running, statesText, type Topic } from "./replicas";
 import type { BrokerNode } from "./status";
 

@@ -3,7 +3,7 @@ import { getRouteApi } from "@tanstack/react-router";
 import { formatQuantity } from "../time";
 import styles from "./Brokers.module.css";
 import { Level } from "./Marks";
-import { pageOf, Pager } from "./Pager";
+import { pageOf, Pager } from "../parts/Pager";
 import { PartitionName } from "./PartitionList";
 import { copiedShare, isMoving, type Partition, partitionRows, type Topic } from "./replicas";
 import { Rows } from "./Rows";

@@ -1,5 +1,5 @@
 // API queries for the cluster.
-import { queryOptions } from "@tanstack/react-query";
+import { queryOptions, useQuery } from "@tanstack/react-query";
 import { api, responseBody } from "../api/client";
 import { pollIntervalMs } from "./status";
 
@@ -12,6 +12,13 @@ export const clusterQuery = queryOptions({
   queryFn: ({ signal }) => responseBody(api.GET("/api/v1/cluster", { signal })),
   refetchInterval: 10_000,
 });
+
+/** The address of a broker, for commands that the user copies. */
+export function useBootstrap(): string {
+  const broker = useQuery(clusterQuery).data?.brokers[0];
+  if (broker === undefined) return "HOST:PORT";
+  return `${broker.host.includes(":") ? `[${broker.host}]` : broker.host}:${broker.port}`;
+}
 
 export function clusterStatusQuery(query: { partitions: boolean }) {
   return queryOptions({

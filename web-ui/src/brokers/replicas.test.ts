@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { pageOf } from "./Pager";
+import { pageOf } from "../parts/Pager";
 import { copiedShare, isDegraded, isOffline, leaderBalance, type Partition, replicaState, selectTopics, statesText } from "./replicas";
 import { brokersSearch } from "./search";
 

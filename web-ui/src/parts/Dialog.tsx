@@ -1,7 +1,15 @@
 // A modal dialog. The native element traps the focus and closes on Esc.
 import { type ReactNode, useEffect, useId, useRef } from "react";
+import { Icon } from "./Icon";
 
-export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }) {
+interface DialogProps {
+  title: string;
+  isLarge?: boolean;
+  onClose: () => void;
+  children: ReactNode;
+}
+
+export function Dialog({ title, isLarge = false, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const heading = useId();
   useEffect(() => {
@@ -12,14 +20,27 @@ export function Dialog({ title, onClose, children }: { title: string; onClose: (
     dialog.querySelector<HTMLElement>("input, select, textarea")?.focus();
   }, []);
   return (
-    <dialog ref={element} aria-labelledby={heading} onClose={onClose}>
-      <div className="row center">
+    <dialog ref={element} className={isLarge ? "large" : undefined} aria-labelledby={heading} onClose={onClose}>
+      <div className="title">
         <h2 id={heading}>{title}</h2>
-        <button type="button" className="push" aria-label="Close" onClick={() => element.current?.close()}>
-          ✕
+        <button type="button" className="button bare" aria-label="Close" onClick={() => element.current?.close()}>
+          <Icon name="close" />
         </button>
       </div>
       {children}
     </dialog>
+  );
+}
+
+/** The last row of a dialog: Cancel, then the given buttons. */
+export function DialogButtons({ children }: { children: ReactNode }) {
+  return (
+    <div className="controls">
+      {/* Closing the element, unlike removing it, returns the focus to the button that opened it. */}
+      <button type="button" className="button" onClick={(event) => event.currentTarget.closest("dialog")?.close()}>
+        Cancel
+      </button>
+      {children}
+    </div>
   );
 }

@@ -10,31 +10,26 @@ interface ControlProps {
 interface FieldProps {
   label: string;
   hint?: ReactNode;
+  /** Replaces the hint. */
   error?: string | null;
+  /** Takes a whole row of a `.form`. */
+  isWhole?: boolean;
   children: (control: ControlProps) => ReactNode;
 }
 
-export function Field({ label, hint, error, children }: FieldProps) {
+export function Field({ label, hint, error, isWhole = false, children }: FieldProps) {
   const id = useId();
   const hasError = error !== null && error !== undefined;
-  const described = [hint !== undefined && `${id}-hint`, hasError && `${id}-error`].filter(Boolean).join(" ");
+  const description = error ?? hint;
+  const descriptionId = description === undefined ? undefined : `${id}-description`;
   return (
-    <div className="field">
+    <div className={isWhole ? "entry whole" : "entry"}>
       <label htmlFor={id}>{label}</label>
-      {children({
-        id,
-        ...(described === "" ? {} : { "aria-describedby": described }),
-        ...(hasError ? { "aria-invalid": true } : {}),
-      })}
-      {hint !== undefined && (
-        <span className="hint" id={`${id}-hint`}>
-          {hint}
-        </span>
-      )}
-      {hasError && (
-        <span className="error" id={`${id}-error`} role="alert">
-          {error}
-        </span>
+      {children({ id, "aria-describedby": descriptionId, "aria-invalid": hasError || undefined })}
+      {description !== undefined && (
+        <small id={descriptionId} role={hasError ? "alert" : undefined}>
+          {description}
+        </small>
       )}
     </div>
   );

@@ -1,27 +1,34 @@
-// Error, empty and loading states.
+// Notes, and the error, empty and loading states.
+import type { UseQueryResult } from "@tanstack/react-query";
 import type { ReactNode } from "react";
 import { ProblemError, errorMessage } from "../api/problem";
-import styles from "./Notice.module.css";
+import { Mark } from "./Mark";
+import { Time } from "./Time";
 
-export function ProblemNotice({ error, title, children }: { error: unknown; title: string; children?: ReactNode }) {
-  const problem = error instanceof ProblemError ? error.problem : null;
+interface NoteProps {
+  tone?: "warn" | "bad";
+  role?: "status" | "alert";
+  action?: ReactNode;
+  children: ReactNode;
+}
+
+export function Note({ tone, role = "status", action, children }: NoteProps) {
   return (
-    <div className={styles.problem} role="alert">
-      <strong>{title}</strong>
-      <p>{errorMessage(error)}</p>
-      {problem !== null && (
-        <p className="quiet">
-          <code>{problem.code}</code>
-          {problem.request_id !== "" && ` · request ${problem.request_id}`}
-        </p>
-      )}
-      {children}
+    <div className={`note ${tone ?? ""}`} role={role}>
+      <div>{children}</div>
+      {action}
     </div>
   );
 }
 
-export function Empty({ children }: { children: ReactNode }) {
-  return <div className={styles.empty}>{children}</div>;
+/** Replaces a list without rows. */
+export function Empty({ onClear, children }: { onClear?: () => void; children: ReactNode }) {
+  const action = onClear !== undefined && (
+    <button type="button" className="button" onClick={onClear}>
+      Clear the filter
+    </button>
+  );
+  return <Note action={action}>{children}</Note>;
 }
 
 export function Loading({ what }: { what: string }) {
@@ -29,5 +36,85 @@ export function Loading({ what }: { what: string }) {
     <p className="quiet" role="status">
       Loading {what}…
     </p>
+  );
+}
+
+interface ProblemProps {
+  error: unknown;
+  title: string;
+  children?: ReactNode;
+}
+
+/** An action that failed. */
+export function ProblemNotice({ error, title, children }: ProblemProps) {
+  return (
+    <Note tone="bad" role="alert">
+      <b>{title}</b>
+      <Cause error={error} />
+      {children}
+    </Note>
+  );
+}
+
+/** Replaces a part of the page that failed to load. Its children are further buttons. */
+export function Fault({ error, title, onRetry, children }: ProblemProps & { onRetry?: () => void }) {
+  return (
+    <div className="fault" role="alert">
+      <Mark tone="bad" />
+      <div>
+        <h2>{title}</h2>
+        <Cause error={error} />
+        <p className="controls">
+          {onRetry !== undefined && isTransient(error) && (
+            <button type="button" className="button primary" onClick={onRetry}>
+              Try again
+            </button>
+          )}
+          {children}
+        </p>
+      </div>
+    </div>
+  );
+}
+
+/** Shows that a query is loading or has failed. Data from before a failure stays on the page, so this gives its age. */
+export function QueryState({ query, what, children }: { query: UseQueryResult; what: string; children?: ReactNode }) {
+  if (query.error === null) return query.isPending ? <Loading what={what} /> : null;
+  const retry = () => void query.refetch();
+  if (query.data === undefined) {
+    return (
+      <Fault error={query.error} title={`Could not load ${what}`} onRetry={retry}>
+        {children}
+      </Fault>
+    );
+  }
+  const action = (
+    <button type="button" className="button" onClick={retry}>
+      Try again
+    </button>
+  );
+  return (
+    <Note tone="warn" role="alert" action={action}>
+      <b>Could not refresh {what}.</b> The data shown is from <Time millis={query.dataUpdatedAt} />.
+      <Cause error={query.error} />
+    </Note>
+  );
+}
+
+function isTransient(error: unknown): boolean {
+  return !(error instanceof ProblemError) || error.problem.status >= 500 || [408, 429].includes(error.problem.status);
+}
+
+function Cause({ error }: { error: unknown }) {
+  return (
+    <>
+      <p>{errorMessage(error)}</p>
+      {error instanceof ProblemError && (
+        <p className="quiet">
+          <code>{error.problem.code}</code>
+          {error.problem.request_id !== "" && ` · request ${error.problem.request_id}`}
+        </p>
+      )}
+    </>
   );
 }

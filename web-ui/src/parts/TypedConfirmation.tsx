@@ -1,6 +1,6 @@
 // Confirms a permanent deletion by asking the user to type the name.
 import { type FormEvent, type ReactNode, useState } from "react";
-import { Dialog } from "./Dialog";
+import { Dialog, DialogButtons } from "./Dialog";
 import { Field } from "./Field";
 import { ProblemNotice } from "./Notice";
 
@@ -13,11 +13,13 @@ interface TypedConfirmationProps {
   isPending: boolean;
   onConfirm: () => void;
   onClose: () => void;
+  /** One paragraph that says what is lost. */
   children: ReactNode;
+  details?: ReactNode;
 }
 
 export function TypedConfirmation(properties: TypedConfirmationProps) {
-  const { title, name, action, failure, error, isPending, onConfirm, onClose, children } = properties;
+  const { title, name, action, failure, error, isPending, onConfirm, onClose, children, details } = properties;
   const [typed, setTyped] = useState("");
   const submit = (event: FormEvent) => {
     event.preventDefault();
@@ -27,17 +29,18 @@ export function TypedConfirmation(properties: TypedConfirmationProps) {
     <Dialog title={title} onClose={onClose}>
       <form onSubmit={submit}>
         <p>{children}</p>
+        {details}
         <Field label={`Type ${name} to confirm`}>
           {(control) => (
             <input {...control} autoComplete="off" value={typed} onChange={(event) => setTyped(event.target.value)} />
           )}
         </Field>
         {error !== null && error !== undefined && <ProblemNotice error={error} title={failure} />}
-        <div className="row">
-          <button type="submit" className="danger" disabled={typed !== name || isPending}>
+        <DialogButtons>
+          <button type="submit" className="button danger" disabled={typed !== name || isPending}>
             {action}
           </button>
-        </div>
+        </DialogButtons>
       </form>
     </Dialog>
   );

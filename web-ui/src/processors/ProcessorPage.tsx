@@ -4,7 +4,6 @@ import { getRouteApi, Link, Outlet, useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { responseBody, api } from "../api/client";
 import { ProblemNotice } from "../parts/Notice";
-import tabs from "../parts/Tabs.module.css";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
 import { DeployForm } from "./DeployForm";
 import { modulesQuery, processorQuery, statusQuery } from "./queries";
@@ -67,7 +66,7 @@ export function ProcessorPage() {
           </Link>
         </ProblemNotice>
       )}
-      <nav className={tabs.tabs} aria-label="Processor tabs">
+      <nav className="tabs" aria-label="Processor tabs">
         <Link
           to="/processors/$processor"
           params={{ processor: name }}

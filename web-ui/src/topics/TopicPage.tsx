@@ -3,7 +3,6 @@ import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet } from "@tanstack/react-router";
 import { useState } from "react";
 import { ProblemNotice } from "../parts/Notice";
-import tabs from "../parts/Tabs.module.css";
 import { formatQuantity } from "../time";
 import { BoundPlugins } from "./BoundPlugins";
 import { DeleteTopic } from "./DeleteTopic";
@@ -40,7 +39,7 @@ export function TopicPage() {
           Counts and message lists are incomplete, and reading all partitions at once can fail.
         </UnavailableNotice>
       )}
-      <nav className={tabs.tabs} aria-label="Topic tabs">
+      <nav className="tabs" aria-label="Topic tabs">
         <Link to="/topics/$topic/messages" params={{ topic }} activeOptions={{ includeSearch: false }}>
           Messages
         </Link>

@@ -1,7 +1,7 @@
 // Names the partitions of a topic that cannot be read.
 import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
-import styles from "../parts/Notice.module.css";
+import { Note } from "../parts/Notice";
 import { formatCount } from "../time";
 import { type TopicDetail, unavailablePartitions } from "./queries";
 
@@ -11,7 +11,7 @@ export function UnavailableNotice({ detail, children }: { detail: TopicDetail; c
   const partitions = unavailablePartitions(detail);
   if (partitions.length === 0) return null;
   return (
-    <div className={styles.problem} role="status">
+    <Note tone="bad">
       <strong>
         No leader is available for {partitions.length === 1 ? "partition" : "partitions"}{" "}
         {partitions.slice(0, NAMED_PARTITIONS_MAX).join(", ")}
@@ -23,6 +23,6 @@ export function UnavailableNotice({ detail, children }: { detail: TopicDetail; c
           Show the cause
         </Link>
       </p>
-    </div>
+    </Note>
   );
 }

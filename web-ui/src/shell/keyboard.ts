@@ -1,31 +1,22 @@
-// Global keyboard shortcuts. They are disabled in form controls and while a dialog is open.
+// Global keyboard shortcuts. They are disabled in text fields and while a dialog is open.
 import { useRouter } from "@tanstack/react-router";
 import { useEffect } from "react";
+import { PAGES } from "./pages";
 
 /** The longest delay between the keys of a two-key shortcut. */
 const PAIR_MS_MAX = 1500;
 
 export const KEYS: [keys: string, what: string][] = [
   ["/", "Focus the filter"],
-  ["g o", "Overview"],
-  ["g t", "Topics"],
-  ["g p", "Processors"],
-  ["g b", "Brokers"],
+  ...PAGES.map(({ key, name }): [string, string] => [`g ${key}`, name]),
   ["j, k", "Next or previous message"],
   ["Enter", "Open the message"],
   ["Esc", "Close the message or dialog"],
   ["?", "Show this list"],
 ];
 
-const DESTINATIONS: Record<string, "/" | "/topics" | "/processors" | "/brokers"> = {
-  o: "/",
-  t: "/topics",
-  p: "/processors",
-  b: "/brokers",
-};
-
 function isTyping(target: EventTarget | null): boolean {
-  return target instanceof HTMLElement && target.closest("input, select, textarea, [contenteditable]") !== null;
+  return target instanceof HTMLElement && target.closest("input:not([type=radio], [type=checkbox]), select, textarea") !== null;
 }
 
 export function useKeyboard(onHelp: () => void): void {
@@ -36,8 +27,8 @@ export function useKeyboard(onHelp: () => void): void {
       const { key, ctrlKey, metaKey, altKey } = event;
       if (ctrlKey || metaKey || altKey || isTyping(event.target)) return;
       if (document.querySelector("dialog[open]") !== null) return;
-      const destination = event.timeStamp - pairBegan < PAIR_MS_MAX ? DESTINATIONS[key] : undefined;
-      pairBegan = key === "g" ? event.timeStamp : Number.NEGATIVE_INFINITY;
+      const destination = event.timeStamp - pairBegan < PAIR_MS_MAX ? PAGES.find((page) => page.key === key)?.to : undefined;
+      pairBegan = key === "g" && destination === undefined ? event.timeStamp : Number.NEGATIVE_INFINITY;
       if (destination !== undefined) {
         event.preventDefault();
         void router.navigate({ to: destination });

@@ -1,5 +1,5 @@
 // Splits a long list into pages.
-import { formatCount } from "../time";
+import { formatCount } from "../format";
 
 export interface Page<Row> {
   rows: Row[];
@@ -14,14 +14,19 @@ export function pageOf<Row>(rows: Row[], size: number, wanted = 1): Page<Row> {
   return { rows: rows.slice((number - 1) * size, number * size), number, count };
 }
 
-export function Pager({ page: { number, count }, onPage }: { page: Page<unknown>; onPage: (number: number) => void }) {
+interface PagerProps {
+  page: { number: number; count: number };
+  onPage: (number: number) => void;
+}
+
+export function Pager({ page: { number, count }, onPage }: PagerProps) {
   if (count === 1) return null;
   return (
-    <p className="row center">
-      <button type="button" disabled={number === 1} onClick={() => onPage(number - 1)}>
+    <p className="controls pager">
+      <button type="button" className="button" disabled={number === 1} onClick={() => onPage(number - 1)}>
         Previous page
       </button>
-      <button type="button" disabled={number === count} onClick={() => onPage(number + 1)}>
+      <button type="button" className="button" disabled={number === count} onClick={() => onPage(number + 1)}>
         Next page
       </button>
       <span className="quiet" role="status">

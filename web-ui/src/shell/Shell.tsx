@@ -1,0 +1,97 @@
+// The frame around every page: navigation, time zone, theme and keyboard shortcuts.
+import { Link, Outlet } from "@tanstack/react-router";
+import { Fragment, type MouseEvent, useCallback, useState } from "react";
+import { serverUrl } from "../api/client";
+import { Dialog } from "../parts/Dialog";
+import { Icon } from "../parts/Icon";
+import { changeSettings, type Theme, useSettings } from "../parts/settings";
+import { useZone } from "../parts/zone";
+import type { Zone } from "../time";
+import { KEYS, useKeyboard } from "./keyboard";
+import { PAGES } from "./pages";
+
+export function Shell() {
+  const [showsHelp, setShowsHelp] = useState(false);
+  useKeyboard(useCallback(() => setShowsHelp(true), []));
+  return (
+    <>
+      <header className="bar">
+        <a className="skip" href="#main" onClick={skip}>
+          Skip to content
+        </a>
+        <Link to="/" className="brand">
+          <Icon name="brand" />
+          Millstream
+        </Link>
+        <Navigation />
+        <div className="tools">
+          <a href={serverUrl("/docs")}>API</a>
+          <Preferences />
+          <button type="button" className="keys" aria-label="Keyboard shortcuts" onClick={() => setShowsHelp(true)}>
+            ?
+          </button>
+        </div>
+      </header>
+      <main id="main" tabIndex={-1}>
+        <Outlet />
+      </main>
+      {showsHelp && (
+        <Dialog title="Keyboard shortcuts" onClose={() => setShowsHelp(false)}>
+          <dl className="facts">
+            {KEYS.map(([keys, what]) => (
+              <Fragment key={keys}>
+                <dt>
+                  <kbd>{keys}</kbd>
+                </dt>
+                <dd>{what}</dd>
+              </Fragment>
+            ))}
+          </dl>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+function Navigation() {
+  return (
+    <nav className="nav" aria-label="Pages">
+      {PAGES.map(({ area, name, to }) => (
+        <Link key={area} to={to} activeOptions={{ exact: to === "/", includeSearch: false }}>
+          <Icon name={area} />
+          {name}
+        </Link>
+      ))}
+    </nav>
+  );
+}
+
+function Preferences() {
+  const { theme } = useSettings();
+  const [zone, setZone] = useZone();
+  return (
+    <>
+      <span className="menu">
+        <span aria-hidden="true">{zone === "utc" ? "UTC" : "Local time"}</span>
+        <select aria-label="Time zone" value={zone} onChange={(event) => setZone(event.target.value as Zone)}>
+          <option value="local">Local time</option>
+          <option value="utc">UTC</option>
+        </select>
+      </span>
+      <span className="menu">
+        <Icon name="theme" />
+        <select aria-label="Theme" value={theme} onChange={(event) => changeSettings({ theme: event.target.value as Theme })}>
+          <option value="system">System theme</option>
+          <option value="light">Light</option>
+          <option value="dark">Dark</option>
+        </select>
+      </span>
+    </>
+  );
+}
+
+/** A plain fragment link would resolve against `<base href>` and leave the current page. */
+function skip(event: MouseEvent) {
+  event.preventDefault();
+  document.getElementById("main")?.focus();
+}

@@ -1,0 +1,8 @@
+// The pages of the navigation bar. `g` and then `key` opens one.
+
+export const PAGES = [
+  { area: "overview", name: "Overview", to: "/", key: "o" },
+  { area: "topics", name: "Topics", to: "/topics", key: "t" },
+  { area: "processors", name: "Processors", to: "/processors", key: "p" },
+  { area: "brokers", name: "Brokers", to: "/brokers", key: "b" },
+] as const;
