@@ -3227,7 +3227,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description `page.js` or `page.css` */
+                /** @description The file name, such as `page.js` */
                 file: string;
             };
             cookie?: never;

@@ -1,135 +1,129 @@
-// Renders /openapi.json: each operation with its parameters, bodies and a curl example.
-'use strict';
+// The API reference. `#?find=TEXT` lists the operations of openapi.json, and `#OPERATION_ID?PARAMETERS` shows one.
+// An address only fills in the form. It never sends a request.
+import { element, markdown, section } from "./markup.js";
+import { RequestForm } from "./request.js";
+import { ResponseView } from "./response.js";
+import { Schemas } from "./schemas.js";
 
-const METHODS = ['get', 'post', 'put', 'patch', 'delete'];
-const DEPTH_MAX = 6;
-// Includes the path prefix of a reverse proxy.
-const API_ROOT = new URL('.', location.href).href.slice(0, -1);
-let description;
+const UI_SETTINGS_KEY = "millstream.ui";
+const main = document.querySelector("main");
+const contents = document.querySelector("#contents");
 
-function element(name, text, attributes = {}) {
-  const made = document.createElement(name);
-  if (text !== undefined) made.textContent = text;
-  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
-  return made;
+const link = ({ operationId, summary }) => element("a", { href: `#${operationId}` }, summary);
+const route = ({ method, path }) => element("code", {}, element("b", {}, method), ` ${path}`);
+
+useThemeOfUi();
+try {
+  const response = await fetch("openapi.json");
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  start(await response.json());
+} catch (error) {
+  main.replaceChildren(element("h1", {}, "The API reference did not load"), element("p", {}, `Reload the page to try again (${error.message}).`));
 }
 
-function resolved(schema) {
-  const reference = schema && schema.$ref;
-  return reference ? description.components.schemas[reference.split('/').pop()] : schema || {};
-}
-
-function variants(schema) {
-  return (schema.oneOf || schema.anyOf || schema.allOf || []).filter((one) => one.type !== 'null');
-}
-
-function typeName(schema) {
-  if (schema.$ref) return schema.$ref.split('/').pop();
-  const chosen = variants(schema);
-  if (chosen.length) return chosen.map(typeName).join(' | ');
-  if (schema.enum) return schema.enum.map((value) => JSON.stringify(value)).join(' | ');
-  const types = [].concat(schema.type || 'any');
-  return types.map((type) => (type === 'array' ? `${typeName(schema.items || {})}[]` : type)).join(' | ');
-}
-
-function example(given, depth = 0) {
-  const schema = resolved(given);
-  if (schema.example !== undefined) return schema.example;
-  if (schema.enum) return schema.enum[0];
-  const chosen = variants(schema);
-  if (chosen.length) return example(chosen[0], depth);
-  const type = [].concat(schema.type || 'any')[0];
-  if (depth > DEPTH_MAX) return null;
-  if (type === 'array') return [example(schema.items || {}, depth + 1)];
-  if (type === 'object') {
-    const members = Object.entries(schema.properties || {});
-    return Object.fromEntries(members.map(([name, member]) => [name, example(member, depth + 1)]));
-  }
-  return { string: 'text', integer: 0, number: 0, boolean: false }[type] ?? null;
-}
-
-function table(heads, rows) {
-  const made = element('table');
-  const head = made.createTHead().insertRow();
-  heads.forEach((text) => head.append(element('th', text, { scope: 'col' })));
-  const body = made.createTBody();
-  for (const row of rows) {
-    const line = body.insertRow();
-    row.forEach((text, place) => line.insertCell().append(place ? text : element('code', text)));
-  }
-  return made;
-}
-
-function curl(method, path, operation) {
-  const words = ['curl'];
-  if (method !== 'get') words.push(`-X ${method.toUpperCase()}`);
-  words.push(`'${API_ROOT}${path}'`);
-  const body = operation.requestBody && operation.requestBody.content['application/json'];
-  if (body) words.push(`-H 'content-type: application/json' -d '${JSON.stringify(example(body.schema))}'`);
-  return words.join(' ');
-}
-
-function contentOf(section, title, content) {
-  for (const [kind, { schema }] of Object.entries(content || {})) {
-    const line = element('p', `${title}: `);
-    line.append(element('code', `${kind} ${typeName(schema || {})}`));
-    section.append(line);
-    const members = Object.entries(resolved(schema).properties || {});
-    if (members.length) {
-      const required = resolved(schema).required || [];
-      const rows = members.map(([name, member]) => [
-        name, typeName(member), required.includes(name) ? 'always' : '', member.description || '',
-      ]);
-      section.append(table(['Field', 'Type', '', 'Meaning'], rows));
-    }
-    if (kind === 'application/json') section.append(element('pre', JSON.stringify(example(schema), null, 2)));
+function useThemeOfUi() {
+  try {
+    document.documentElement.dataset.theme = JSON.parse(localStorage.getItem(UI_SETTINGS_KEY)).theme;
+  } catch {
+    // Without stored settings, the system's theme applies.
   }
 }
 
-function operationSection(path, method, operation) {
-  const section = element('section', undefined, { id: operation.operationId });
-  const title = element('h3');
-  title.append(element('span', method, { class: 'method' }), element('code', path));
-  section.append(title, element('p', operation.summary));
-  if (operation.description) section.append(element('p', operation.description));
-  section.append(element('pre', curl(method, path, operation)));
-  const parameters = operation.parameters || [];
-  if (parameters.length) {
-    const rows = parameters.map((one) => [one.name, one.in, typeName(one.schema || {}), one.description || '']);
-    section.append(table(['Parameter', 'In', 'Type', 'Meaning'], rows));
-  }
-  contentOf(section, 'Body', operation.requestBody && operation.requestBody.content);
-  for (const [status, response] of Object.entries(operation.responses)) {
-    section.append(element('h4', `${status}: ${response.description}`));
-    if (status.startsWith('2')) contentOf(section, 'Answer', response.content);
-  }
-  return section;
-}
+function start({ info, tags, paths, components }) {
+  const schemas = new Schemas(components.schemas);
+  const operations = Object.entries(paths).flatMap(([path, item]) =>
+    Object.entries(item).map(([method, operation]) => ({ ...operation, path, method: method.toUpperCase() })),
+  );
+  const groups = tags.map(({ name, description }) => ({
+    title: name[0].toUpperCase() + name.slice(1),
+    description,
+    members: operations.filter((operation) => operation.tags.includes(name)),
+  }));
+  contents.append(...groups.flatMap(({ title, members }) => [element("h2", {}, title), ...members.map(link)]));
 
-function show() {
-  document.getElementById('version').textContent = `version ${description.info.version}`;
-  const contents = document.getElementById('contents');
-  const operations = document.getElementById('operations');
-  operations.replaceChildren(element('p', description.info.description));
-  for (const tag of description.tags) {
-    const list = element('ul');
-    contents.append(element('h2', tag.name), list);
-    operations.append(element('h2', tag.description));
-    for (const [path, item] of Object.entries(description.paths)) {
-      for (const method of METHODS.filter((name) => item[name] && item[name].tags.includes(tag.name))) {
-        const operation = item[method];
-        const entry = element('li');
-        entry.append(element('a', operation.summary, { href: `#${operation.operationId}` }));
-        list.append(entry);
-        operations.append(operationSection(path, method, operation));
-      }
-    }
+  function show() {
+    const [id] = location.hash.slice(1).split("?");
+    const state = new URLSearchParams(location.hash.slice(1 + id.length));
+    const operation = operations.find(({ operationId }) => operationId === id);
+    document.title = `${operation ? `${operation.summary} · ` : ""}HTTP API · Millstream`;
+    main.replaceChildren(...(operation ? operationPage(operation, schemas, state) : indexPage(info, groups, state)));
+    contents.hidden = !operation;
+    for (const entry of contents.querySelectorAll("a")) entry.ariaCurrent = entry.hash === `#${id}` ? "page" : null;
+    contents.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" });
+    scrollTo(0, 0);
   }
-}
-
-fetch('openapi.json')
-  .then((answer) => answer.json())
-  .then((document) => { description = document; show(); })
-  .catch((error) => {
-    document.getElementById('operations').replaceChildren(element('p', `Could not load the API reference: ${error}`));
+  addEventListener("hashchange", () => {
+    document.querySelector("dialog").close();
+    show();
+    main.focus({ preventScroll: true });
   });
+  show();
+}
+
+function remember(id, pairs) {
+  const query = String(new URLSearchParams(pairs));
+  history.replaceState(null, "", `#${id}${query && "?"}${query}`);
+}
+
+function indexPage(info, groups, state) {
+  const find = element("input", { type: "search", "aria-label": "Find an operation", placeholder: "Find an operation", value: state.get("find") ?? "" });
+  const results = element("div", {}, matches(groups, find.value));
+  find.addEventListener("input", () => {
+    results.replaceChildren(...matches(groups, find.value));
+    remember("", find.value ? { find: find.value } : {});
+  });
+  const version = element("span", { class: "quiet" }, `Version ${info.version}`);
+  const head = element("div", { class: "head" }, element("h1", {}, "HTTP API"), version, element("a", { href: "openapi.json" }, "openapi.json"));
+  return [element("div", { class: "stack" }, head, markdown(info.description), find), results];
+}
+
+function matches(groups, text) {
+  const words = text.toLowerCase().split(" ");
+  const isMatch = (it) => words.every((word) => `${it.method} ${it.path} ${it.summary} ${it.operationId}`.toLowerCase().includes(word));
+  const sections = groups.flatMap(({ title, description, members }) => {
+    const rows = members.filter(isMatch).map((operation) => element("li", {}, link(operation), route(operation)));
+    const head = element("div", { class: "head" }, element("h2", {}, title), markdown(description));
+    return rows.length > 0 ? element("section", { class: "stack" }, head, element("ul", { class: "rows operations" }, rows)) : [];
+  });
+  return sections.length > 0 ? sections : [section("No operation matches", markdown("Try a part of a path, such as `records`."))];
+}
+
+function operationPage(operation, schemas, state) {
+  const title = element("h1", {}, element("a", { href: "#" }, "HTTP API"), ` ${operation.summary}`);
+  const bodies = Object.entries(operation.requestBody?.content ?? {}).flatMap(([type, { schema }]) => [element("h3", {}, type), schemas.fieldList(schema)]);
+  const responses = Object.entries(operation.responses).map((entry) => responseRow(entry, schemas));
+  const reference = [
+    bodies.length > 0 && section("Request body", markdown(operation.requestBody.description), bodies),
+    section("Possible responses", element("ul", { class: "rows" }, responses)),
+  ];
+  return [
+    element("div", { class: "stack" }, title, element("p", {}, route(operation)), markdown(operation.description)),
+    element("div", { class: "split" }, tryOut(operation, schemas, state)),
+    element("div", { class: "split" }, reference),
+  ];
+}
+
+function responseRow([status, { description, content = {} }], schemas) {
+  const types = Object.entries(content).map(([type, { schema }]) => schemas.disclosure(type, schema) || element("p", {}, type));
+  return element("li", {}, element("h3", {}, status === "default" ? "Other statuses" : status), markdown(description), types);
+}
+
+function tryOut(operation, schemas, state) {
+  const form = new RequestForm(operation, schemas, state);
+  const response = new ResponseView();
+  addEventListener("hashchange", () => response.stop(), { once: true });
+  response.stopButton.addEventListener("click", () => form.send.focus({ preventScroll: true }));
+  form.node.addEventListener("input", () => remember(operation.operationId, form.values("path", "query")));
+  form.node.addEventListener("submit", (event) => {
+    event.preventDefault();
+    if (!form.send.ariaDisabled) form.submit(send);
+  });
+  async function send(request) {
+    // Unlike `disabled`, this keeps the keyboard focus on the button.
+    form.send.ariaDisabled = "true";
+    response.status.scrollIntoView({ block: "center" });
+    await response.send(request);
+    form.send.ariaDisabled = null;
+  }
+  return [form.node, response.node];
+}

@@ -12,6 +12,7 @@ use crate::problem::{Document, Problem};
 /// Allows only same-origin resources and forbids framing.
 const CONTENT_SECURITY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
     img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
 type Headers<const COUNT: usize> = [(HeaderName, &'static str); COUNT];
 
@@ -51,7 +52,7 @@ pub(crate) async fn page() -> (Headers<3>, &'static str) {
     path = "/docs/{file}",
     tag = "operations",
     operation_id = "docs_file",
-    params(("file" = String, Path, description = "`page.js` or `page.css`")),
+    params(("file" = String, Path, description = "The file name, such as `page.js`")),
     responses(
         (status = 200, description = "The file", content((String = "text/javascript"), (String = "text/css"))),
         (status = 404, description = "The file does not exist", body = Document, content_type = "application/problem+json"),
@@ -59,7 +60,11 @@ pub(crate) async fn page() -> (Headers<3>, &'static str) {
 )]
 pub(crate) async fn asset(Named(file): Named) -> Result<(Headers<2>, &'static str), Problem> {
     let (kind, text) = match file.as_str() {
-        "page.js" => ("text/javascript; charset=utf-8", include_str!("../docs/page.js")),
+        "markup.js" => (JAVASCRIPT, include_str!("../docs/markup.js")),
+        "page.js" => (JAVASCRIPT, include_str!("../docs/page.js")),
+        "request.js" => (JAVASCRIPT, include_str!("../docs/request.js")),
+        "response.js" => (JAVASCRIPT, include_str!("../docs/response.js")),
+        "schemas.js" => (JAVASCRIPT, include_str!("../docs/schemas.js")),
         "page.css" => ("text/css; charset=utf-8", include_str!("../docs/page.css")),
         _ => return Err(Problem::of_status(StatusCode::NOT_FOUND, String::new())),
     };
