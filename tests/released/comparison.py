@@ -9,6 +9,7 @@ PROSE = {"description", "summary", "title", "example", "examples"}
 NAME_MAPS = {"properties", "parameters", "headers", "schemas"}
 LOWER_BOUNDS = {"minimum", "exclusiveMinimum", "minItems", "minLength"}
 UPPER_BOUNDS = {"maximum", "exclusiveMaximum", "maxItems", "maxLength"}
+CONSTRAINTS = LOWER_BOUNDS | UPPER_BOUNDS | {"enum", "const", "pattern", "type", "security"}
 
 
 def differences(old, new, path=""):
@@ -38,7 +39,8 @@ def openapi_differences(old, new):
     operations = [operation for route in old["paths"].values() for operation in route.values()]
     inputs = _referenced([[each.get("requestBody"), each.get("parameters")] for each in operations], schemas, set())
     outputs = _referenced([each["responses"] for each in operations], schemas, set())
-    yield from _compare(old["paths"], new["paths"], "paths", True)
+    yield from differences(old.get("security"), new.get("security"), "security")
+    yield from _compare(_inline_enums(old["paths"], schemas), _inline_enums(new["paths"], new_schemas), "paths", True)
     yield from missing(schemas, new_schemas, "schemas")
     for name in sorted(schemas.keys() & new_schemas.keys()):
         if name in inputs:
@@ -61,6 +63,16 @@ def _referenced(value, schemas, names):
     return names
 
 
+def _inline_enums(value, schemas):
+    """A parameter may move to an enum of another name, if that has all the old values."""
+    if isinstance(value, list):
+        return [_inline_enums(item, schemas) for item in value]
+    if not isinstance(value, dict):
+        return value
+    target = schemas.get(value.get("$ref", "").rpartition("/")[2], {})
+    return target if "enum" in target else {name: _inline_enums(item, schemas) for name, item in value.items()}
+
+
 def _by_name(members):
     return {f"{each['in']}:{each['name']}": each for each in members} if isinstance(members, list) else members
 
@@ -79,7 +91,9 @@ def _compare(old, new, path, is_input):
         return
     if is_input:
         yield from (f"{path}: {name} is now required" for name in _required(new) - _required(old))
-        added = (new.keys() - old.keys()) & (LOWER_BOUNDS | UPPER_BOUNDS | {"enum", "pattern"})
+        added = (new.keys() - old.keys()) & CONSTRAINTS
+        if new.get("additionalProperties") is False and "additionalProperties" not in old:
+            added.add("additionalProperties")
         yield from (f"{path}: new constraint {keyword}" for keyword in added)
     else:
         yield from (f"{path}: {name} is now optional" for name in _required(old) - _required(new))
@@ -104,6 +118,8 @@ def _compare(old, new, path, is_input):
         elif keyword == "enum":
             yield from missing(before, after, inner)
         elif keyword in ("oneOf", "anyOf", "allOf"):
+            if len(after) > len(before) and is_input == (keyword == "allOf"):
+                yield f"{inner}: a part was added"
             for index, part in enumerate(before):
                 if all(any(_compare(part, candidate, inner, is_input)) for candidate in after):
                     yield f"{inner}: part {index} has changed"
