@@ -31,3 +31,17 @@ def the_documentation_asks_nobody_else():
     assert "default-src 'none'" in page.headers["content-security-policy"]
     for text in [page.text] + [call("GET", f"/docs/page.{kind}", ok=200).text for kind in ("js", "css")]:
         assert "http://" not in text and "https://" not in text, text
+
+
+@case
+def health_checks_answer_options():
+    for check in ("live", "ready"):
+        call("OPTIONS", f"/health/{check}", headers={"host": "balancer.example"}, ok=200)
+
+
+@case
+def the_root_leads_to_the_web_ui():
+    for path in ("/", "/ui"):
+        assert call("GET", path, ok=307).headers["location"] == "ui/"
+    for path in ("/ui/", "/ui/topics"):
+        assert '<div id="root">' in call("GET", path, ok=200).text

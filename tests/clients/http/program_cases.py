@@ -1,4 +1,4 @@
-"""Sample programs in other languages, and generated clients."""
+"""Sample programs in other languages."""
 
 import json
 import os
@@ -9,8 +9,6 @@ import tempfile
 from api import base, case, topic
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-# The Python that has requirements.txt.
-PACKAGES_PYTHON = os.path.join(HERE, "..", "..", ".cache", "venv", "bin", "python")
 
 
 def program(command, key):
@@ -37,10 +35,3 @@ program([sys.executable, path_of("records.py")], "python")
 program(["node", path_of("records.mjs")], "node")
 program(["go", "run", path_of("records.go")], "go")
 program(["java", path_of("Records.java")], "java")
-
-
-@case
-def a_client_generated_from_the_document_works():
-    command = [PACKAGES_PYTHON, os.path.join(HERE, "generated"), base()]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=300)
-    assert done.returncode == 0, done.stdout + done.stderr

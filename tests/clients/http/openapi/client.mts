@@ -1,0 +1,27 @@
+// Uses the generated TypeScript client: client.mjs BASE_URL NEW_TOPIC.
+import assert from "node:assert/strict";
+import createClient from "openapi-fetch";
+import type { components, paths } from "./schema.js";
+
+const [baseUrl, topic] = process.argv.slice(2);
+const client = createClient<paths>({ baseUrl });
+const path = { topic };
+
+const created = await client.POST("/api/v1/topics", { body: { name: topic, partitions: 2 } });
+assert.equal(created.data?.partitions, 2);
+
+const records: components["schemas"]["NewRecord"][] = [{ key: "k", value: { n: 1 } }, { key: "k", value: null }];
+const written = await client.POST("/api/v1/topics/{topic}/records", { params: { path }, body: { records } });
+assert.deepEqual(written.data?.offsets.map(({ offset }) => offset), [0, 1]);
+
+const read = await client.GET("/api/v1/topics/{topic}/records", { params: { path, query: { from: "earliest" } } });
+assert.ok(typeof read.data === "object");
+assert.deepEqual(read.data.records.map(({ value }) => value), [{ n: 1 }, null]);
+
+// @ts-expect-error The types must reject what the node rejects.
+const rejected = await client.POST("/api/v1/topics", { body: { name: topic, partitions: "two" } });
+assert.equal(rejected.response.status, 400);
+
+await client.DELETE("/api/v1/topics/{topic}", { params: { path } });
+const deleted = await client.GET("/api/v1/topics/{topic}", { params: { path } });
+assert.equal(deleted.error?.code, "unknown_topic_or_partition");

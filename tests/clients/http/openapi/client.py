@@ -1,0 +1,31 @@
+"""Uses the generated Python client: client.py BASE_URL NEW_TOPIC."""
+
+import importlib
+import pkgutil
+import sys
+
+import millstream_client
+from millstream_client import Client
+from millstream_client.api.groups import list_groups
+from millstream_client.api.records import consume, produce
+from millstream_client.api.topics import create_topic, delete_topic, describe_topic
+from millstream_client.models import CreateTopic, NewRecord, Problem, Produce
+
+for module in pkgutil.walk_packages(millstream_client.__path__, "millstream_client."):
+    importlib.import_module(module.name)
+
+client = Client(base_url=sys.argv[1])
+name = sys.argv[2]
+made = create_topic.sync(client=client, body=CreateTopic(name=name, partitions=2))
+assert made.name == name, made
+rows = [NewRecord(key="k", value={"n": 9223372036854775807}), NewRecord(key="k", value=None)]
+written = produce.sync(name, client=client, body=Produce(records=rows))
+assert [row.offset for row in written.offsets] == [0, 1], written
+read = consume.sync(name, client=client, from_="earliest", wait=5000)
+assert [row.value for row in read.records] == [{"n": 9223372036854775807}, None], read
+assert consume.sync(name, client=client, cursor=read.next_).records == []
+assert len(describe_topic.sync(name, client=client).partitions) == 2
+assert isinstance(list_groups.sync(client=client).groups, list)
+delete_topic.sync_detailed(name, client=client)
+gone = describe_topic.sync(name, client=client)
+assert isinstance(gone, Problem) and gone.code == "unknown_topic_or_partition", gone
