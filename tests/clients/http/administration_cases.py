@@ -37,7 +37,7 @@ def a_second_node_joins_takes_a_partition_and_leaves():
         second = cluster.add(2, COMBINED).start()
         change("PUT", "/voters/2", {})
         expect_voters(1, 2)
-        until(lambda: get(f"{CLUSTER}/health"), "the cluster is healthy", lambda it: it["healthy"])
+        until(lambda: get(f"{CLUSTER}/health"), "node 1 is told to name node 2", lambda it: "standalone_configuration" in str(it))
         change("DELETE", "/voters/2", ok=204)
         expect_voters(1)
 
