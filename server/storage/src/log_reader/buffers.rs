@@ -9,17 +9,29 @@ use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 
-/// The size of a pooled buffer: the default of `max.partition.fetch.bytes` and similar settings.
+/// The size of the largest pooled buffer: the default of `max.partition.fetch.bytes` and similar settings.
 const KEPT_BUFFER_BYTES: usize = 1 << 20;
-/// Smaller reads allocate their exact size, so they do not hold a whole buffer until the response is sent.
-const KEPT_READ_BYTES_MIN: usize = KEPT_BUFFER_BYTES / 4;
-/// The maximum number of idle buffers in the pool.
+/// Smaller reads allocate their exact size. No read holds more than four times its size until the response is sent.
+const KEPT_READ_BYTES_MIN: usize = KEPT_BUFFER_BYTES / 16;
+/// The maximum number of idle buffers of each size.
 const KEPT_BUFFERS_MAX: usize = 8;
 
-static KEPT: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+static POOLS: [Pool; 2] = [Pool::of(KEPT_BUFFER_BYTES / 4), Pool::of(KEPT_BUFFER_BYTES)];
 
-/// A buffer of [`KEPT_BUFFER_BYTES`] borrowed from the pool.
-struct PooledBuffer(Vec<u8>);
+struct Pool {
+    buffer_bytes: usize,
+    idle: Mutex<Vec<Vec<u8>>>,
+}
+
+impl Pool {
+    const fn of(buffer_bytes: usize) -> Self {
+        let idle = Mutex::new(Vec::new());
+        Pool { buffer_bytes, idle }
+    }
+}
+
+/// A buffer and the pool that it returns to.
+struct PooledBuffer(Vec<u8>, &'static Pool);
 
 impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
@@ -29,7 +41,7 @@ impl AsRef<[u8]> for PooledBuffer {
 
 impl Drop for PooledBuffer {
     fn drop(&mut self) {
-        let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.1.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.len() < KEPT_BUFFERS_MAX {
             kept.push(std::mem::take(&mut self.0));
         }
@@ -41,13 +53,16 @@ impl Drop for PooledBuffer {
 /// # Errors
 /// As `fill`.
 pub(super) fn filled(size: usize, fill: impl FnOnce(&mut [u8]) -> io::Result<()>) -> io::Result<Bytes> {
-    if !(KEPT_READ_BYTES_MIN..=KEPT_BUFFER_BYTES).contains(&size) {
+    let Some(pool) = POOLS
+        .iter()
+        .find(|it| (KEPT_READ_BYTES_MIN..=it.buffer_bytes).contains(&size))
+    else {
         let mut buffer = vec![0; size];
         fill(&mut buffer)?;
         return Ok(buffer.into());
-    }
-    let kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner).pop();
-    let mut buffer = PooledBuffer(kept.unwrap_or_else(|| vec![0; KEPT_BUFFER_BYTES]));
+    };
+    let kept = pool.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+    let mut buffer = PooledBuffer(kept.unwrap_or_else(|| vec![0; pool.buffer_bytes]), pool);
     fill(&mut buffer.0[..size])?;
     Ok(Bytes::from_owner(buffer).slice(..size))
 }
@@ -82,7 +97,7 @@ mod tests {
             assert!(bytes.iter().all(|byte| *byte == turn as u8));
         }
         drop(held);
-        assert!(KEPT.lock().unwrap().len() <= KEPT_BUFFERS_MAX);
+        assert!(POOLS.iter().all(|it| it.idle.lock().unwrap().len() <= KEPT_BUFFERS_MAX));
     }
 
     #[test]
