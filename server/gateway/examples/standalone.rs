@@ -114,6 +114,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         readiness,
         limits: Limits::default(),
         allowed_hosts: AllowedHosts::default(),
+        access_log: false,
     };
     readiness_sender.send_replace(Readiness::Ready);
     let (stop_sender, stop) = watch::channel(false);

@@ -1,6 +1,7 @@
 //! Reads request bodies within size, time and memory limits, and parses them in place.
 
 mod encoding;
+mod streamed;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -19,10 +20,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use self::encoding::{ContentEncoding, utf8_text};
+pub(crate) use self::streamed::StreamedBody;
 use crate::gateway::{BODY_PERMIT_BYTES, Gateway};
 use crate::problem::Problem;
 
-const JSON: &str = "application/json";
+pub(crate) const NDJSON: &str = "application/x-ndjson";
+pub(crate) const OCTET_STREAM: &str = "application/octet-stream";
+pub(crate) const JSON: &str = "application/json";
 const WASM: &str = "application/wasm";
 /// Maximum size of a body that contains no records.
 const SMALL_BYTES_MAX: usize = 256 * 1024;
@@ -67,6 +71,15 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
         if essence(&request).is_none_or(|said| !said.eq_ignore_ascii_case(JSON)) {
             return Err(unsupported("the content type must be application/json"));
         }
+        let mut body = Self::raw(request, gateway).await?;
+        body.bytes = utf8_text(body.bytes)?;
+        Ok(body)
+    }
+}
+
+impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
+    /// Reads and decompresses a body of any content type.
+    pub(crate) async fn raw(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         let limit = gateway.limits.body_bytes_max.min(BYTES_MAX);
         check_announced(&request, limit)?;
         let encoding = ContentEncoding::of(request.headers())?;
@@ -77,10 +90,7 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
             Some(encoding) => encoding.decode(bytes, limit, BodyMemory::shared(gateway)).await?,
             None => (bytes, memory),
         };
-        Ok(JsonBody {
-            bytes: utf8_text(bytes)?,
-            _memory: memory,
-        })
+        Ok(JsonBody { bytes, _memory: memory })
     }
 }
 
@@ -132,7 +142,7 @@ async fn gather_module(mut body: Body, announced: Option<u64>) -> Result<Bytes, 
 }
 
 /// The content type without its parameters.
-fn essence(request: &Request) -> Option<&str> {
+pub(crate) fn essence(request: &Request) -> Option<&str> {
     let said = request.headers().get(CONTENT_TYPE)?.to_str().ok()?;
     said.split(';').next().map(str::trim)
 }
@@ -206,7 +216,7 @@ impl BodyMemory {
     }
 }
 
-fn unsupported(detail: impl Into<String>) -> Problem {
+pub(crate) fn unsupported(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
 }
 

@@ -58,7 +58,7 @@ pub(crate) fn read(text: &str) -> Option<Positions> {
 }
 
 /// Accepts digits only, without a sign or spaces.
-fn number(text: &str) -> Option<i64> {
+pub(crate) fn number(text: &str) -> Option<i64> {
     let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     is_plain.then(|| text.parse().ok()).flatten()
 }

@@ -8,32 +8,88 @@ use model::TopicName;
 use plugin::serde::{Datum, Part};
 use serde_json::value::RawValue;
 
-use crate::coders::{Coders, ItemError, Role};
-use crate::format::{Format, Rendered};
+use crate::coders::{Bound, Coders, ItemError, Role};
+use crate::format::{Format, ReadFormat, Rendered};
+
+/// The serde that decodes this part in the wanted format.
+pub(crate) fn serde_for(coders: &Coders, topic: &TopicName, part: Part, wanted: Option<ReadFormat>) -> Option<Bound> {
+    let is_for_serde = matches!(wanted, None | Some(ReadFormat::Json | ReadFormat::Auto));
+    coders.bound(topic, Role::serde_of(part)).filter(|_| is_for_serde)
+}
 
 /// Renders the keys or the values of records, in order.
 pub(crate) async fn show_part(
     coders: &Coders,
     topic: &TopicName,
     part: Part,
-    wanted: Option<Format>,
+    wanted: Option<ReadFormat>,
     stored: Vec<Option<Bytes>>,
 ) -> Vec<Rendered> {
+    let Some(bound) = serde_for(coders, topic, part, wanted) else {
+        let show = |stored: &[u8]| show_stored(part, wanted, stored);
+        return stored
+            .iter()
+            .map(|it| it.as_deref().map(show).unwrap_or_default())
+            .collect();
+    };
+    let decoded = decode(coders, &bound, stored).await;
+    match wanted {
+        Some(ReadFormat::Auto) => decoded.into_iter().map(|it| it.labelled(Format::Json)).collect(),
+        _ => decoded,
+    }
+}
+
+/// Like [`show_part`], but under `auto`, each result fits on one line and can be written to the topic again.
+pub(crate) async fn show_part_for_line(
+    coders: &Coders,
+    topic: &TopicName,
+    part: Part,
+    wanted: Option<ReadFormat>,
+    stored: Vec<Option<Bytes>>,
+) -> Vec<Rendered> {
+    let mut shown = show_part(coders, topic, part, wanted, stored.clone()).await;
+    let is_decoded = serde_for(coders, topic, part, wanted).is_some();
+    for (shown, stored) in shown
+        .iter_mut()
+        .zip(stored)
+        .filter(|_| wanted == Some(ReadFormat::Auto))
+    {
+        let Some(stored) = stored else { continue };
+        let is_exact = match (shown.value.as_deref().map(RawValue::get), shown.format) {
+            (None | Some("null"), _) => false,
+            (Some(json), Some(Format::Json)) => {
+                is_decoded || (json.len() == stored.len() && !json.contains(['\n', '\r']))
+            }
+            (Some(_), _) => true,
+        };
+        if !is_exact {
+            *shown = Rendered::text_or_base64(&stored);
+        }
+    }
+    shown
+}
+
+fn show_stored(part: Part, wanted: Option<ReadFormat>, stored: &[u8]) -> Rendered {
     let format = match (wanted, part) {
-        (Some(format), _) => format,
-        (None, Part::Key) => Format::Text,
-        (None, Part::Value) => Format::Json,
+        (Some(ReadFormat::Auto), Part::Key) => return Rendered::text_or_base64(stored),
+        (Some(ReadFormat::Auto), Part::Value) => return Rendered::detected(stored),
+        (Some(ReadFormat::Text), _) | (None, Part::Key) => Format::Text,
+        (Some(ReadFormat::Json), _) | (None, Part::Value) => Format::Json,
+        (Some(ReadFormat::Base64), _) => Format::Base64,
     };
-    let is_for_serde = matches!(wanted, None | Some(Format::Json));
-    let bound = coders.bound(topic, Role::serde_of(part)).filter(|_| is_for_serde);
-    let Some(bound) = bound else {
-        return stored.iter().map(|stored| format.show(stored.as_deref())).collect();
-    };
+    let mut shown = format.show(Some(stored));
+    if let (Some(error), None, Part::Value) = (&mut shown.error, wanted, part) {
+        error.push_str("; use value_format=auto to read JSON, text and bytes");
+    }
+    shown
+}
+
+async fn decode(coders: &Coders, bound: &Bound, stored: Vec<Option<Bytes>>) -> Vec<Rendered> {
     let items: Vec<Bytes> = stored.iter().flatten().cloned().collect();
     if items.is_empty() {
         return stored.iter().map(|_| Rendered::default()).collect();
     }
-    match coders.decode(&bound, items).await {
+    match coders.decode(bound, items).await {
         Ok(decoded) => {
             let mut decoded = decoded.into_iter();
             let mut show = |stored: Bytes| match decoded.next() {

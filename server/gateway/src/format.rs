@@ -3,6 +3,8 @@
 //! JSON is stored and returned verbatim, so numbers keep every digit. If stored bytes do not match the requested
 //! format, the field is null, `…_error` gives the reason and `…_base64` holds the bytes.
 
+use std::borrow::Cow;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -20,6 +22,27 @@ pub(crate) enum Format {
     Json,
     /// A string: the bytes in base64 (RFC 4648, with padding).
     Base64,
+}
+
+/// The representation of a key or value that is read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ReadFormat {
+    Text,
+    Json,
+    Base64,
+    /// The first format that fits each record: JSON (for values), text or base64.
+    Auto,
+}
+
+impl From<Format> for ReadFormat {
+    fn from(format: Format) -> Self {
+        match format {
+            Format::Text => ReadFormat::Text,
+            Format::Json => ReadFormat::Json,
+            Format::Base64 => ReadFormat::Base64,
+        }
+    }
 }
 
 impl Format {
@@ -76,9 +99,37 @@ pub(crate) struct Rendered {
     pub(crate) value: Option<Box<RawValue>>,
     pub(crate) error: Option<String>,
     pub(crate) base64: Option<String>,
+    /// The format that `auto` has chosen.
+    pub(crate) format: Option<Format>,
 }
 
 impl Rendered {
+    /// Renders bytes as JSON if they are JSON, and otherwise like [`Rendered::text_or_base64`].
+    pub(crate) fn detected(stored: &[u8]) -> Self {
+        // JSON's null would look like a tombstone.
+        match verbatim(stored).ok().filter(|json| json.get() != "null") {
+            Some(json) => Rendered::json(json).labelled(Format::Json),
+            None => Rendered::text_or_base64(stored),
+        }
+    }
+
+    /// Small binary numbers are valid UTF-8, so control characters also rule out text.
+    pub(crate) fn text_or_base64(stored: &[u8]) -> Self {
+        let is_binary = |letter: char| letter.is_ascii_control() && !"\t\n\r\x1b".contains(letter);
+        match std::str::from_utf8(stored)
+            .ok()
+            .filter(|text| !text.contains(is_binary))
+        {
+            Some(text) => Rendered::text(text).labelled(Format::Text),
+            None => Rendered::text(&STANDARD.encode(stored)).labelled(Format::Base64),
+        }
+    }
+
+    pub(crate) fn labelled(mut self, format: Format) -> Self {
+        self.format = self.value.is_some().then_some(format);
+        self
+    }
+
     pub(crate) fn json(value: Box<RawValue>) -> Self {
         Rendered {
             value: Some(value),
@@ -94,10 +145,20 @@ impl Rendered {
     pub(crate) fn bytes(bytes: &[u8], error: String) -> Self {
         Rendered {
             value: None,
+            format: None,
             error: Some(error),
             base64: Some(STANDARD.encode(bytes)),
         }
     }
+}
+
+/// The content of a JSON string, or any other JSON as it is written.
+pub(crate) fn plain_text(json: &RawValue) -> Cow<'_, str> {
+    let string = json
+        .get()
+        .starts_with('"')
+        .then(|| serde_json::from_str(json.get()).ok());
+    string.flatten().map_or(Cow::Borrowed(json.get()), Cow::Owned)
 }
 
 fn raw(text: &str) -> Box<RawValue> {

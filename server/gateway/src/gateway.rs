@@ -1,16 +1,19 @@
 //! The gateway's dependencies, limits and shared handler state.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::{CallContext, Client, Producer, ProducerOptions};
+use model::Timestamp;
 use plugin::{Host, RunningPlugins};
 use tokio::sync::{Mutex, Semaphore, watch};
 
 use crate::coders::Coders;
 use crate::compaction::Compaction;
 use crate::hosts::AllowedHosts;
+use crate::idempotency::IdempotencyKeys;
 use crate::metrics::Metrics;
+use crate::search::Searches;
 
 /// Resource limits of the HTTP API.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,6 +92,8 @@ pub struct GatewayParts {
     pub readiness: watch::Receiver<Readiness>,
     pub limits: Limits,
     pub allowed_hosts: AllowedHosts,
+    /// Whether every request is logged.
+    pub access_log: bool,
 }
 
 /// Returns current metrics from the rest of the node.
@@ -120,6 +125,9 @@ pub(crate) struct Shared {
     pub(crate) readiness: watch::Receiver<Readiness>,
     pub(crate) limits: Limits,
     pub(crate) allowed_hosts: AllowedHosts,
+    pub(crate) access_log: bool,
+    pub(crate) searches: Searches,
+    pub(crate) idempotency_keys: IdempotencyKeys,
     pub(crate) metrics: Metrics,
     /// Remaining body memory, one permit per KiB.
     pub(crate) bodies: Arc<Semaphore>,
@@ -158,6 +166,9 @@ impl Shared {
             build: parts.build,
             readiness: parts.readiness,
             allowed_hosts: parts.allowed_hosts,
+            access_log: parts.access_log,
+            searches: Searches::default(),
+            idempotency_keys: IdempotencyKeys::default(),
             bodies: Arc::new(Semaphore::new(permits)),
             uploads: Arc::new(Semaphore::new(parts.limits.uploads_max.max(1))),
             streams: Arc::new(Semaphore::new(parts.limits.streams_max)),
@@ -180,4 +191,9 @@ impl Shared {
         };
         is_reached() || tokio::time::timeout(wait_max, waiting).await.is_ok()
     }
+}
+
+pub(crate) fn now() -> Timestamp {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

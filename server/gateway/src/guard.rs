@@ -9,16 +9,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::header::{ALLOW, CONTENT_TYPE, HOST, HeaderName, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use crate::deployments;
 use crate::gateway::{Gateway, Shared};
 use crate::metrics::NO_ROUTE;
 use crate::problem::{PROBLEM_JSON, Problem};
+use crate::{cors, deployments};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
@@ -28,7 +28,14 @@ const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "m
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Maximum time that records wait for a change from another node, which most likely concerns another topic.
 const RECORDS_WAIT_MAX: Duration = Duration::from_secs(2);
-const RECORDS_ROUTE: &str = "/api/v1/topics/{topic}/records";
+const RECORDS_ROUTES: [&str; 4] = [
+    "/api/v1/topics/{topic}/records",
+    "/api/v1/topics/{topic}/search",
+    "/api/v1/topics/{topic}/export",
+    "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
+];
+/// The longest `X-Request-Id` that is taken from a client or proxy.
+const REQUEST_ID_BYTES_MAX: usize = 128;
 /// Bytes per header for the colon, space and line ending.
 const HEADER_OVERHEAD_BYTES: usize = 4;
 
@@ -42,7 +49,18 @@ pub(crate) struct ConnectionAddresses {
 /// Assigns a request id, checks the request and converts every error to a problem document.
 pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
     let start = Instant::now();
-    let id = next_request_id();
+    let id = given_request_id(request.headers()).unwrap_or_else(next_request_id);
+    let origins = &gateway.allowed_hosts.cors_origins;
+    let origin = request
+        .headers()
+        .get(ORIGIN)
+        .filter(|it| cors::is_listed(origins, it))
+        .cloned();
+    let logged = request
+        .extensions()
+        .get::<ConnectionAddresses>()
+        .filter(|_| gateway.access_log);
+    let logged = logged.map(|ends| (ends.remote, request.uri().clone()));
     let method = request.method().clone();
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
@@ -51,7 +69,10 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
         checked => checked,
     };
     let response = match checked {
-        Ok(()) => next.run(request).await,
+        Ok(()) => match origin.as_ref().and_then(|_| cors::preflight(&request)) {
+            Some(response) => response,
+            None => next.run(request).await,
+        },
         Err(problem) => problem.into_response(),
     };
     let mut response = as_problem(response, &id);
@@ -61,7 +82,15 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
     if let Ok(id) = HeaderValue::from_str(&id) {
         headers.insert(REQUEST_ID, id);
     }
+    if !origins.is_empty() {
+        cors::add_headers(headers, origin);
+    }
     let status = response.status().as_u16();
+    if let Some((client, target)) = logged {
+        // The query is left out because it can hold keys and searched text.
+        let (path, took_ms) = (target.path(), start.elapsed().as_millis());
+        tracing::info!(target: "access", request_id = id, %client, %method, path, status, took_ms);
+    }
     tracing::debug!(%method, route, status, request_id = id, took_ms = start.elapsed().as_millis(), "answered");
     gateway
         .metrics
@@ -75,9 +104,9 @@ fn needs_plugins(route: &str) -> bool {
         "/api/v1/modules",
         "/api/v1/processors",
         "/api/v1/topics/{topic}/plugins",
-        RECORDS_ROUTE,
     ]
     .iter()
+    .chain(&RECORDS_ROUTES)
     .any(|prefix| route.starts_with(prefix))
 }
 
@@ -89,9 +118,9 @@ async fn caught_up(gateway: &Shared, route: &str) -> Result<(), Problem> {
         .await
     {
         let current = Box::pin(deployments::catch_up(gateway));
-        return match route {
-            RECORDS_ROUTE => tokio::time::timeout(RECORDS_WAIT_MAX, current).await.unwrap_or(Ok(())),
-            _ => current.await,
+        return match RECORDS_ROUTES.contains(&route) {
+            true => tokio::time::timeout(RECORDS_WAIT_MAX, current).await.unwrap_or(Ok(())),
+            false => current.await,
         };
     }
     let detail = "this node is still loading its modules and deployments";
@@ -202,6 +231,13 @@ fn has_own_content_type(headers: &HeaderMap) -> bool {
         .iter()
         .any(|simple| simple.eq_ignore_ascii_case(essence));
     !essence.is_empty() && !is_simple
+}
+
+/// The id that a client or proxy has assigned, if it is safe to log.
+fn given_request_id(headers: &HeaderMap) -> Option<String> {
+    let id = headers.get(REQUEST_ID)?.to_str().ok()?;
+    let is_plain = id.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.:".contains(&it));
+    (is_plain && (1..=REQUEST_ID_BYTES_MAX).contains(&id.len())).then(|| id.to_owned())
 }
 
 /// Unique within this process and almost certainly across restarts.

@@ -16,9 +16,11 @@ use axum::http::header::ORIGIN;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
+use crate::cors;
 use crate::problem::Problem;
 
 const KEY: &str = "millstream.http.allowed.hosts";
+const CORS_KEY: &str = "millstream.http.cors.allowed.origins";
 /// Browsers send this to HTTPS and loopback URLs, and scripts cannot set it (W3C Fetch Metadata).
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const HTTP_PORT: u16 = 80;
@@ -31,6 +33,8 @@ pub struct AllowedHosts {
     pub configured: Vec<String>,
     /// The names of the machine and of the node's listeners, without ports.
     pub own: Vec<String>,
+    /// The entries of `millstream.http.cors.allowed.origins`: other sites whose pages may call the API.
+    pub cors_origins: Vec<String>,
 }
 
 impl AllowedHosts {
@@ -53,10 +57,10 @@ impl AllowedHosts {
                     _ => self.allows_origin(&origin, &host, local_port),
                 }
             });
-            if !is_allowed {
+            if !is_allowed && !cors::is_listed(&self.cors_origins, origin) {
                 let detail = format!(
                     "requests from origin {} are not allowed; if this is the address of a reverse proxy for this node, \
-                     add its host to the configuration key {KEY}",
+                     add its host to the configuration key {KEY}; if it is another application, add it to {CORS_KEY}",
                     String::from_utf8_lossy(origin.as_bytes())
                 );
                 return Err(Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail));
@@ -160,6 +164,7 @@ mod tests {
     fn allows(configured: &[&str], host: &str, origin: &str, site: &str, local_port: u16) -> bool {
         let allowed = AllowedHosts {
             configured: configured.iter().map(ToString::to_string).collect(),
+            cors_origins: Vec::new(),
             own: ["Node1", "localhost", "127.0.0.1", "0.0.0.0"].map(str::to_owned).into(),
         };
         let headers = [(ORIGIN, origin), (SEC_FETCH_SITE, site)]

@@ -8,6 +8,8 @@ mod bodies;
 pub mod cluster_documents;
 mod coders;
 mod compaction;
+mod cors;
+mod csv;
 mod cursor;
 mod decoded;
 mod deployments;
@@ -16,12 +18,16 @@ mod format;
 mod gateway;
 mod guard;
 mod hosts;
+mod idempotency;
 mod metrics;
 mod openapi;
 mod problem;
 mod read;
 mod routes;
+mod search;
 mod server;
+mod stream_permit;
+mod streaming_produce;
 mod web_ui;
 
 #[cfg(test)]

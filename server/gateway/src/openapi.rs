@@ -3,8 +3,9 @@
 use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder};
 
-use crate::format::Format;
+use crate::format::{Format, ReadFormat};
 use crate::routes;
+use crate::search::Order;
 
 const DESCRIPTION: &str = "HTTP API for topics, records, consumer groups and plugins. Errors are problem documents (RFC 9457) with a \
      stable `code`. JSON values in records are stored and returned exactly as sent, so numbers keep every digit.";
@@ -33,10 +34,17 @@ pub(crate) fn frame() -> OpenApi {
     let tags = TAGS
         .iter()
         .map(|(name, description)| TagBuilder::new().name(*name).description(Some(*description)).build());
+    // Only parameters use these schemas, and their schemas are not collected automatically.
+    let components = ComponentsBuilder::new()
+        .schema_from::<Format>()
+        .schema_from::<ReadFormat>()
+        .schema_from::<Order>()
+        .schema_from::<routes::ExportFormat>()
+        .schema_from::<routes::RecordPart>()
+        .schema_from::<routes::Reports>();
     OpenApiBuilder::new()
         .info(info.build())
-        // Only parameters use this schema, and their schemas are not collected automatically.
-        .components(Some(ComponentsBuilder::new().schema_from::<Format>().build()))
+        .components(Some(components.build()))
         .tags(Some(tags.collect::<Vec<_>>()))
         .build()
 }

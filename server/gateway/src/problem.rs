@@ -20,7 +20,7 @@ pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 const RETRY_AFTER_SECONDS: HeaderValue = HeaderValue::from_static("1");
 
 /// A request error.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(crate) struct Problem(Box<Document>);
 
 /// An error response (RFC 9457).
@@ -154,6 +154,11 @@ impl Problem {
     pub(crate) fn retryable(mut self) -> Self {
         self.0.retryable = Some(true);
         self
+    }
+
+    /// Whether a record may have been written despite the error.
+    pub(crate) fn is_outcome_open(&self) -> bool {
+        self.0.errors.iter().any(|it| it.error.outcome_open)
     }
 
     pub(crate) fn with_request_id(mut self, id: &str) -> Self {

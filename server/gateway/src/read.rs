@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use client::admin::OffsetSpec;
+use client::admin::{ListedOffset, OffsetSpec};
 use client::{CallContext, Chunk, Client, Error, Isolation, Start, Tail, TailOptions};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
@@ -14,7 +14,7 @@ use plugin::calendar::parse_millis;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::cursor::{self, PARTITIONS_MAX, Positions};
+use crate::cursor::{self, PARTITIONS_MAX, Positions, number};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::server::stopped;
@@ -45,25 +45,24 @@ pub(crate) enum From {
 impl From {
     /// `earliest`, `latest`, `offset:N` or `time:T`, where T is milliseconds since 1970 or an RFC 3339 time.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let number = |text: &str| {
-            let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-            is_plain.then(|| text.parse::<i64>().ok()).flatten()
-        };
         match text.split_once(':') {
             None if text == "earliest" => Some(From::Earliest),
             None if text == "latest" => Some(From::Latest),
             Some(("offset", offset)) => Offset::from_wire(number(offset)?).map(From::Offset),
-            Some(("time", time)) => {
-                let millis = number(time).or_else(|| parse_millis(time)).or_else(|| {
-                    // An unescaped `+` in a query arrives as a space.
-                    let (local, offset) = time.rsplit_once(' ')?;
-                    parse_millis(&format!("{local}+{offset}"))
-                });
-                Timestamp::from_wire(millis?).map(From::Time)
-            }
+            Some(("time", time)) => parse_time(time).map(From::Time),
             _ => None,
         }
     }
+}
+
+/// Parses a time in a query: milliseconds since 1970, or RFC 3339.
+pub(crate) fn parse_time(time: &str) -> Option<Timestamp> {
+    let millis = number(time).or_else(|| parse_millis(time)).or_else(|| {
+        // An unescaped `+` in a query arrives as a space.
+        let (local, offset) = time.rsplit_once(' ')?;
+        parse_millis(&format!("{local}+{offset}"))
+    });
+    Timestamp::from_wire(millis?)
 }
 
 /// A reader's positions, and whether it reads all partitions of the topic.
@@ -109,20 +108,32 @@ pub(crate) struct Reader<'a> {
     pub(crate) topic: &'a TopicName,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    pub(crate) fn new(gateway: &'a Gateway, context: &'a CallContext, topic: &'a TopicName) -> Self {
+        Reader {
+            gateway,
+            context,
+            topic,
+        }
+    }
+
     fn client(&self) -> &Client {
         &self.gateway.client
     }
 
-    fn partition(&self, index: PartitionIndex) -> TopicPartition {
+    pub(crate) fn partition(&self, index: PartitionIndex) -> TopicPartition {
         TopicPartition {
             topic: self.topic.clone(),
             partition: index,
         }
     }
 
-    /// Resolves `from` to offsets for one partition or all partitions.
-    pub(crate) async fn resolve(&self, only: Option<PartitionIndex>, from: &From) -> Result<Cursor, Problem> {
+    /// Returns whether a read covers the whole topic, and its partitions.
+    pub(crate) async fn select(
+        &self,
+        only: Option<PartitionIndex>,
+        from: &From,
+    ) -> Result<(bool, Vec<PartitionIndex>), Problem> {
         let topic = self.client().describe_topic(self.context, self.topic).await?;
         let there: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
         let (all, wanted) = wanted(&there, only, from)?;
@@ -145,18 +156,24 @@ impl Reader<'_> {
                 wanted.len()
             )));
         }
+        Ok((all, wanted))
+    }
+
+    /// Resolves `from` to offsets for one partition or all partitions.
+    pub(crate) async fn resolve(&self, only: Option<PartitionIndex>, from: &From) -> Result<Cursor, Problem> {
+        let (all, wanted) = self.select(only, from).await?;
+        if matches!(from, From::Offset(_)) && wanted.len() > 1 {
+            let detail = format!(
+                "`from=offset:N` requires `partition` because topic {} has {} partitions",
+                self.topic,
+                wanted.len()
+            );
+            return Err(Problem::invalid(detail));
+        }
         let positions = match from {
             From::Earliest => self.list(&wanted, OffsetSpec::Earliest).await?,
             From::Latest => self.list(&wanted, OffsetSpec::Latest).await?,
             From::Time(time) => self.list_time(&wanted, *time).await?,
-            From::Offset(_) if wanted.len() > 1 => {
-                let detail = format!(
-                    "`from=offset:N` requires `partition` because topic {} has {} partitions",
-                    self.topic,
-                    wanted.len()
-                );
-                return Err(Problem::invalid(detail));
-            }
             From::Offset(offset) => {
                 let positions = wanted.iter().map(|index| (*index, *offset)).collect();
                 self.within_logs(&wanted, positions).await?
@@ -166,19 +183,19 @@ impl Reader<'_> {
         Ok(Cursor { all, positions })
     }
 
-    async fn list(&self, wanted: &[PartitionIndex], spec: OffsetSpec) -> Result<Positions, Problem> {
+    pub(crate) async fn list(&self, wanted: &[PartitionIndex], spec: OffsetSpec) -> Result<Positions, Problem> {
         let listed = self.list_some(wanted, spec).await?;
         Ok(listed
             .into_iter()
-            .map(|(index, offset)| (index, offset.unwrap_or_default()))
+            .map(|(index, found)| (index, found.map_or(Offset::ZERO, |it| it.offset)))
             .collect())
     }
 
-    async fn list_some(
+    pub(crate) async fn list_some(
         &self,
         wanted: &[PartitionIndex],
         spec: OffsetSpec,
-    ) -> Result<BTreeMap<PartitionIndex, Option<Offset>>, Problem> {
+    ) -> Result<BTreeMap<PartitionIndex, Option<ListedOffset>>, Problem> {
         let specs = wanted.iter().map(|index| (self.partition(*index), spec)).collect();
         let listed = self
             .client()
@@ -186,17 +203,21 @@ impl Reader<'_> {
             .await;
         let mut offsets = BTreeMap::new();
         for (partition, found) in listed {
-            offsets.insert(partition.partition, found?.map(|found| found.offset));
+            offsets.insert(partition.partition, found?);
         }
         Ok(offsets)
     }
 
     /// A partition with no record at or after `time` starts at its end.
-    async fn list_time(&self, wanted: &[PartitionIndex], time: Timestamp) -> Result<Positions, Problem> {
+    pub(crate) async fn list_time(&self, wanted: &[PartitionIndex], time: Timestamp) -> Result<Positions, Problem> {
         // The ends come first: otherwise a record appended between the two lookups would be skipped.
         let mut positions = self.list(wanted, OffsetSpec::Latest).await?;
         let found = self.list_some(wanted, OffsetSpec::Time(time)).await?;
-        positions.extend(found.into_iter().filter_map(|(index, offset)| Some((index, offset?))));
+        positions.extend(
+            found
+                .into_iter()
+                .filter_map(|(index, found)| Some((index, found?.offset))),
+        );
         Ok(positions)
     }
 

@@ -4,21 +4,27 @@ mod cluster;
 mod configs;
 mod consume;
 mod docs;
+mod export;
 mod groups;
 mod modules;
 mod operations;
 mod outgoing;
 mod parameters;
+mod positions;
 mod processor_logs;
 mod processor_spec;
 mod processor_status;
 mod processors;
 mod produce;
+mod record;
 mod replicas;
+mod search;
 mod stream;
 mod time_field;
+mod timeline;
 mod topic_plugins;
 mod topics;
+mod truncate;
 mod ui;
 
 use axum::extract::Request;
@@ -34,7 +40,10 @@ use crate::guard;
 use crate::openapi;
 use crate::problem::Problem;
 
+pub(crate) use export::ExportFormat;
 pub(crate) use processor_status::{TaskState, lag};
+pub(crate) use produce::Reports;
+pub(crate) use record::RecordPart;
 
 /// The routes with their documentation. A test detects routes that are added elsewhere.
 pub(crate) fn documented() -> OpenApiRouter<Gateway> {
@@ -53,7 +62,11 @@ pub(crate) fn documented() -> OpenApiRouter<Gateway> {
         routes!(topics::describe, topics::delete),
         routes!(topics::add_partitions),
         routes!(configs::describe, configs::alter),
-        routes!(consume::consume, produce::produce, produce::truncate),
+        routes!(consume::consume, produce::produce, truncate::truncate),
+        routes!(record::read),
+        routes!(search::search),
+        routes!(export::export),
+        routes!(timeline::timeline),
         routes!(groups::list),
         routes!(groups::describe, groups::delete),
         routes!(modules::list, modules::upload),

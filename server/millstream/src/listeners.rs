@@ -119,6 +119,7 @@ pub(crate) fn allowed_hosts(settings: &BrokerSettings, advertised: &AdvertisedEn
     AllowedHosts {
         configured: settings.http_allowed_hosts.clone(),
         own,
+        cors_origins: settings.http_cors_origins.clone(),
     }
 }
 

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::header::ACCEPT;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
-use plugin::deployment::FromError;
 use plugin::serde::Part;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -17,17 +16,20 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedTopic, Parameters};
 use super::produce::Header;
-use super::stream;
-use crate::decoded::show_part;
-use crate::format::{Format, Rendered};
+use super::{positions, stream};
+use crate::bodies::{JSON, NDJSON};
+use crate::decoded::{show_part, show_part_for_line};
+use crate::format::{Format, ReadFormat, Rendered};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::read::{Cursor, From, Reader};
+use crate::search::{Conditions, Matcher};
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const EVENT_STREAM: &str = "text/event-stream";
+const NEXT_CURSOR: HeaderName = HeaderName::from_static("x-next-cursor");
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 #[derive(Deserialize, IntoParams)]
@@ -49,12 +51,16 @@ pub(crate) struct ConsumeParameters {
     wait: Option<u64>,
     /// Continue from the `next` value of a response or from an event id. Cannot be combined with `from`.
     cursor: Option<String>,
-    /// The format of returned keys (default `text`). If the topic has a key serde, it decodes keys when this is `json`
-    /// or omitted.
-    key_format: Option<Format>,
+    /// The format of returned keys (default `text`). If the topic has a key serde, it decodes keys when this is `json`,
+    /// `auto` or omitted.
+    key_format: Option<ReadFormat>,
     /// The format of returned values (default `json`). If the topic has a value serde, it decodes values when the
-    /// format is `json`.
-    value_format: Option<Format>,
+    /// format is `json` or `auto`. `auto` returns JSON, text or base64, whichever fits each record.
+    value_format: Option<ReadFormat>,
+    /// Only for event streams: text that the key, the value or a header must contain.
+    text: Option<String>,
+    /// Only for event streams: a CEL condition, as for a search.
+    filter: Option<String>,
 }
 
 /// A page of records.
@@ -68,40 +74,70 @@ pub(crate) struct Records {
 /// A stored record.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ReadRecord {
-    partition: i32,
-    offset: i64,
+    pub(super) partition: i32,
+    pub(super) offset: i64,
     /// Milliseconds since the Unix epoch.
-    timestamp: i64,
+    pub(super) timestamp: i64,
     /// The key in `key_format`.
     #[schema(value_type = serde_json::Value, required)]
-    key: Option<Box<RawValue>>,
+    pub(super) key: Option<Box<RawValue>>,
+    /// The format that `auto` has chosen for this key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key_format: Option<Format>,
     /// The reason the key could not be decoded. If present, `key` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_error: Option<String>,
     /// The key in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned.
     #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
+    pub(super) key_base64: Option<String>,
     /// The value in `value_format`. JSON is returned exactly as stored. Null is a tombstone unless `value_error` is
     /// present.
     #[schema(value_type = serde_json::Value, required)]
-    value: Option<Box<RawValue>>,
+    pub(super) value: Option<Box<RawValue>>,
+    /// The format that `auto` has chosen for this value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) value_format: Option<Format>,
     /// The reason the value could not be decoded. If present, `value` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_error: Option<String>,
     /// The value in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned.
     #[serde(skip_serializing_if = "Option::is_none")]
-    value_base64: Option<String>,
-    headers: Vec<Header>,
+    pub(super) value_base64: Option<String>,
+    pub(super) headers: Vec<Header>,
 }
 
 /// The requested key and value formats.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Formats {
-    key: Option<Format>,
-    value: Option<Format>,
+    key: Option<ReadFormat>,
+    value: Option<ReadFormat>,
 }
 
 impl Formats {
+    pub(super) fn new(key: Option<ReadFormat>, value: Option<ReadFormat>) -> Self {
+        Formats { key, value }
+    }
+
+    /// Renders records as NDJSON.
+    pub(super) async fn lines(
+        self,
+        gateway: &Gateway,
+        topic: &TopicName,
+        records: &[(PartitionIndex, Record)],
+    ) -> String {
+        let (keys, values) = records.iter().map(|(_, it)| (it.key.clone(), it.value.clone())).unzip();
+        let keys = show_part_for_line(&gateway.coders, topic, Part::Key, self.key, keys).await;
+        let values = show_part_for_line(&gateway.coders, topic, Part::Value, self.value, values).await;
+        let mut lines = String::new();
+        for ((partition, record), (key, value)) in records.iter().zip(keys.into_iter().zip(values)) {
+            let json = serde_json::to_string(&ReadRecord::new(*partition, record, key, value));
+            // In JSON, a line break can only be whitespace.
+            lines.extend(json.expect("a record is plain data").split(['\n', '\r']));
+            lines.push('\n');
+        }
+        lines
+    }
+
     /// Renders records, passing them through the topic's serdes as one batch.
     pub(super) async fn show(
         self,
@@ -127,9 +163,11 @@ impl ReadRecord {
             offset: record.offset.get(),
             timestamp: record.timestamp.millis(),
             key: key.value,
+            key_format: key.format,
             key_error: key.error,
             key_base64: key.base64,
             value: value.value,
+            value_format: value.format,
             value_error: value.error,
             value_base64: value.base64,
             headers: record.headers.iter().map(Header::show).collect(),
@@ -142,6 +180,8 @@ impl ReadRecord {
 /// With `accept: text/event-stream`, records are streamed as `record` events until the client disconnects. To resume,
 /// send the last event id as `Last-Event-ID`. A `ping` event means there are no new records. An `error` event contains
 /// a problem document and ends the stream.
+///
+/// With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header.
 #[utoipa::path(
     get,
     path = "/api/v1/topics/{topic}/records",
@@ -156,6 +196,7 @@ impl ReadRecord {
         (status = 200, description = "Records", content(
             (Records = "application/json"),
             (String = "text/event-stream"),
+            (String = "application/x-ndjson"),
         )),
         (status = 410, description = "The offset is before the start of the log; see `log_start`", body = Document,
             content_type = "application/problem+json"),
@@ -171,23 +212,10 @@ pub(crate) async fn consume(
     Parameters(wanted): Parameters<ConsumeParameters>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let formats = Formats {
-        key: wanted.key_format,
-        value: wanted.value_format,
-    };
-    let partition = match wanted
-        .partition
-        .map(|index| PartitionIndex::from_wire(index).ok_or(index))
-    {
-        Some(Ok(partition)) => Some(partition),
-        Some(Err(_)) => return Err(Problem::invalid("`partition` must not be negative")),
-        None => None,
-    };
-    let reader = Reader {
-        gateway: &gateway,
-        context: &context,
-        topic: &topic,
-    };
+    let formats = Formats::new(wanted.key_format, wanted.value_format);
+    let partition = positions::partition(wanted.partition)?;
+    let reader = Reader::new(&gateway, &context, &topic);
+    let is_filtered = wanted.text.is_some() || wanted.filter.is_some();
     if wants_stream(&headers) {
         if wanted.limit.is_some() || wanted.wait.is_some() {
             return Err(Problem::invalid(
@@ -199,11 +227,23 @@ pub(crate) async fn consume(
             None => wanted.from()?,
         };
         let start = reader.resolve(partition, &from).await?;
-        return stream::open(&reader, start, formats).await;
+        let matcher = match is_filtered {
+            true => Some(Matcher::new(wanted.conditions()).await?),
+            false => None,
+        };
+        return stream::open(&reader, start, formats, matcher).await;
     }
-    let (limit, wait) = wanted.bounds()?;
+    if is_filtered {
+        let detail = format!("`text` and `filter` need an event stream; for pages, use /api/v1/topics/{topic}/search");
+        return Err(Problem::invalid(detail));
+    }
+    let (limit, wait) = page_bounds(wanted.limit, Duration::from_millis(wanted.wait.unwrap_or(0)))?;
     let start = reader.resolve(partition, &wanted.from()?).await?;
     let gathered = reader.gather(start, limit, wait).await?;
+    if accepts(&headers, NDJSON) && !accepts(&headers, JSON) {
+        let headers = [(CONTENT_TYPE, NDJSON.to_owned()), (NEXT_CURSOR, gathered.next.text())];
+        return Ok((headers, formats.lines(&gateway, &topic, &gathered.records).await).into_response());
+    }
     let answer = Records {
         records: formats.show(&gateway, &topic, &gathered.records).await,
         next: gathered.next.text(),
@@ -212,13 +252,17 @@ pub(crate) async fn consume(
 }
 
 pub(super) fn wants_stream(headers: &HeaderMap) -> bool {
+    accepts(headers, EVENT_STREAM)
+}
+
+fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
     let accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
     accepted.flat_map(|value| value.split(',')).any(|kind| {
         kind.split(';')
             .next()
             .unwrap_or_default()
             .trim()
-            .eq_ignore_ascii_case(EVENT_STREAM)
+            .eq_ignore_ascii_case(media_type)
     })
 }
 
@@ -236,27 +280,28 @@ fn last_event(id: Option<&str>) -> Result<From, Problem> {
 
 impl ConsumeParameters {
     fn from(&self) -> Result<From, Problem> {
-        let [from, cursor] = [&self.from, &self.cursor].map(|text| text.as_deref().filter(|text| !text.is_empty()));
-        match (from, cursor) {
-            (Some(_), Some(_)) => Err(Problem::invalid("`from` and `cursor` cannot be used together")),
-            (None, None) => Ok(From::Earliest),
-            (Some(from), None) => From::parse(from).ok_or_else(|| Problem::invalid(format!("`from`: {FromError}"))),
-            (None, Some(cursor)) => Cursor::parse(cursor)
-                .map(From::Cursor)
-                .ok_or_else(|| Problem::invalid("invalid `cursor`; use the `next` value of a previous response")),
-        }
+        Ok(positions::start(self.from.as_deref(), self.cursor.as_deref())?.unwrap_or(From::Earliest))
     }
 
-    fn bounds(&self) -> Result<(usize, Duration), Problem> {
-        let limit = self.limit.unwrap_or(LIMIT_DEFAULT);
-        if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
+    fn conditions(self) -> Conditions {
+        Conditions {
+            text: self.text,
+            filter: self.filter,
+            key_format: self.key_format,
+            value_format: self.value_format,
+            ..Conditions::default()
         }
-        let wait = Duration::from_millis(self.wait.unwrap_or(0));
-        if wait > WAIT_MAX {
-            let max = WAIT_MAX.as_millis();
-            return Err(Problem::invalid(format!("`wait` must be at most {max} milliseconds")));
-        }
-        Ok((limit, wait))
     }
+}
+
+pub(super) fn page_bounds(limit: Option<usize>, wait: Duration) -> Result<(usize, Duration), Problem> {
+    let limit = limit.unwrap_or(LIMIT_DEFAULT);
+    if !(1..=LIMIT_MAX).contains(&limit) {
+        return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
+    }
+    if wait > WAIT_MAX {
+        let max = WAIT_MAX.as_millis();
+        return Err(Problem::invalid(format!("`wait` must be at most {max} milliseconds")));
+    }
+    Ok((limit, wait))
 }

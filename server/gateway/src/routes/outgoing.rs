@@ -3,21 +3,23 @@
 //! Serdes encode keys and values first. The partitioner then sees the encoded records that have no explicit partition.
 //! Each step handles the whole batch, and a failed record does not affect the others.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use bytes::Bytes;
 use client::{CallContext, ProduceRecord};
-use model::{Timestamp, TopicName};
+use model::TopicName;
 use plugin::serde::{Datum, Part};
 
-use super::produce::ProduceParameters;
 use crate::coders::{Bound, NewRow, Role};
 use crate::format::Format;
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, now};
 use crate::problem::{Problem, RecordProblem};
+use crate::streaming_produce::Drafted;
 
-/// A record being prepared, or its error.
-type Drafted = Result<ProduceRecord, RecordProblem>;
+/// The formats that a request names for its keys and values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct WriteFormats {
+    pub(crate) key_format: Option<Format>,
+    pub(crate) value_format: Option<Format>,
+}
 
 pub(super) struct Outgoing<'a> {
     gateway: &'a Gateway,
@@ -35,7 +37,7 @@ impl<'a> Outgoing<'a> {
         gateway: &'a Gateway,
         context: &'a CallContext,
         topic: &'a TopicName,
-        formats: &ProduceParameters,
+        formats: &WriteFormats,
     ) -> Self {
         let mut serdes = Vec::new();
         let mut format = |part, wanted: Option<Format>, without| {
@@ -140,9 +142,4 @@ fn half(record: &mut ProduceRecord, part: Part) -> &mut Option<Bytes> {
         Part::Key => &mut record.key,
         Part::Value => &mut record.value,
     }
-}
-
-fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

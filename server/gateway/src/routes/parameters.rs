@@ -7,6 +7,7 @@ use client::CallContext;
 use model::{BrokerId, GroupId, TopicName};
 use plugin::{Digest, ProcessorName};
 use serde::de::DeserializeOwned;
+use utoipa::IntoParams;
 
 use crate::gateway::Gateway;
 use crate::guard::ConnectionAddresses;
@@ -21,6 +22,31 @@ impl<T: DeserializeOwned> FromRequestParts<Gateway> for Parameters<T> {
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let Query(query) = Query::from_request_parts(parts, gateway).await?;
         Ok(Parameters(query))
+    }
+}
+
+/// Query parameters from two structs. Serde cannot both flatten a struct and reject unknown parameters.
+pub(crate) struct ParameterPair<A, B>(pub(crate) A, pub(crate) B);
+
+impl<A: DeserializeOwned + IntoParams, B: DeserializeOwned + IntoParams> FromRequestParts<Gateway>
+    for ParameterPair<A, B>
+{
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &Gateway) -> Result<Self, Problem> {
+        let known = A::into_params(|| None).into_iter().chain(B::into_params(|| None));
+        let known: Vec<String> = known.map(|parameter| parameter.name).collect();
+        let Query(given): Query<Vec<(String, String)>> = Query::try_from_uri(&parts.uri)?;
+        if let Some((name, _)) = given.iter().find(|(name, _)| !known.contains(name)) {
+            let known = known.join(", ");
+            return Err(Problem::invalid(format!(
+                "invalid query: unknown parameter `{name}`, expected one of {known}"
+            )));
+        }
+        Ok(ParameterPair(
+            Query::try_from_uri(&parts.uri)?.0,
+            Query::try_from_uri(&parts.uri)?.0,
+        ))
     }
 }
 

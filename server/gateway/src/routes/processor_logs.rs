@@ -29,10 +29,11 @@ use utoipa::{IntoParams, ToSchema};
 use super::consume::{last_event_id, wants_stream};
 use super::parameters::{NamedProcessor, Parameters};
 use super::processors::unknown;
-use super::stream::{StreamPermit, event_headers, write_event};
+use super::stream::{event_headers, write_event};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::server::stopped;
+use crate::stream_permit::StreamPermit;
 
 const LIMIT_DEFAULT: usize = 200;
 const LIMIT_MAX: usize = KEPT_ENTRIES_MAX;

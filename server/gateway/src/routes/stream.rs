@@ -12,11 +12,12 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt::Write;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use axum::http::{HeaderName, HeaderValue, StatusCode};
+use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use client::{Chunk, Tail};
@@ -24,14 +25,15 @@ use futures_util::stream::unfold;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, TopicName};
 use serde::Serialize;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::consume::Formats;
-use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::read::{Cursor, Reader, size_bytes};
+use crate::search::Matcher;
 use crate::server::stopped;
+use crate::stream_permit::StreamPermit;
 
 /// Idle time after which a ping is sent.
 const PING_AFTER: Duration = Duration::from_secs(15);
@@ -44,7 +46,12 @@ const POLL_WAIT: Duration = Duration::from_secs(5);
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Streams existing and new records from `start`.
-pub(super) async fn open(reader: &Reader<'_>, start: Cursor, formats: Formats) -> Result<Response, Problem> {
+pub(super) async fn open(
+    reader: &Reader<'_>,
+    start: Cursor,
+    formats: Formats,
+    matcher: Option<Arc<Matcher>>,
+) -> Result<Response, Problem> {
     let open = StreamPermit::new(reader.gateway.clone())?;
     let tail = reader.long_tail(&start, POLL_WAIT).await?;
     let stream = Stream {
@@ -53,6 +60,7 @@ pub(super) async fn open(reader: &Reader<'_>, start: Cursor, formats: Formats) -
         topic: reader.topic.clone(),
         tail,
         formats,
+        matcher,
         ends: BTreeMap::new(),
         cursor: start,
         waiting: None,
@@ -75,35 +83,13 @@ pub(super) fn event_headers(mut response: Response) -> Response {
     response
 }
 
-/// A permit for one event stream, counted in the metrics while it is held.
-pub(super) struct StreamPermit {
-    gateway: Gateway,
-    _place: OwnedSemaphorePermit,
-}
-
-impl StreamPermit {
-    pub(super) fn new(gateway: Gateway) -> Result<Self, Problem> {
-        let place = gateway.streams.clone().try_acquire_owned().map_err(|_| {
-            let detail = "too many event streams are open; retry later";
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail).retryable()
-        })?;
-        gateway.metrics.stream_opened();
-        Ok(StreamPermit { gateway, _place: place })
-    }
-}
-
-impl Drop for StreamPermit {
-    fn drop(&mut self) {
-        self.gateway.metrics.stream_closed();
-    }
-}
-
 struct Stream {
     open: StreamPermit,
     stop: watch::Receiver<bool>,
     topic: TopicName,
     tail: Tail,
     formats: Formats,
+    matcher: Option<Arc<Matcher>>,
     /// The last known end offset of each partition.
     ends: BTreeMap<PartitionIndex, Offset>,
     /// The position after the last event written.
@@ -139,9 +125,16 @@ impl Stream {
             match chunk {
                 // This also happens when the stream opens, so the client gets a cursor immediately.
                 Err(_) => return Some(self.ping()),
-                Ok(Some(Ok(chunk))) => self.take(chunk),
-                Ok(Some(Err(error))) => return Some(self.error(error)),
+                Ok(Some(Ok(chunk))) => match matching(self.matcher.as_ref(), &self.open, chunk).await {
+                    Ok(chunk) => self.take(chunk),
+                    Err(problem) => return Some(self.error(&problem)),
+                },
+                Ok(Some(Err(error))) => return Some(self.error(&error.into())),
                 Ok(None) => return None,
+            }
+            // A filter that matches nothing can keep the tail busy, so the timeout above would never fire.
+            if self.matcher.is_some() && self.waiting.is_none() && Instant::now() >= self.next_ping {
+                return Some(self.ping());
             }
         }
     }
@@ -192,12 +185,27 @@ impl Stream {
         Bytes::from(text)
     }
 
-    fn error(&mut self, error: client::Error) -> Bytes {
+    fn error(&mut self, problem: &Problem) -> Bytes {
         self.is_over = true;
         let mut text = String::new();
-        write_event(&mut text, None, "error", &Problem::from(error).text());
+        write_event(&mut text, None, "error", &problem.text());
         Bytes::from(text)
     }
+}
+
+/// Removes the records that do not match.
+async fn matching(matcher: Option<&Arc<Matcher>>, open: &StreamPermit, mut chunk: Chunk) -> Result<Chunk, Problem> {
+    let Some(matcher) = matcher else { return Ok(chunk) };
+    let mut rest = std::mem::take(&mut chunk.records);
+    while !rest.is_empty() {
+        let verdicts;
+        (rest, verdicts) = matcher.judge(&open.gateway, &chunk.partition, rest, usize::MAX).await?;
+        let judged = rest.drain(..verdicts.len()).zip(verdicts);
+        chunk
+            .records
+            .extend(judged.filter_map(|(record, verdict)| verdict.ok()?.then_some(record)));
+    }
+    Ok(chunk)
 }
 
 /// Stored JSON may contain line breaks. Each line becomes one `data` line.

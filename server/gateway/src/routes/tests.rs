@@ -76,6 +76,7 @@ impl TestServer {
             readiness: ready,
             limits,
             allowed_hosts: crate::AllowedHosts::default(),
+            access_log: false,
         };
         let serving = tokio::spawn(crate::serve(vec![listener], parts, stopped));
         TestServer {

@@ -202,6 +202,10 @@ pub struct BrokerSettings {
     pub http_listeners: Vec<SocketAddr>,
     /// `millstream.http.allowed.hosts`.
     pub http_allowed_hosts: Vec<String>,
+    /// `millstream.http.cors.allowed.origins`.
+    pub http_cors_origins: Vec<String>,
+    /// `millstream.http.access.log`.
+    pub http_access_log: bool,
     /// `millstream.http.connections.max.idle.ms`; `None` if idle connections stay open.
     pub http_idle_max: Option<Duration>,
     /// The settings of topics without overrides. For other topics, use [`TopicSettings::resolve`].
@@ -263,6 +267,8 @@ impl BrokerSettings {
             controlled_shutdown: values.boolean("controlled.shutdown.enable")?,
             http_listeners: http_listeners(values)?,
             http_allowed_hosts: http_allowed_hosts(values)?,
+            http_cors_origins: http_cors_origins(values)?,
+            http_access_log: values.boolean("millstream.http.access.log")?,
             http_idle_max: limit(values, "millstream.http.connections.max.idle.ms")?
                 .filter(|millis| *millis > 0)
                 .map(Duration::from_millis),
@@ -534,6 +540,22 @@ fn http_allowed_hosts(values: &BrokerValues) -> Result<Vec<String>, ConfigError>
     match entries.iter().find(|entry| !is_valid(entry)) {
         Some(entry) => {
             let reason = "expected name, name:port, *.suffix or *, without a scheme or path";
+            Err(ConfigError::invalid(name, entry, reason.to_owned()))
+        }
+        None => Ok(entries),
+    }
+}
+
+fn http_cors_origins(values: &BrokerValues) -> Result<Vec<String>, ConfigError> {
+    let name = "millstream.http.cors.allowed.origins";
+    let entries = values.list(name)?;
+    let is_valid = |entry: &str| match entry.trim_end_matches('/').split_once("://") {
+        Some((scheme, host)) => !scheme.is_empty() && !host.contains(['/', '*', '?', '#', '@', ' ']),
+        None => entry == "*",
+    };
+    match entries.iter().find(|entry| !is_valid(entry)) {
+        Some(entry) => {
+            let reason = "expected * or an origin such as https://app.example.com:8443, without a path or wildcard";
             Err(ConfigError::invalid(name, entry, reason.to_owned()))
         }
         None => Ok(entries),

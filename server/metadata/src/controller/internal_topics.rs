@@ -33,7 +33,7 @@ struct InternalTopic {
     default_configs: &'static [(&'static str, Source)],
 }
 
-static INTERNAL_TOPICS: [InternalTopic; 6] = [
+static INTERNAL_TOPICS: [InternalTopic; 7] = [
     InternalTopic {
         name: "__consumer_offsets",
         partitions: Source::BrokerKey("offsets.topic.num.partitions"),
@@ -83,6 +83,18 @@ static INTERNAL_TOPICS: [InternalTopic; 6] = [
     InternalTopic::of_plugins("__millstream_plugins"),
     InternalTopic::of_plugins("__millstream_deployments"),
     InternalTopic::of_plugins("__millstream_tasks"),
+    InternalTopic {
+        name: "__millstream_requests",
+        partitions: Source::Fixed("1"),
+        replication_factor_key: "offsets.topic.replication.factor",
+        cleanup_policy: "delete",
+        default_configs: &[
+            ("max.message.bytes", Source::Fixed("8388608")),
+            ("retention.bytes", Source::Fixed("-1")),
+            ("retention.ms", Source::Fixed("3600000")),
+            ("segment.ms", Source::Fixed("3600000")),
+        ],
+    },
 ];
 
 /// Fills in what a request to create an internal topic leaves open, and sets its cleanup policy. Returns `None` for

@@ -104,6 +104,7 @@ impl BrokerRole {
             ..
         } = config;
         let allowed_hosts = allowed_hosts(&settings, advertised);
+        let access_log = settings.http_access_log;
         let limits = Limits {
             idle_max: settings.http_idle_max,
             ..Limits::default()
@@ -144,6 +145,7 @@ impl BrokerRole {
                 readiness: open.readiness.subscribe(),
                 limits,
                 allowed_hosts,
+                access_log,
             },
         );
 

@@ -3,7 +3,7 @@
 //! They are local to a node and are never stored in the cluster metadata, so they cannot be set dynamically.
 
 use super::super::check::Check;
-use super::super::definition::{KeyDefinition, list, long, same, string};
+use super::super::definition::{KeyDefinition, boolean, list, long, same, string};
 
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
 const VALIDATIONS: &[&str] = &["batch", "records"];
@@ -22,6 +22,10 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         "The id of the cluster that this node founds or joins. Set the same value on every node. A single node \
          generates one if it is not set.",
     ),
+    boolean("millstream.http.access.log")
+        .default("false")
+        .in_effect()
+        .doc("Whether each HTTP request is logged with its id, client address, path, status and duration."),
     list("millstream.http.allowed.hosts")
         .default("")
         .check(Check::Entries)
@@ -37,6 +41,14 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .doc(
             "How long an HTTP connection may be idle between requests; -1 or 0 for no limit. Set it higher than the idle \
              timeout of your load balancer.",
+        ),
+    list("millstream.http.cors.allowed.origins")
+        .default("")
+        .check(Check::Entries)
+        .in_effect()
+        .doc(
+            "Origins whose web pages may call the whole HTTP API, such as https://app.example.com. * allows every page \
+             that a browser with access to this node opens.",
         ),
     list("millstream.http.listeners")
         .default("http://127.0.0.1:8080")

@@ -1,6 +1,7 @@
 //! `topic consume`: prints records from a given position or as a member of a consumer group.
 
 use std::collections::BTreeSet;
+use std::io::IsTerminal;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
@@ -10,7 +11,7 @@ use model::record_batch::Record;
 use model::{GroupId, TopicName, TopicPartition};
 
 use super::chosen_partitions;
-use super::record_format::{RecordFormat, envelope};
+use super::record_format::{RecordFormat, envelope, write_readable};
 use crate::cli::{OutputFormat, Session};
 use crate::commands::config::{group_id, topic_name};
 use crate::commands::offset_argument::OffsetArgument;
@@ -277,6 +278,8 @@ struct Printer {
 enum Form {
     Format(RecordFormat),
     Json,
+    /// Values for a person to read.
+    Terminal,
 }
 
 impl Printer {
@@ -285,6 +288,7 @@ impl Printer {
             Some(format) if format.is_json() => Form::Json,
             Some(format) => Form::Format(format.clone()),
             None if args.json => Form::Json,
+            None if std::io::stdout().is_terminal() => Form::Terminal,
             None => Form::Format(r"%v\n".parse::<RecordFormat>().map_err(anyhow::Error::msg)?),
         };
         Ok(Printer {
@@ -309,6 +313,7 @@ impl Printer {
         for record in records {
             match &self.form {
                 Form::Format(format) => format.write(&mut buffer, &partition.topic, index, record),
+                Form::Terminal => write_readable(&mut buffer, record.value.as_deref().unwrap_or_default()),
                 Form::Json => {
                     serde_json::to_writer(&mut buffer, &envelope(&partition.topic, index, record))?;
                     buffer.push(b'\n');

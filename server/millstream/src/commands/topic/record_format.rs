@@ -233,6 +233,16 @@ pub(super) fn envelope(topic: &TopicName, partition: i32, record: &Record) -> Va
     Value::Object(fields)
 }
 
+/// Writes a line of JSON or text as it is. Other bytes become `\xHH`, so that they cannot control a terminal.
+pub(super) fn write_readable(out: &mut Vec<u8>, value: &[u8]) {
+    let is_binary = |letter: char| letter.is_control() && !"\t\n\r".contains(letter);
+    match std::str::from_utf8(value) {
+        Ok(text) if !text.contains(is_binary) => out.extend(value),
+        _ => out.extend(value.escape_ascii()),
+    }
+    out.push(b'\n');
+}
+
 /// Stores UTF-8 as the field `name`, and other bytes as `name_base64`.
 pub(crate) fn put_bytes(fields: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
     match bytes.map(|bytes| std::str::from_utf8(bytes).map_err(|_| bytes)) {
@@ -265,6 +275,15 @@ mod tests {
                 },
             ],
         }
+    }
+
+    #[test]
+    fn a_terminal_gets_text_as_it_is_and_other_bytes_escaped() {
+        let mut out = Vec::new();
+        for value in ["{\"é\":\t1}".as_bytes(), b"\xffa", b"\x1b[2J"] {
+            write_readable(&mut out, value);
+        }
+        assert_eq!(String::from_utf8(out).unwrap(), "{\"é\":\t1}\n\\xffa\n\\x1b[2J\n");
     }
 
     fn shown(format: &str) -> Vec<u8> {

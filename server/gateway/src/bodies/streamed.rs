@@ -1,0 +1,113 @@
+//! Reads a request body of any length in pieces. The limits of a whole body apply to each record in it.
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use bytes::BytesMut;
+use http_body_util::BodyExt;
+use tokio::time::{Instant, timeout_at};
+
+use super::encoding::{ContentEncoding, utf8_text};
+use super::{BodyMemory, timed_out, unsupported};
+use crate::gateway::Gateway;
+use crate::problem::Problem;
+
+/// A stream may buffer this much. A larger record counts against the body memory limit.
+const READ_AHEAD_BYTES: usize = 256 * 1024;
+const BYTE_ORDER_MARK_BYTES: usize = 3;
+
+pub(crate) struct StreamedBody {
+    /// What has arrived and has not been taken.
+    pub(crate) bytes: BytesMut,
+    body: Body,
+    /// How the body ended, once it has.
+    end: Option<Result<(), Problem>>,
+    gateway: Gateway,
+    memory: BodyMemory,
+    /// When the record that is arriving must be complete.
+    deadline: Option<Instant>,
+}
+
+impl StreamedBody {
+    /// Waits for the first bytes, which show the character encoding.
+    pub(crate) async fn open(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+        if ContentEncoding::of(request.headers())?.is_some() {
+            return Err(unsupported("a stream of records cannot have a content-encoding"));
+        }
+        let mut streamed = StreamedBody {
+            bytes: BytesMut::new(),
+            body: request.into_body(),
+            end: None,
+            gateway: gateway.clone(),
+            memory: BodyMemory::shared(gateway),
+            deadline: None,
+        };
+        while streamed.bytes.len() < BYTE_ORDER_MARK_BYTES && !streamed.bytes.ends_with(b"}") && !streamed.is_complete()
+        {
+            streamed.read_more().await?;
+        }
+        if streamed.bytes.starts_with(&[0x1f, 0x8b]) {
+            return Err(unsupported("the body is compressed with gzip; decompress it first"));
+        }
+        streamed.bytes = utf8_text(streamed.bytes.freeze())?.into();
+        Ok(streamed)
+    }
+
+    /// False after a broken connection, so a record that was cut off is never taken for a whole one.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.end == Some(Ok(()))
+    }
+
+    /// Releases the memory and restarts the time limit of the records that were taken.
+    pub(crate) fn begin_record(&mut self) {
+        self.deadline = None;
+        if self.memory.held.take().is_some() {
+            self.bytes = BytesMut::from(&self.bytes[..]);
+        }
+    }
+
+    /// Waits for more of an incomplete record.
+    pub(crate) async fn read_more(&mut self) -> Result<(), Problem> {
+        if let Some(end) = &self.end {
+            return end.clone();
+        }
+        let limits = &self.gateway.limits;
+        if self.bytes.len() > limits.body_bytes_max {
+            let detail = format!("a record is larger than the limit of {} bytes", limits.body_bytes_max);
+            return Err(Problem::of_status(StatusCode::PAYLOAD_TOO_LARGE, detail));
+        }
+        let deadline = if self.bytes.len() > READ_AHEAD_BYTES {
+            self.memory.grow_to(self.bytes.len())?;
+            Some(*self.deadline.get_or_insert(Instant::now() + limits.body_wait_max))
+        } else {
+            limits.idle_max.and_then(|idle| Instant::now().checked_add(idle))
+        };
+        match deadline {
+            Some(deadline) => timeout_at(deadline, self.read_piece()).await.map_err(|_| timed_out())?,
+            None => self.read_piece().await,
+        }
+        Ok(())
+    }
+
+    /// Fills the buffer. Cancel safe.
+    pub(crate) async fn read_ahead(&mut self) {
+        while self.end.is_none() && self.bytes.len() < READ_AHEAD_BYTES {
+            self.read_piece().await;
+        }
+    }
+
+    pub(crate) async fn discard(mut self) {
+        drop((self.bytes, self.memory));
+        while self.end.is_none() && matches!(self.body.frame().await, Some(Ok(_))) {}
+    }
+
+    async fn read_piece(&mut self) {
+        match self.body.frame().await {
+            Some(Ok(frame)) => self.bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
+            Some(Err(error)) => {
+                self.end = Some(Err(Problem::invalid(format!("cannot read the request body: {error}"))))
+            }
+            None => self.end = Some(Ok(())),
+        }
+    }
+}

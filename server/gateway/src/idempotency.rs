@@ -1,0 +1,306 @@
+//! Writes the records of a request at most once for each `Idempotency-Key`, on any node and across restarts.
+//!
+//! ```text
+//!   append a claim ──► read the topic up to it ──► first claim? ──► write the records ──► append the response
+//! ```
+//! The order of claims in one partition decides between nodes. A claim without a response means that the records may
+//! have been written, so a repeated request is refused.
+
+mod table;
+
+use std::io::{Read, Write};
+use std::time::Duration;
+
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use client::admin::NewTopic;
+use client::{CallContext, FetchLimits, Isolation, ProduceRecord, Start};
+use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::gateway::{Gateway, now};
+use crate::problem::Problem;
+use table::{Entry, Hash, Stage, Table};
+
+pub(crate) const HEADER: &str = "idempotency-key";
+const TOPIC: &str = "__millstream_requests";
+const KEY_BYTES_MAX: usize = 255;
+/// How long a repeated request waits for the first one's response.
+const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+const READ_WAIT_MAX: Duration = Duration::from_secs(15);
+/// After this time, the timeouts of a request's steps have all expired.
+const CLAIM_MILLIS_MAX: i64 = 105_000;
+const RESPONSE_BYTES_MAX: u64 = 32 << 20;
+
+/// What this node has read of the topic. It reads only on behalf of requests with a key.
+#[derive(Default)]
+pub(crate) struct IdempotencyKeys(Mutex<Known>);
+
+#[derive(Default)]
+struct Known {
+    topic_id: Option<TopicId>,
+    next: Offset,
+    table: Table,
+}
+
+/// A request with a key.
+pub(crate) struct KeyedRequest {
+    gateway: Gateway,
+    context: CallContext,
+    key: Hash,
+    fingerprint: Hash,
+}
+
+/// The status and JSON of a request that wrote records.
+pub(crate) struct Answer(pub(crate) StatusCode, pub(crate) Vec<u8>);
+
+/// Returns the request's key, if it has one. The IETF draft puts it in quotes, and most clients do not.
+pub(crate) fn key_of(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    let mut values = headers.get_all(HEADER).iter();
+    let Some(value) = values.next() else { return Ok(None) };
+    let key = value.to_str().unwrap_or_default().trim_matches('"');
+    if values.next().is_some() || !(1..=KEY_BYTES_MAX).contains(&key.len()) {
+        return Err(Problem::invalid(format!(
+            "`Idempotency-Key` must be one value of 1 to {KEY_BYTES_MAX} ASCII characters"
+        )));
+    }
+    Ok(Some(key.to_owned()))
+}
+
+impl KeyedRequest {
+    /// `content` is everything that determines the records.
+    pub(crate) async fn new(
+        gateway: &Gateway,
+        context: CallContext,
+        topic: &TopicName,
+        key: &str,
+        content: &[&[u8]],
+    ) -> Result<Self, Problem> {
+        // A cached id could be that of a deleted topic, whose responses must not be replayed.
+        let topic_id = gateway.client.describe_topic(&context, topic).await?.id;
+        Ok(KeyedRequest {
+            gateway: gateway.clone(),
+            context,
+            key: hash(&[topic_id.as_bytes(), key.as_bytes()]),
+            fingerprint: hash(content),
+        })
+    }
+
+    /// Runs `write` if this is the first request with its key. Otherwise returns the first one's response.
+    pub(crate) async fn once(
+        self,
+        write: impl Future<Output = Result<Answer, Problem>> + Send + 'static,
+    ) -> Result<Response, Problem> {
+        // A client that gives up cancels its handler. That client is the one that repeats the request.
+        let ended = tokio::spawn(async move { self.run(write).await }).await;
+        ended.map_err(|error| Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?
+    }
+
+    async fn run(&self, write: impl Future<Output = Result<Answer, Problem>>) -> Result<Response, Problem> {
+        let (topic_id, deadline) = (self.ensure_topic().await?, Instant::now() + RESPONSE_WAIT_MAX);
+        loop {
+            match self.look_up(topic_id).await? {
+                Some(first) if first.fingerprint != self.fingerprint => {
+                    let detail = "this Idempotency-Key was used for a different request to this topic";
+                    return Err(Problem::new(
+                        StatusCode::UNPROCESSABLE_ENTITY,
+                        "idempotency_key_reused",
+                        detail,
+                    ));
+                }
+                Some(first) if first.stage == Stage::Answered => return self.replay(first.offset).await,
+                Some(first) if first.stage == Stage::Unknown || first.age_millis(now()) > CLAIM_MILLIS_MAX => {
+                    return Err(outcome_unknown());
+                }
+                _ if Instant::now() > deadline => {
+                    let detail = "the first request with this Idempotency-Key has not ended; repeat this request";
+                    return Err(Problem::new(StatusCode::CONFLICT, "request_in_progress", detail).retryable());
+                }
+                Some(_) => sleep(POLL_INTERVAL).await,
+                None => {
+                    let claim = self.append(Stage::Claimed, &[]).await?;
+                    if self.look_up(topic_id).await?.is_some_and(|it| it.offset == claim) {
+                        return self.settle(write.await).await;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn settle(&self, written: Result<Answer, Problem>) -> Result<Response, Problem> {
+        let stored = match &written {
+            Ok(answer) => self.append(Stage::Answered, &answer.encode()).await,
+            Err(problem) if problem.is_outcome_open() => self.append(Stage::Unknown, &[]).await,
+            Err(_) => self.append(Stage::Released, &[]).await,
+        };
+        if let Err(problem) = stored {
+            tracing::warn!(
+                error = problem.detail(),
+                "cannot store the response for an idempotency key"
+            );
+        }
+        written.map(Answer::into_response)
+    }
+
+    async fn replay(&self, offset: Offset) -> Result<Response, Problem> {
+        let fetched = self.fetch(offset, 1).await?;
+        let record = fetched.records.first().filter(|it| it.offset == offset);
+        let answer = record.and_then(|it| Answer::decode(table::payload(it)?));
+        let mut response = answer.ok_or_else(outcome_unknown)?.into_response();
+        response
+            .headers_mut()
+            .insert("idempotent-replayed", HeaderValue::from_static("true"));
+        Ok(response)
+    }
+
+    /// Reads the topic to its end and returns the entry of the key.
+    async fn look_up(&self, topic_id: TopicId) -> Result<Option<Entry>, Problem> {
+        let reading = async {
+            let end = self.position(Start::Latest).await?;
+            let mut known = self.gateway.idempotency_keys.0.lock().await;
+            known.table.expire(now());
+            // Skips what has expired since this node last read, and what retention may have deleted.
+            if known.topic_id != Some(topic_id) || known.table.is_empty() {
+                *known = Known {
+                    topic_id: Some(topic_id),
+                    next: self.position(Start::Time(table::horizon(now()))).await?,
+                    table: Table::default(),
+                };
+            }
+            while known.next < end {
+                let fetched = self
+                    .fetch(known.next, usize::MAX)
+                    .await
+                    .inspect_err(|_| known.topic_id = None)?;
+                fetched.records.iter().for_each(|record| known.table.apply(record));
+                known.next = fetched.next;
+            }
+            match known.table.get(&self.key) {
+                None if known.table.is_full() => Err(unavailable("too many idempotency keys are in use; retry later")),
+                entry => Ok(entry),
+            }
+        };
+        let read = timeout(READ_WAIT_MAX, reading).await;
+        read.map_err(|_| unavailable("timed out reading the idempotency keys"))?
+    }
+
+    async fn position(&self, start: Start) -> Result<Offset, client::Error> {
+        self.gateway
+            .client
+            .position(&self.context, &partition(), start, Isolation::default())
+            .await
+    }
+
+    async fn fetch(&self, from: Offset, records_max: usize) -> Result<client::Fetched, client::Error> {
+        let limits = FetchLimits {
+            records_max,
+            wait: RESPONSE_WAIT_MAX,
+            ..FetchLimits::default()
+        };
+        self.gateway
+            .client
+            .fetch(&self.context, &partition(), Start::Offset(from), &limits)
+            .await
+    }
+
+    async fn append(&self, stage: Stage, payload: &[u8]) -> Result<Offset, Problem> {
+        let TopicPartition { topic, partition } = partition();
+        let record = ProduceRecord {
+            partition: Some(partition),
+            key: Some(Bytes::copy_from_slice(&self.key)),
+            value: Some(table::value(stage, self.fingerprint, payload)),
+            ..ProduceRecord::default()
+        };
+        let outcome = self.gateway.producer.send(&topic, vec![record]).await?.pop();
+        let outcome = outcome.expect("the producer returns an outcome for every record");
+        Ok(outcome
+            .map_err(|error| unavailable(&format!("cannot write to {TOPIC}: {error}")))?
+            .offset)
+    }
+
+    /// The controller chooses the topic's settings.
+    async fn ensure_topic(&self) -> Result<TopicId, Problem> {
+        let (client, name, deadline) = (
+            &self.gateway.client,
+            partition().topic,
+            Instant::now() + RESPONSE_WAIT_MAX,
+        );
+        loop {
+            match client.describe_topic(&self.context, &name).await {
+                Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition && Instant::now() < deadline => {}
+                known => return Ok(known?.id),
+            }
+            match client
+                .create_topic(&self.context, &NewTopic::named(name.clone()), false)
+                .await
+            {
+                Err(error) if error.code() == ErrorCode::TopicAlreadyExists => sleep(POLL_INTERVAL).await,
+                created => created.map(drop)?,
+            }
+        }
+    }
+}
+
+impl Answer {
+    /// The JSON for 20,000 records is above 1 MiB, but repetitive.
+    fn encode(&self) -> Vec<u8> {
+        let status = self.0.as_u16().to_be_bytes().to_vec();
+        let mut encoder = flate2::write::DeflateEncoder::new(status, flate2::Compression::fast());
+        encoder
+            .write_all(&self.1)
+            .and_then(|()| encoder.finish())
+            .expect("writing to memory cannot fail")
+    }
+
+    fn decode(stored: &[u8]) -> Option<Self> {
+        let ((status, compressed), mut json) = (stored.split_first_chunk()?, Vec::new());
+        flate2::bufread::DeflateDecoder::new(compressed)
+            .take(RESPONSE_BYTES_MAX)
+            .read_to_end(&mut json)
+            .ok()?;
+        Some(Answer(StatusCode::from_u16(u16::from_be_bytes(*status)).ok()?, json))
+    }
+}
+
+impl IntoResponse for Answer {
+    fn into_response(self) -> Response {
+        (
+            self.0,
+            [(CONTENT_TYPE, HeaderValue::from_static("application/json"))],
+            self.1,
+        )
+            .into_response()
+    }
+}
+
+fn partition() -> TopicPartition {
+    TopicPartition {
+        topic: TopicName::new(TOPIC).expect("internal topic names are valid"),
+        partition: PartitionIndex::new(0),
+    }
+}
+
+fn hash(parts: &[&[u8]]) -> Hash {
+    let add = |digest: Sha256, part: &&[u8]| {
+        digest
+            .chain_update((part.len() as u64).to_be_bytes())
+            .chain_update(part)
+    };
+    let digest = parts.iter().fold(Sha256::new(), add).finalize();
+    std::array::from_fn(|at| digest[at])
+}
+
+fn unavailable(detail: &str) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "idempotency_unavailable", detail).retryable()
+}
+
+fn outcome_unknown() -> Problem {
+    let detail = "the first request with this Idempotency-Key was interrupted, and its records may have been written; \
+                  check the topic, or use a new key and accept duplicates";
+    Problem::new(StatusCode::CONFLICT, "outcome_unknown", detail)
+}

@@ -1,0 +1,226 @@
+//! A record in a write request, its way through the topic's plugins, and its result.
+//!
+//! A JSON value is sliced from the request body and stored verbatim.
+
+use bytes::Bytes;
+use client::{CallContext, ProduceRecord};
+use model::record_batch::RecordHeader;
+use model::{PartitionIndex, Timestamp, TopicName};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use crate::bodies::at_most;
+use crate::format::Format;
+use crate::gateway::Gateway;
+use crate::problem::{Problem, RecordProblem};
+use crate::routes::outgoing::{Outgoing, WriteFormats};
+use crate::routes::time_field;
+use crate::streaming_produce::{Drafted, Settled};
+
+/// Maximum headers per record.
+const HEADERS_MAX: usize = 1000;
+
+/// A record to be written.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewRecord<'a> {
+    /// The key in `key_format`. Records with the same key go to the same partition.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<serde_json::Value>)]
+    key: Option<&'a RawValue>,
+    /// The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone.
+    #[serde(borrow)]
+    #[schema(value_type = serde_json::Value)]
+    value: &'a RawValue,
+    #[serde(default, deserialize_with = "at_most::<_, _, HEADERS_MAX>")]
+    #[schema(max_items = 1000)]
+    pub(super) headers: Vec<Header>,
+    /// The target partition. If omitted, the topic's partitioner plugin chooses. Without one, keys are hashed as in
+    /// Kafka's Java client, and records without a key are spread across partitions.
+    #[schema(minimum = 0)]
+    partition: Option<i32>,
+    #[serde(default, deserialize_with = "time_field::deserialize")]
+    #[schema(schema_with = time_field::schema)]
+    timestamp: Option<i64>,
+    /// Replaces the request's `key_format` for this record.
+    key_format: Option<Format>,
+    /// Replaces the request's `value_format` for this record.
+    value_format: Option<Format>,
+    /// Ignored, so that a record that was read can be written again.
+    #[serde(rename = "offset")]
+    _offset: Option<i64>,
+}
+
+/// A header of a record.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Header {
+    pub(crate) name: String,
+    /// The value as text. Null if the header has no value or uses `value_base64`.
+    #[serde(default)]
+    pub(crate) value: Option<String>,
+    /// The value in base64, for bytes that are not UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) value_base64: Option<String>,
+}
+
+/// The partition and offset of a written record, or its error.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ProducedRecord {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partition: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    offset: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    timestamp: Option<i64>,
+    /// Present only if the record failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<RecordProblem>,
+}
+
+/// Where the records of a request go.
+pub(super) struct Destination {
+    pub(super) gateway: Gateway,
+    pub(super) context: CallContext,
+    pub(super) topic: TopicName,
+    pub(super) formats: WriteFormats,
+}
+
+/// Collects records. Neighbours with the same formats pass through the topic's plugins together.
+pub(super) struct Drafts<'a> {
+    destination: &'a Destination,
+    records: Vec<Drafted>,
+    /// The number of records that have passed the plugins.
+    finished: usize,
+    formats: WriteFormats,
+    outgoing: Outgoing<'a>,
+}
+
+impl Destination {
+    pub(super) fn outgoing(&self, formats: WriteFormats) -> Outgoing<'_> {
+        Outgoing::new(&self.gateway, &self.context, &self.topic, &formats)
+    }
+
+    pub(super) fn drafts(&self, count: usize) -> Drafts<'_> {
+        Drafts {
+            destination: self,
+            records: Vec::with_capacity(count),
+            finished: 0,
+            formats: self.formats,
+            outgoing: self.outgoing(self.formats),
+        }
+    }
+}
+
+impl Drafts<'_> {
+    /// Adds a record that was parsed from `body`.
+    pub(super) async fn add(&mut self, record: NewRecord<'_>, body: &Bytes) -> Result<(), Problem> {
+        let formats = WriteFormats {
+            key_format: record.key_format.or(self.destination.formats.key_format),
+            value_format: record.value_format.or(self.destination.formats.value_format),
+        };
+        if formats != self.formats {
+            // Boxed, so that the future of each record stays small.
+            Box::pin(self.outgoing.finish(&mut self.records[self.finished..])).await?;
+            (self.finished, self.formats) = (self.records.len(), formats);
+            self.outgoing = self.destination.outgoing(formats);
+        }
+        let record = record.read(body, self.outgoing.key_format, self.outgoing.value_format);
+        self.records.push(record.map_err(RecordProblem::invalid));
+        Ok(())
+    }
+
+    pub(super) fn refuse(&mut self, problem: RecordProblem) {
+        self.records.push(Err(problem));
+    }
+
+    pub(super) async fn finish(mut self) -> Result<Vec<Drafted>, Problem> {
+        self.outgoing.finish(&mut self.records[self.finished..]).await?;
+        Ok(self.records)
+    }
+}
+
+impl From<Settled> for ProducedRecord {
+    fn from(outcome: Settled) -> Self {
+        let written = outcome.as_ref().ok();
+        ProducedRecord {
+            partition: written.map(|it| it.partition.get()),
+            offset: written.map(|it| it.offset.get()),
+            timestamp: written.map(|it| it.timestamp.millis()),
+            error: outcome.err(),
+        }
+    }
+}
+
+impl NewRecord<'_> {
+    /// Validates the record and converts it for the producer.
+    fn read(self, body: &Bytes, key_format: Format, value_format: Format) -> Result<ProduceRecord, String> {
+        let key = match self.key {
+            Some(key) => key_format
+                .bytes(key, body)
+                .map_err(|error| format!("the key {error}"))?,
+            None => None,
+        };
+        let value = value_format
+            .bytes(self.value, body)
+            .map_err(|error| format!("the value {error}"))?;
+        let partition = match self.partition {
+            Some(index) => Some(PartitionIndex::from_wire(index).ok_or("`partition` must not be negative")?),
+            None => None,
+        };
+        let timestamp = match self.timestamp {
+            Some(millis) => Some(Timestamp::from_wire(millis).ok_or("`timestamp` must not be before 1970")?),
+            None => None,
+        };
+        let headers = self.headers.into_iter().map(Header::read);
+        Ok(ProduceRecord {
+            partition,
+            timestamp,
+            key,
+            value,
+            headers: headers.collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+impl Header {
+    fn read(self) -> Result<RecordHeader, String> {
+        let value = match (self.value, self.value_base64) {
+            (Some(_), Some(_)) => return Err(format!("header {} has both `value` and `value_base64`", self.name)),
+            (Some(text), None) => Some(Bytes::from(text)),
+            (None, Some(base64)) => {
+                let raw = serde_json::value::to_raw_value(&base64).map_err(|error| error.to_string())?;
+                let bytes = Format::Base64.bytes(&raw, &Bytes::new());
+                bytes.map_err(|error| format!("header {} {error}", self.name))?
+            }
+            (None, None) => None,
+        };
+        Ok(RecordHeader {
+            key: Bytes::from(self.name),
+            value,
+        })
+    }
+
+    pub(crate) fn show(header: &RecordHeader) -> Self {
+        let name = String::from_utf8_lossy(&header.key).into_owned();
+        let text = header.value.as_deref().map(std::str::from_utf8);
+        match text {
+            None => Header {
+                name,
+                value: None,
+                value_base64: None,
+            },
+            Some(Ok(text)) => Header {
+                name,
+                value: Some(text.to_owned()),
+                value_base64: None,
+            },
+            Some(Err(_)) => Header {
+                name,
+                value: None,
+                value_base64: Format::Text.show(header.value.as_deref()).base64,
+            },
+        }
+    }
+}

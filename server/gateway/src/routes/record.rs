@@ -1,0 +1,126 @@
+//! `GET /api/v1/topics/{topic}/partitions/{partition}/records/{offset}`: one record, or the bytes of its key or value.
+
+use axum::Json;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use client::admin::OffsetSpec;
+use client::{FetchLimits, Start};
+use model::record_batch::Record;
+use model::{Offset, PartitionIndex};
+use serde::Deserialize;
+use utoipa::{IntoParams, ToSchema};
+
+use super::consume::{Formats, ReadRecord};
+use super::parameters::{Caller, Parameters, topic_name};
+use crate::bodies::OCTET_STREAM;
+use crate::format::ReadFormat;
+use crate::gateway::Gateway;
+use crate::problem::{Document, Problem};
+use crate::read::{From, Reader};
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct RecordParameters {
+    /// The format of the key (default `auto`).
+    key_format: Option<ReadFormat>,
+    /// The format of the value (default `auto`).
+    value_format: Option<ReadFormat>,
+    /// Return only the stored bytes of this part.
+    raw: Option<RecordPart>,
+}
+
+/// The key or the value of a record.
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum RecordPart {
+    Key,
+    Value,
+}
+
+/// Read one record
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
+    tag = "records",
+    operation_id = "read_record",
+    params(
+        ("topic" = String, Path, description = "The topic's name"),
+        ("partition" = i32, Path, description = "The partition", minimum = 0),
+        ("offset" = i64, Path, description = "The record's offset", minimum = 0),
+        RecordParameters,
+    ),
+    responses(
+        (status = 200, description = "The record", content((ReadRecord = "application/json"), ("application/octet-stream"))),
+        (status = 204, description = "The part that `raw` names is null"),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn read(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    path: Result<Path<(String, i32, i64)>, PathRejection>,
+    Parameters(wanted): Parameters<RecordParameters>,
+) -> Result<Response, Problem> {
+    let Path((topic, partition, offset)) = path?;
+    let topic = topic_name(&topic)?;
+    let place = PartitionIndex::from_wire(partition).zip(Offset::from_wire(offset));
+    let (partition, offset) =
+        place.ok_or_else(|| Problem::invalid("the partition and the offset must not be negative"))?;
+    let record = find(&Reader::new(&gateway, &context, &topic), partition, offset).await?;
+    let (name, bytes) = match wanted.raw {
+        Some(RecordPart::Key) => ("key", record.key),
+        Some(RecordPart::Value) => ("value", record.value),
+        None => {
+            let auto = Some(ReadFormat::Auto);
+            let formats = Formats::new(wanted.key_format.or(auto), wanted.value_format.or(auto));
+            return Ok(Json(formats.show(&gateway, &topic, &[(partition, record)]).await.pop()).into_response());
+        }
+    };
+    let disposition = format!("attachment; filename=\"{topic}-{partition}-{offset}.{name}\"");
+    Ok(match bytes {
+        Some(bytes) => (
+            [(CONTENT_TYPE, OCTET_STREAM), (CONTENT_DISPOSITION, &disposition)],
+            bytes,
+        )
+            .into_response(),
+        None => StatusCode::NO_CONTENT.into_response(),
+    })
+}
+
+async fn find(reader: &Reader<'_>, index: PartitionIndex, offset: Offset) -> Result<Record, Problem> {
+    reader.select(Some(index), &From::Earliest).await?;
+    let (partition, ends) = (
+        reader.partition(index),
+        reader.list(&[index], OffsetSpec::Latest).await?,
+    );
+    let missing = |reason: &str| {
+        let detail = format!("{partition} has no record at offset {offset}: {reason}");
+        Problem::new(StatusCode::NOT_FOUND, "record_not_found", detail)
+    };
+    if let Some(end) = ends.get(&index).filter(|end| offset >= **end) {
+        return Err(missing(&format!("the next offset to be written is {end}")));
+    }
+    let limits = FetchLimits {
+        records_max: 1,
+        bytes_max: 1,
+        ..FetchLimits::default()
+    };
+    match reader
+        .gateway
+        .client
+        .fetch(reader.context, &partition, Start::Offset(offset), &limits)
+        .await
+    {
+        Err(client::Error::OutOfRange { log_start, .. }) => {
+            Err(missing(&format!("the records before {log_start} are deleted")))
+        }
+        fetched => fetched?
+            .records
+            .pop_if(|it| it.offset == offset)
+            .ok_or_else(|| missing("compaction removed it, or it is a transaction marker")),
+    }
+}

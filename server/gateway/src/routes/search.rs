@@ -1,0 +1,154 @@
+//! `GET /api/v1/topics/{topic}/search`: returns a page of matching records.
+
+use std::time::{Duration, Instant};
+
+use axum::Json;
+use axum::extract::State;
+use model::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::consume::{Formats, ReadRecord, page_bounds};
+use super::parameters::{Caller, NamedTopic, ParameterPair};
+use super::positions;
+use crate::format::ReadFormat;
+use crate::gateway::Gateway;
+use crate::problem::{Document, Problem};
+use crate::read::{Cursor, Reader};
+use crate::search::{Conditions, Matcher, Order, Remaining, Search};
+
+pub(super) const WAIT_DEFAULT: Duration = Duration::from_secs(1);
+
+/// The parameters that a search and an export share.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Selection {
+    /// Text that the key, the value or a header must contain, in any case.
+    text: Option<String>,
+    /// A CEL condition on `key`, `key_json`, `value`, `value_text`, `headers`, `partition`, `offset`, `timestamp`,
+    /// `timestamp_ms` and `size`, such as `value.amount > 100`.
+    filter: Option<String>,
+    /// Which records come first. The default is `newest` for a search and `oldest` for an export.
+    order: Option<Order>,
+    /// The partition to search. By default, all partitions are searched and merged by timestamp.
+    #[param(minimum = 0)]
+    partition: Option<i32>,
+    /// Only records at or after this time: milliseconds since 1970 or RFC 3339.
+    since: Option<String>,
+    /// Only records before this time. Later records are still read, because timestamps need not ascend.
+    until: Option<String>,
+    /// Where to start: `earliest`, `latest`, `offset:N` or `time:T`. `newest` reads the records before this position.
+    from: Option<String>,
+    /// Continue from the `next` value of a search. Cannot be combined with `from`.
+    cursor: Option<String>,
+    /// The format of returned keys (default `auto`).
+    key_format: Option<ReadFormat>,
+    /// The format of returned values (default `auto`).
+    value_format: Option<ReadFormat>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct PageSize {
+    /// Maximum number of records to return.
+    #[param(minimum = 1, maximum = 10_000, default = 100)]
+    limit: Option<usize>,
+    /// Milliseconds after which the search returns what it has found so far.
+    #[param(minimum = 0, maximum = 30_000, default = 1000)]
+    wait: Option<u64>,
+}
+
+/// A page of matching records.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SearchPage {
+    records: Vec<ReadRecord>,
+    /// The cursor for the next request, or null if the search is complete. A page can be empty before that.
+    #[schema(required)]
+    next: Option<String>,
+    progress: SearchProgress,
+}
+
+/// What one request has searched.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SearchProgress {
+    records_read: u64,
+    /// The size of their keys, values and headers.
+    bytes_read: u64,
+    elapsed_ms: u64,
+    /// Records on which the filter or the topic's serde failed, for example on a missing field. They do not match.
+    filter_errors: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first_filter_error: Option<String>,
+    /// The offsets that are left. A compacted topic has fewer records than offsets.
+    offsets_remaining: i64,
+    /// The timestamp that the search has reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reached_timestamp: Option<i64>,
+}
+
+impl Selection {
+    pub(super) async fn start(
+        self,
+        reader: &Reader<'_>,
+        order: Order,
+    ) -> Result<(Search, Remaining, Formats), Problem> {
+        let [key_format, value_format] = [self.key_format, self.value_format].map(|it| it.or(Some(ReadFormat::Auto)));
+        let from = positions::start(self.from.as_deref(), self.cursor.as_deref())?;
+        let (since, until) = positions::period(self.since.as_deref(), self.until.as_deref())?;
+        let conditions = Conditions {
+            text: self.text,
+            filter: self.filter,
+            since,
+            until,
+            key_format,
+            value_format,
+        };
+        let search = Search {
+            partition: positions::partition(self.partition)?,
+            order: self.order.unwrap_or(order),
+            matcher: Matcher::new(conditions).await?,
+        };
+        let remaining = search.start(reader, from).await?;
+        Ok((search, remaining, Formats::new(key_format, value_format)))
+    }
+}
+
+/// Search records
+///
+/// Returns the matches that it finds within `wait`. To continue, repeat the request with `cursor` in place of `from`.
+/// Without `text` and `filter`, this pages through all records.
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/search",
+    tag = "records",
+    operation_id = "search_records",
+    params(("topic" = String, Path, description = "The topic's name"), Selection, PageSize),
+    responses(
+        (status = 200, description = "Matching records and the progress of the search", body = SearchPage),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn search(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedTopic(topic): NamedTopic,
+    ParameterPair(selection, size): ParameterPair<Selection, PageSize>,
+) -> Result<Json<SearchPage>, Problem> {
+    let (start, reader) = (Instant::now(), Reader::new(&gateway, &context, &topic));
+    let (limit, wait) = page_bounds(size.limit, size.wait.map_or(WAIT_DEFAULT, Duration::from_millis))?;
+    let (search, mut remaining, formats) = selection.start(&reader, Order::Newest).await?;
+    let page = search.page(&reader, &mut remaining, limit, wait).await?;
+    Ok(Json(SearchPage {
+        records: formats.show(&gateway, &topic, &page.records).await,
+        next: page.next.as_ref().map(Cursor::text),
+        progress: SearchProgress {
+            records_read: page.tally.records,
+            bytes_read: page.tally.bytes,
+            elapsed_ms: start.elapsed().as_millis() as u64,
+            filter_errors: page.tally.errors,
+            first_filter_error: page.tally.first_error,
+            offsets_remaining: page.offsets_remaining,
+            reached_timestamp: page.reached.map(Timestamp::millis),
+        },
+    }))
+}

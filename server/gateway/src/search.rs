@@ -1,0 +1,203 @@
+//! Searches a topic in either direction, one bounded page at a time.
+//!
+//! ```text
+//!   log start ──── order=newest ◄── cursor ──► order=oldest ──── log end
+//! ```
+//! Partitions are merged by timestamp, and the order within a partition is kept. The cursor is the only state between
+//! pages. Every page moves it, and no record is returned or counted twice.
+
+mod filter;
+mod matcher;
+mod scan;
+
+use std::collections::BinaryHeap;
+use std::num::NonZero;
+use std::ops::AddAssign;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::admin::OffsetSpec;
+use model::record_batch::Record;
+use model::{PartitionIndex, Timestamp};
+use serde::Deserialize;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use utoipa::ToSchema;
+
+use crate::problem::Problem;
+use crate::read::{Cursor, From, Reader};
+pub(crate) use matcher::{Conditions, Matcher};
+use scan::{PartitionScan, Room};
+
+/// Stored bytes per page. The last record may exceed it.
+const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Stored bytes of the matches that wait for their turn, in all partitions.
+const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Pages that are searched at the same time. Further requests wait.
+const PAGES_MAX: usize = 8;
+
+/// Which records come first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = SearchOrder)]
+pub(crate) enum Order {
+    Newest,
+    Oldest,
+}
+
+/// What all searches of a node share.
+pub(crate) struct Searches {
+    pages: Semaphore,
+    /// Threads that evaluate conditions. Half of the cores stay free for producers and consumers.
+    threads: Arc<Semaphore>,
+}
+
+pub(crate) struct Search {
+    pub(crate) partition: Option<PartitionIndex>,
+    pub(crate) order: Order,
+    pub(crate) matcher: Arc<Matcher>,
+}
+
+#[derive(Default)]
+pub(crate) struct Page {
+    pub(crate) records: Vec<(PartitionIndex, Record)>,
+    /// `None` if every partition has been searched to its end.
+    pub(crate) next: Option<Cursor>,
+    pub(crate) tally: Tally,
+    pub(crate) offsets_remaining: i64,
+    /// The timestamp at which the search continues.
+    pub(crate) reached: Option<Timestamp>,
+}
+
+/// Counts the records that the cursor has passed.
+#[derive(Default)]
+pub(crate) struct Tally {
+    pub(crate) records: u64,
+    pub(crate) bytes: u64,
+    pub(crate) errors: u64,
+    pub(crate) first_error: Option<String>,
+}
+
+/// The partitions of a search, each with the offsets that are left.
+pub(crate) struct Remaining {
+    is_whole_topic: bool,
+    scans: Vec<PartitionScan>,
+}
+
+impl Search {
+    /// Finds the offsets between `from` and today's end of the logs in the search's direction.
+    pub(crate) async fn start(&self, reader: &Reader<'_>, from: Option<From>) -> Result<Remaining, Problem> {
+        let from = from.unwrap_or(match self.order {
+            Order::Newest => From::Latest,
+            Order::Oldest => From::Earliest,
+        });
+        let (is_whole_topic, partitions) = reader.select(self.partition, &from).await?;
+        let ends = reader.list(&partitions, OffsetSpec::Latest).await?;
+        let starts = match self.matcher.since() {
+            Some(since) => reader.list_time(&partitions, since).await?,
+            None => reader.list(&partitions, OffsetSpec::Earliest).await?,
+        };
+        let positions = match from {
+            From::Earliest => starts.clone(),
+            From::Latest => ends.clone(),
+            From::Offset(offset) => partitions.iter().map(|index| (*index, offset)).collect(),
+            From::Time(time) => reader.list_time(&partitions, time).await?,
+            From::Cursor(cursor) => cursor.positions,
+        };
+        let scans = ends.into_iter().map(|(index, end)| {
+            let start = starts.get(&index).map_or(end, |start| end.min(*start));
+            // Retention may have passed the cursor, and the partition may be newer than the cursor.
+            let position = positions.get(&index).map_or(start, |it| start.max(*it).min(end));
+            let offsets = match self.order {
+                Order::Newest => start..position,
+                Order::Oldest => position..end,
+            };
+            PartitionScan::new(reader.partition(index), self.order, offsets)
+        });
+        let scans = scans.collect();
+        Ok(Remaining { is_whole_topic, scans })
+    }
+
+    /// Searches until it has `limit` matches or has used up `wait`.
+    pub(crate) async fn page(
+        &self,
+        reader: &Reader<'_>,
+        remaining: &mut Remaining,
+        limit: usize,
+        wait: Duration,
+    ) -> Result<Page, Problem> {
+        let _turn = reader.gateway.searches.pages.acquire().await;
+        let (deadline, offsets_before) = (Instant::now() + wait, remaining.offsets());
+        let rank = |(at, scan): (usize, &PartitionScan)| Some((scan.rank()?, at));
+        let mut turns: BinaryHeap<_> = remaining.scans.iter().enumerate().filter_map(rank).collect();
+        let (mut page, mut bytes, share) = (Page::default(), 0, WAITING_BYTES_MAX / turns.len().max(1));
+        while let Some((_, at)) = turns.pop() {
+            page.reached = remaining.scans[at].timestamp();
+            if page.records.len() >= limit || bytes >= PAGE_BYTES_MAX {
+                break;
+            }
+            if let Some(record) = remaining.scans[at].take(&mut page.tally) {
+                bytes += crate::read::size_bytes(&record);
+                page.records.push((remaining.scans[at].index(), record));
+            } else {
+                let is_late = Instant::now() >= deadline || *reader.gateway.stop.borrow();
+                if is_late && remaining.offsets() < offsets_before {
+                    break;
+                }
+                let room = Room {
+                    records: limit - page.records.len(),
+                    bytes: share,
+                };
+                match remaining.scans[at]
+                    .read(reader, &self.matcher, room, &mut page.tally)
+                    .await
+                {
+                    // The next page reports the error.
+                    Err(_) if !page.records.is_empty() => break,
+                    read => read?,
+                }
+            }
+            turns.extend(rank((at, &remaining.scans[at])));
+        }
+        page.offsets_remaining = remaining.offsets();
+        page.next = (page.offsets_remaining > 0).then(|| remaining.cursor());
+        // An export keeps the rest for as long as its client stalls.
+        remaining.scans.iter_mut().for_each(PartitionScan::release);
+        Ok(page)
+    }
+}
+
+impl Remaining {
+    fn offsets(&self) -> i64 {
+        self.scans
+            .iter()
+            .map(PartitionScan::offsets_left)
+            .fold(0, i64::saturating_add)
+    }
+
+    fn cursor(&self) -> Cursor {
+        Cursor {
+            all: self.is_whole_topic,
+            positions: self.scans.iter().map(|it| (it.index(), it.position())).collect(),
+        }
+    }
+}
+
+impl Default for Searches {
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+        Searches {
+            pages: Semaphore::new(PAGES_MAX),
+            threads: Arc::new(Semaphore::new(cores.div_ceil(2))),
+        }
+    }
+}
+
+impl AddAssign for Tally {
+    fn add_assign(&mut self, later: Tally) {
+        self.records += later.records;
+        self.bytes += later.bytes;
+        self.errors += later.errors;
+        self.first_error = self.first_error.take().or(later.first_error);
+    }
+}

@@ -1,0 +1,114 @@
+//! Tests of the filter language and its limits.
+
+use model::record_batch::{Record, RecordHeader};
+use model::{Offset, PartitionIndex, Timestamp};
+
+use super::*;
+
+const ORDER: &str = r#" {"id":9223372036854775807,"big":18446744073709551615,"amount":12.5,"count":3,
+    "user":{"name":"Zo\u00eb"},"tags":["a","bc"],"a-b":null,"paid":true}"#;
+
+fn run(filter: &str, value: &[u8]) -> Result<bool, String> {
+    let record = &Record {
+        offset: Offset::new(7),
+        timestamp: Timestamp::from_millis(86_400_000),
+        key: Some("42".into()),
+        value: Some(value.to_vec().into()),
+        headers: vec![RecordHeader {
+            key: "source".into(),
+            value: Some("web".into()),
+        }],
+    };
+    let (partition, key, value) = (PartitionIndex::new(2), record.key.as_deref(), Some(value));
+    Filter::compile(filter)?.matches(Subject {
+        partition,
+        record,
+        key,
+        value,
+    })
+}
+
+#[test]
+fn filters_see_every_part_of_a_record() {
+    for filter in [
+        "value.id == 9223372036854775807 && value.id != 9223372036854775806 && value.big > value.id",
+        "value.amount > 12 && value.count < 3.5 && value.count == 3.0 && value.paid",
+        "value.user.name == 'Zoë' && has(value.user.name) && !has(value.none)",
+        "value['a-b'] == null && 'tags' in value && size(value) == 8",
+        "value.tags.exists(value, value.matches('^b')) && value.tags.map(t, size(t)) == [1, 2]",
+        "value.tags.filter(t, t != 'a').all(t, matches(t, '(?i)C$')) && type(value.count) == int",
+        "key == '42' && key_json == 42 && value_text.contains('paid') && size > 100",
+        "headers.source == 'web' && partition == 2 && offset == 7",
+        "timestamp == timestamp('1970-01-01T00:00:00Z') + duration('24h') && timestamp_ms == 86400000",
+        "value.none == 1 || true",
+    ] {
+        assert_eq!(run(filter, ORDER.as_bytes()), Ok(true), "{filter}");
+        assert_eq!(run(&format!("!({filter})"), ORDER.as_bytes()), Ok(false), "{filter}");
+    }
+}
+
+#[test]
+fn values_that_are_not_json_are_text_or_bytes() {
+    for text in ["hello", "007", "+1", "{} x", "", "inf"] {
+        assert_eq!(run(&format!("value == '{text}'"), text.as_bytes()), Ok(true), "{text}");
+    }
+    assert_eq!(run(r"value == b'\xff'", b"\xff"), Ok(true));
+    let deep = "[".repeat(5_000) + &"]".repeat(5_000);
+    assert_eq!(run("size(value) == 1", deep.as_bytes()), Ok(true));
+}
+
+#[test]
+fn errors_name_their_cause() {
+    for (filter, cause) in [
+        ("value.a >", "column"),
+        ("amount > 1", "value.amount"),
+        ("key.includes('a')", "unknown function `includes`"),
+        ("key.matches('(')", "unclosed group"),
+        ("key.matches(key)", "in quotes"),
+        ("value.count", "returns int"),
+        ("value.none == 1", "none"),
+    ] {
+        let error = run(filter, ORDER.as_bytes()).unwrap_err();
+        assert!(error.contains(cause), "{filter}: {error}");
+    }
+}
+
+#[test]
+fn no_filter_exhausts_the_stack() {
+    let shapes = [
+        ("(", ")"),
+        ("[", "]"),
+        ("1+", ""),
+        ("", ".a"),
+        ("", "[0]"),
+        ("int(", ")"),
+        ("true?1:", ""),
+        ("{1:", "}"),
+        ("[1].map(x,", ")"),
+    ];
+    for (open, close) in shapes {
+        for count in (1..60).chain([4000 / (open.len() + close.len())]) {
+            // None of them returns a boolean.
+            assert!(run(&format!("{}offset{}", open.repeat(count), close.repeat(count)), b"").is_err());
+        }
+    }
+    assert_eq!(run(&("offset == 1 || ".repeat(200) + "true"), b""), Ok(true));
+}
+
+#[test]
+fn loops_and_growing_values_run_out_of_budget() {
+    let list = format!("[{}0]", "0,".repeat(999));
+    assert_eq!(run("value.all(x, x == 0)", list.as_bytes()), Ok(true));
+    for filter in [
+        "value.all(a, value.all(b, value.all(c, true)))".to_owned(),
+        format!(
+            "size([value_text]{}) > 0",
+            ".map(x, [x,x,x,x,x,x,x,x,x,x,x,x])".repeat(8)
+        ),
+    ] {
+        assert!(
+            run(&filter, list.as_bytes()).unwrap_err().contains("too costly"),
+            "{filter}"
+        );
+    }
+}

@@ -1,0 +1,212 @@
+//! Decides which records match a search: by time, by text and by a CEL filter.
+//!
+//! A search sees what the reader sees. If a serde decodes the keys or values, the conditions apply to its output.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::http::StatusCode;
+use bytes::Bytes;
+use model::record_batch::Record;
+use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
+use plugin::serde::Part;
+use regex::bytes::{Regex, RegexBuilder};
+
+use super::filter::{Filter, Subject};
+use crate::decoded::{serde_for, show_part};
+use crate::format::{ReadFormat, plain_text};
+use crate::gateway::Shared;
+use crate::problem::Problem;
+
+const TEXT_BYTES_MAX: usize = 1024;
+/// How long one search keeps a thread before others get their turn.
+const TURN_MAX: Duration = Duration::from_millis(50);
+/// The clock is read once for this many records.
+const RECORDS_PER_CLOCK_READ: usize = 8;
+
+/// Whether a record matches, or why the filter cannot tell.
+pub(crate) type Verdict = Result<bool, String>;
+
+/// What a record must satisfy. An empty text or filter is no condition.
+#[derive(Default)]
+pub(crate) struct Conditions {
+    pub(crate) text: Option<String>,
+    pub(crate) filter: Option<String>,
+    pub(crate) since: Option<Timestamp>,
+    pub(crate) until: Option<Timestamp>,
+    pub(crate) key_format: Option<ReadFormat>,
+    pub(crate) value_format: Option<ReadFormat>,
+}
+
+pub(crate) struct Matcher {
+    conditions: Conditions,
+    text: Option<Regex>,
+    filter: Option<Filter>,
+}
+
+impl Matcher {
+    pub(crate) async fn new(conditions: Conditions) -> Result<Arc<Self>, Problem> {
+        let compile = move || {
+            let text = conditions.text.as_deref().filter(|it| !it.is_empty());
+            let filter = conditions.filter.as_deref().filter(|it| !it.trim().is_empty());
+            Ok(Arc::new(Matcher {
+                text: text.map(text_pattern).transpose()?,
+                filter: filter.map(Filter::compile).transpose().map_err(invalid_filter)?,
+                conditions,
+            }))
+        };
+        tokio::task::spawn_blocking(compile).await.map_err(interpreter_failed)?
+    }
+
+    pub(super) fn since(&self) -> Option<Timestamp> {
+        self.conditions.since
+    }
+
+    /// Returns the records, and a verdict for at least the first. It stops after `matches_max` matches or when its turn
+    /// is over.
+    pub(crate) async fn judge(
+        self: &Arc<Self>,
+        gateway: &Shared,
+        of: &TopicPartition,
+        records: Vec<Record>,
+        matches_max: usize,
+    ) -> Result<(Vec<Record>, Vec<Verdict>), Problem> {
+        let (topic, partition) = (&of.topic, of.partition);
+        if self.text.is_none() && self.filter.is_none() {
+            // A fetch from this node need not wait for anything, so a long search would never yield.
+            tokio::task::yield_now().await;
+            let verdicts = self.verdicts(partition, &records, [&[], &[]], matches_max);
+            return Ok((records, verdicts));
+        }
+        let keys = decoded(gateway, topic, Part::Key, self.conditions.key_format, &records).await;
+        let values = decoded(gateway, topic, Part::Value, self.conditions.value_format, &records).await;
+        let (matcher, thread) = (self.clone(), gateway.searches.threads.clone().acquire_owned().await);
+        let judging = tokio::task::spawn_blocking(move || {
+            let verdicts = matcher.verdicts(partition, &records, [&keys, &values], matches_max);
+            drop(thread);
+            (records, verdicts)
+        });
+        judging.await.map_err(interpreter_failed)
+    }
+
+    fn verdicts(
+        &self,
+        partition: PartitionIndex,
+        records: &[Record],
+        [keys, values]: [&[Decoded]; 2],
+        mut matches_left: usize,
+    ) -> Vec<Verdict> {
+        let (start, mut verdicts) = (Instant::now(), Vec::with_capacity(records.len()));
+        for (at, record) in records.iter().enumerate() {
+            let parts = [(keys.get(at), &record.key), (values.get(at), &record.value)];
+            let [key, value] =
+                parts.map(|(decoded, stored)| decoded.and_then(|it| it.as_ref().ok()).unwrap_or(stored).as_deref());
+            let failure = parts.iter().find_map(|(decoded, _)| decoded.as_ref()?.as_ref().err());
+            let verdict = match (
+                self.verdict(Subject {
+                    partition,
+                    record,
+                    key,
+                    value,
+                }),
+                failure,
+            ) {
+                (Ok(false) | Err(_), Some(failure)) => Err(failure.clone()),
+                (verdict, _) => verdict,
+            };
+            matches_left -= usize::from(verdict == Ok(true));
+            verdicts.push(verdict);
+            if matches_left == 0 || (at % RECORDS_PER_CLOCK_READ == 0 && start.elapsed() > TURN_MAX) {
+                break;
+            }
+        }
+        verdicts
+    }
+
+    fn verdict(&self, subject: Subject<'_>) -> Verdict {
+        let (Conditions { since, until, .. }, time) = (&self.conditions, subject.record.timestamp);
+        let headers = subject.record.headers.iter();
+        let headers = headers.flat_map(|header| [Some(&header.key[..]), header.value.as_deref()]);
+        let mut texts = [subject.value, subject.key].into_iter().chain(headers).flatten();
+        Ok(since.is_none_or(|since| since <= time)
+            && until.is_none_or(|until| time < until)
+            && self.text.as_ref().is_none_or(|text| texts.any(|it| text.is_match(it)))
+            && self.filter.as_ref().map_or(Ok(true), |it| it.matches(subject))?)
+    }
+}
+
+/// A serde's output, or why it has none.
+type Decoded = Result<Option<Bytes>, String>;
+
+/// Returns nothing if no serde applies.
+async fn decoded(
+    gateway: &Shared,
+    topic: &TopicName,
+    part: Part,
+    format: Option<ReadFormat>,
+    records: &[Record],
+) -> Vec<Decoded> {
+    if serde_for(&gateway.coders, topic, part, format).is_none() {
+        return Vec::new();
+    }
+    let stored = records
+        .iter()
+        .map(|it| if part == Part::Key { &it.key } else { &it.value });
+    let shown = show_part(&gateway.coders, topic, part, None, stored.cloned().collect()).await;
+    let shown = shown.into_iter();
+    shown
+        .map(|it| {
+            it.error
+                .map_or_else(|| Ok(it.value.map(|it| plain_text(&it).into_owned().into())), Err)
+        })
+        .collect()
+}
+
+/// Matches the text in any case, also as JSON writers escape it: Python stores `é` as `\u00e9`, and PHP `/` as `\/`.
+fn text_pattern(text: &str) -> Result<Regex, Problem> {
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(Problem::invalid(format!(
+            "`text` must be at most {TEXT_BYTES_MAX} bytes"
+        )));
+    }
+    let escaped = |text: String| {
+        text.encode_utf16()
+            .map(|unit| format!(r"\\u{unit:04x}"))
+            .collect::<String>()
+    };
+    let spellings = |letter: char| {
+        let plain = regex::escape(&letter.to_string());
+        match letter {
+            '"' | '/' | '\\' => format!(r"\\?{plain}"),
+            _ if letter.is_ascii() && !"<>&'+".contains(letter) => plain,
+            _ => {
+                let (lower, upper) = (letter.to_lowercase().collect(), letter.to_uppercase().collect());
+                format!("(?:{plain}|{}|{})", escaped(lower), escaped(upper))
+            }
+        }
+    };
+    let pattern: String = text.chars().map(spellings).collect();
+    let built = RegexBuilder::new(&pattern).case_insensitive(true).build();
+    built.map_err(|error| Problem::invalid(format!("`text`: {error}")))
+}
+
+fn invalid_filter(detail: String) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "invalid_filter", detail).of_field("filter")
+}
+
+fn interpreter_failed(_: tokio::task::JoinError) -> Problem {
+    invalid_filter("the CEL interpreter cannot evaluate this filter".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_found_in_any_case_and_json_spelling() {
+        let finds = |text: &str, stored: &str| text_pattern(text).unwrap().is_match(stored.as_bytes());
+        assert!(finds("café", "CAFÉ") && finds("café", r"Caf\u00C9") && finds("😀", r"\ud83d\ude00"));
+        assert!(finds("a/b&", r"a\/b\u0026") && finds(r"C:\x", r"C:\\x") && finds("(a.*", "(a.*"));
+        assert!(!finds("a.c", "abc") && !finds("café", "cafe"));
+    }
+}

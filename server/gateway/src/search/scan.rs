@@ -1,0 +1,247 @@
+//! Searches one partition in windows of offsets.
+//!
+//! A log can only be read forwards. A search from the newest record therefore reads the window before its position and
+//! reverses it. Windows start small, because most pages need few records, and grow to a fixed number of bytes.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use bytes::Bytes;
+use client::{Error, FetchLimits, Start};
+use model::record_batch::Record;
+use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
+
+use super::{Matcher, Order, Tally};
+use crate::problem::Problem;
+use crate::read::{Reader, size_bytes};
+
+const FIRST_WINDOW_OFFSETS: i64 = 64;
+const WINDOW_GROWTH: i64 = 4;
+/// The memory of a window's records that its size aims at.
+const WINDOW_BYTES: usize = 1024 * 1024;
+/// A window that turns out larger is replaced by a smaller one.
+const WINDOW_BYTES_MAX: usize = 4 * WINDOW_BYTES;
+const FETCH_BYTES_MIN: usize = 32 * 1024;
+const FETCH_RECORDS_MAX: i64 = 20_000;
+
+/// How many matches a partition may hold.
+#[derive(Clone, Copy)]
+pub(super) struct Room {
+    pub(super) records: usize,
+    pub(super) bytes: usize,
+}
+
+pub(super) struct PartitionScan {
+    partition: TopicPartition,
+    order: Order,
+    /// The offsets that the cursor has not passed.
+    offsets: Range<Offset>,
+    found: VecDeque<Found>,
+    /// The timestamp at which the last window was left.
+    frontier: Option<Timestamp>,
+    window_offsets: i64,
+    fetch_bytes: usize,
+}
+
+/// A match, and what the cursor passes with it: everything up to the next match.
+struct Found {
+    record: Record,
+    tally: Tally,
+    position_after: Offset,
+}
+
+impl PartitionScan {
+    pub(super) fn new(partition: TopicPartition, order: Order, offsets: Range<Offset>) -> Self {
+        PartitionScan {
+            partition,
+            order,
+            offsets,
+            found: VecDeque::new(),
+            frontier: None,
+            window_offsets: FIRST_WINDOW_OFFSETS,
+            fetch_bytes: FETCH_BYTES_MIN,
+        }
+    }
+
+    pub(super) fn index(&self) -> PartitionIndex {
+        self.partition.partition
+    }
+
+    pub(super) fn position(&self) -> Offset {
+        match self.order {
+            Order::Newest => self.offsets.end,
+            Order::Oldest => self.offsets.start,
+        }
+    }
+
+    pub(super) fn offsets_left(&self) -> i64 {
+        self.offsets.end.since(self.offsets.start)
+    }
+
+    pub(super) fn timestamp(&self) -> Option<Timestamp> {
+        self.found.front().map(|it| it.record.timestamp).or(self.frontier)
+    }
+
+    /// The partition with the highest rank is next. One that has not been read may hold the first match.
+    pub(super) fn rank(&self) -> Option<(i128, i32)> {
+        let sign = if self.order == Order::Newest { 1 } else { -1 };
+        let time = self.timestamp().map(|it| i128::from(it.millis()) * i128::from(sign));
+        (!self.offsets.is_empty()).then_some((time.unwrap_or(i128::MAX), sign * self.index().get()))
+    }
+
+    /// Returns the next match, if one has been read, and moves the cursor past it.
+    pub(super) fn take(&mut self, tally: &mut Tally) -> Option<Record> {
+        let found = self.found.pop_front()?;
+        *tally += found.tally;
+        self.move_to(found.position_after);
+        Some(found.record)
+    }
+
+    /// Drops the matches that have not been taken. They are read again.
+    pub(super) fn release(&mut self) {
+        self.frontier = self.timestamp();
+        self.found = VecDeque::new();
+    }
+
+    /// Searches the next window. Moves the cursor up to its first match.
+    pub(super) async fn read(
+        &mut self,
+        reader: &Reader<'_>,
+        matcher: &Arc<Matcher>,
+        room: Room,
+        tally: &mut Tally,
+    ) -> Result<(), Problem> {
+        let (records, mut reached) = self.window(reader).await?;
+        let (records, verdicts) = matcher
+            .judge(reader.gateway, &self.partition, records, room.records)
+            .await?;
+        let (mut verdicts, mut bytes) = (verdicts.into_iter(), 0);
+        let turn = self.frontier;
+        for record in records {
+            let (size, verdict) = (size_bytes(&record), verdicts.next());
+            let before = record.offset.plus((self.order == Order::Newest).into());
+            self.frontier = Some(record.timestamp);
+            // A match that exceeds the room is kept only if it is returned next.
+            let fits = bytes + size <= room.bytes || (bytes == 0 && turn == self.frontier);
+            let Some(verdict) = verdict.filter(|it| fits || *it != Ok(true)) else {
+                reached = before;
+                break;
+            };
+            if verdict == Ok(true) {
+                bytes += size;
+                self.skip_to(before);
+                self.found.push_back(Found {
+                    record: detached(record),
+                    tally: Tally::default(),
+                    position_after: before,
+                });
+            }
+            *self.found.back_mut().map_or(&mut *tally, |it| &mut it.tally) += Tally {
+                records: 1,
+                bytes: size as u64 - 1,
+                errors: verdict.is_err().into(),
+                first_error: verdict.err(),
+            };
+        }
+        self.skip_to(reached);
+        Ok(())
+    }
+
+    /// Notes that nothing matches between the last match and `position`.
+    fn skip_to(&mut self, position: Offset) {
+        match self.found.back_mut() {
+            Some(last) => last.position_after = position,
+            None => self.move_to(position),
+        }
+    }
+
+    fn move_to(&mut self, position: Offset) {
+        match self.order {
+            Order::Newest => self.offsets.end = position,
+            Order::Oldest => self.offsets.start = position,
+        }
+    }
+
+    /// Returns the next records in the search's order, and the position after them.
+    async fn window(&mut self, reader: &Reader<'_>) -> Result<(Vec<Record>, Offset), Problem> {
+        let Range { start, end } = self.offsets;
+        if self.order == Order::Oldest {
+            let (records, next) = self.fetch(reader, start).await?;
+            self.resize(next.since(start), memory_of(&records));
+            return Ok((records, next));
+        }
+        let back = |offsets: i64, floor: Offset| end.plus(-offsets.min(end.since(floor)));
+        let mut first = back(self.window_offsets, start);
+        let (mut records, mut next, mut bytes) = (Vec::new(), first, 0);
+        while next < end {
+            if bytes > WINDOW_BYTES_MAX {
+                self.resize(next.since(first), bytes);
+                first = back(self.window_offsets.min((end.since(next) / 2).max(1)), next);
+                (records, next, bytes) = (Vec::new(), first, 0);
+            }
+            let (more, after) = self.fetch(reader, next).await?;
+            (next, bytes) = (after, bytes + memory_of(&more));
+            records.extend(more);
+        }
+        self.resize(end.since(first), bytes);
+        records.reverse();
+        Ok((records, first))
+    }
+
+    /// Sizes the next window by the last one. Compaction leaves few records in many offsets.
+    fn resize(&mut self, offsets: i64, bytes: usize) {
+        let fitting = offsets.saturating_mul(WINDOW_BYTES as i64) / bytes.max(1) as i64;
+        self.window_offsets = fitting.clamp(1, self.window_offsets.saturating_mul(WINDOW_GROWTH));
+        self.fetch_bytes = (bytes * WINDOW_GROWTH as usize).clamp(FETCH_BYTES_MIN, WINDOW_BYTES);
+    }
+
+    /// Returns records below the end of the search, and an offset above `from` at which to go on.
+    async fn fetch(&self, reader: &Reader<'_>, from: Offset) -> Result<(Vec<Record>, Offset), Problem> {
+        let (client, end) = (&reader.gateway.client, self.offsets.end);
+        let limits = FetchLimits {
+            records_max: end.since(from).min(self.window_offsets).min(FETCH_RECORDS_MAX) as usize,
+            bytes_max: self.fetch_bytes,
+            ..FetchLimits::default()
+        };
+        let mut fetched = match client
+            .fetch(reader.context, &self.partition, Start::Offset(from), &limits)
+            .await
+        {
+            Err(Error::OutOfRange { log_start, .. }) if from < log_start => {
+                return Ok((Vec::new(), log_start.min(end)));
+            }
+            fetched => fetched?,
+        };
+        if fetched.next <= from && fetched.end < end {
+            let detail = format!("the new leader of {} does not serve offset {from} yet", self.partition);
+            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "offset_not_available", detail).retryable());
+        }
+        fetched
+            .records
+            .truncate(fetched.records.partition_point(|it| it.offset < end));
+        Ok((
+            fetched.records,
+            if fetched.next > from {
+                fetched.next.min(end)
+            } else {
+                end
+            },
+        ))
+    }
+}
+
+fn memory_of(records: &[Record]) -> usize {
+    size_of_val(records) + records.iter().map(size_bytes).sum::<usize>()
+}
+
+/// Copies a record, so that it does not keep the whole fetch in memory.
+fn detached(mut record: Record) -> Record {
+    let headers = record.headers.iter_mut();
+    let headers = headers.flat_map(|header| header.value.iter_mut().chain([&mut header.key]));
+    for bytes in record.key.iter_mut().chain(&mut record.value).chain(headers) {
+        *bytes = Bytes::copy_from_slice(bytes);
+    }
+    record
+}
