@@ -34,12 +34,13 @@ pub(crate) async fn show_part(
     };
     let decoded = decode(coders, &bound, stored).await;
     match wanted {
-        Some(ReadFormat::Auto) => decoded.into_iter().map(|it| it.labelled(Format::Json)).collect(),
+        Some(ReadFormat::Auto) => labelled(decoded, Format::Json),
         _ => decoded,
     }
 }
 
-/// Like [`show_part`], but under `auto`, each result fits on one line and can be written to the topic again.
+/// Like [`show_part`], but each result names its format, so that it can be written to the topic again. Under `auto`, it
+/// also fits on one line unchanged.
 pub(crate) async fn show_part_for_line(
     coders: &Coders,
     topic: &TopicName,
@@ -48,12 +49,15 @@ pub(crate) async fn show_part_for_line(
     stored: Vec<Option<Bytes>>,
 ) -> Vec<Rendered> {
     let mut shown = show_part(coders, topic, part, wanted, stored.clone()).await;
+    match wanted {
+        Some(ReadFormat::Text) => return labelled(shown, Format::Text),
+        Some(ReadFormat::Json) => return labelled(shown, Format::Json),
+        Some(ReadFormat::Base64) => return labelled(shown, Format::Base64),
+        None => return shown,
+        Some(ReadFormat::Auto) => {}
+    }
     let is_decoded = serde_for(coders, topic, part, wanted).is_some();
-    for (shown, stored) in shown
-        .iter_mut()
-        .zip(stored)
-        .filter(|_| wanted == Some(ReadFormat::Auto))
-    {
+    for (shown, stored) in shown.iter_mut().zip(stored) {
         let Some(stored) = stored else { continue };
         let is_exact = match (shown.value.as_deref().map(RawValue::get), shown.format) {
             (None | Some("null"), _) => false,
@@ -67,6 +71,10 @@ pub(crate) async fn show_part_for_line(
         }
     }
     shown
+}
+
+fn labelled(shown: Vec<Rendered>, format: Format) -> Vec<Rendered> {
+    shown.into_iter().map(|it| it.labelled(format)).collect()
 }
 
 fn show_stored(part: Part, wanted: Option<ReadFormat>, stored: &[u8]) -> Rendered {
