@@ -128,7 +128,7 @@ class Millstream:
     # By how much each sync of it takes longer.
     slow_sync_ms = 0
 
-    def __init__(self, directory, settings=None, wrapper=()):
+    def __init__(self, directory, settings=None, wrapper=(), ports=None):
         self.directory = pathlib.Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.data_directory = self.directory / "data"
@@ -136,7 +136,7 @@ class Millstream:
         self.log_file = self.directory / "server.log"
         self.settings = {**TEST_SETTINGS, **(settings or {})}
         self.wrapper = list(wrapper)
-        self.port, self.controller_port, self.http_port = free_ports(3)
+        self.port, self.controller_port, self.http_port = ports or free_ports(3)
         self.bootstrap = f"127.0.0.1:{self.port}"
         self.http = f"http://127.0.0.1:{self.http_port}"
         self.process = None

@@ -9,6 +9,7 @@ import tempfile
 from urllib.parse import urlsplit
 
 import server
+from cluster import claim_port
 
 JSON = {"content-type": "application/json"}
 TIMEOUT = 40
@@ -42,7 +43,7 @@ def using(url):
 def own_node(settings=None):
     """Starts a `server.Millstream` and sends the requests of the block to it."""
     with tempfile.TemporaryDirectory(prefix="millstream-http-") as directory:
-        node = server.Millstream(directory, settings)
+        node = server.Millstream(directory, settings, ports=[claim_port() for _ in range(3)])
         topic_count = len(TOPICS)
         try:
             with using(node.start().http):

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import pathlib
+import re
 import secrets
 import shutil
 import subprocess
@@ -24,7 +25,7 @@ PYTHON_GENERATOR = {
 def run(folder, *command, stdin="", code=0):
     done = subprocess.run(command, cwd=folder, input=stdin, capture_output=True, text=True, timeout=TOOL_SECONDS_MAX)
     assert done.returncode == code, done.stdout + done.stderr
-    return done.stdout
+    return done.stdout + done.stderr
 
 
 @contextlib.contextmanager
@@ -52,8 +53,11 @@ def the_document_passes_the_linter_and_a_broken_one_does_not():
 def a_generated_python_client_works():
     with project("client.py") as folder:
         (folder / "config.json").write_text(json.dumps(PYTHON_GENERATOR))
-        options = "--path openapi.json --config config.json --output-path millstream_client --meta none --fail-on-warning"
-        run(folder, sys.executable, "-m", "openapi_python_client", "generate", *options.split())
+        options = "--path openapi.json --config config.json --output-path millstream_client --meta none"
+        output = run(folder, sys.executable, "-m", "openapi_python_client", "generate", *options.split())
+        # The generator cannot stream, so it omits that one body type of `produce`. It must omit nothing else.
+        warnings = re.findall(r"^(?:WARNING|Unable).*\s+(.*)", output, re.MULTILINE)
+        assert warnings == ["Unsupported content type application/x-ndjson"], output
         run(folder, sys.executable, "client.py", base(), f"http-{secrets.token_hex(6)}")
 
 

@@ -75,7 +75,7 @@ export class RequestForm {
     this.file.hidden = !this.file.required;
     if (this.text.hidden) return;
     const { schema, example = this.schemas.example(schema) } = this.operation.requestBody.content[type];
-    const line = JSON.stringify(example);
+    const line = typeof example === "string" ? example : JSON.stringify(example);
     const isOneLine = type.endsWith("ndjson") || line.length <= EXAMPLE_LINE_LENGTH_MAX;
     this.text.value = isOneLine ? line : JSON.stringify(example, null, 2);
     this.text.rows = this.text.value.split("\n").length + 3;

@@ -12,11 +12,15 @@ assert.equal(created.data?.partitions, 2);
 
 const records: components["schemas"]["NewRecord"][] = [{ key: "k", value: { n: 1 } }, { key: "k", value: null }];
 const written = await client.POST("/api/v1/topics/{topic}/records", { params: { path }, body: { records } });
-assert.deepEqual(written.data?.offsets.map(({ offset }) => offset), [0, 1]);
+assert.ok(typeof written.data === "object");
+assert.deepEqual(written.data.offsets.map(({ offset }) => offset), [0, 1]);
 
 const read = await client.GET("/api/v1/topics/{topic}/records", { params: { path, query: { from: "earliest" } } });
 assert.ok(typeof read.data === "object");
 assert.deepEqual(read.data.records.map(({ value }) => value), [{ n: 1 }, null]);
+
+const found = await client.GET("/api/v1/topics/{topic}/search", { params: { path, query: { filter: "value.n == 1" } } });
+assert.deepEqual(found.data?.records.map(({ offset }) => offset), [0]);
 
 // @ts-expect-error The types must reject what the node rejects.
 const rejected = await client.POST("/api/v1/topics", { body: { name: topic, partitions: "two" } });
