@@ -108,7 +108,7 @@ mod tests {
                 "{part:?}"
             );
         }
-        assert_eq!(cut(&[]), []);
+        assert!(cut(&[]).is_empty());
     }
 
     #[test]
