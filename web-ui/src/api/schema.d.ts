@@ -482,6 +482,27 @@ export interface paths {
         patch: operations["alter_topic_configs"];
         trace?: never;
     };
+    "/api/v1/topics/{topic}/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Export records
+         * @description Streams the matching records that exist when the request starts. An NDJSON file can be written to a topic again. If
+         *     reading fails partway, the connection is closed before the end of the body.
+         */
+        get: operations["export_records"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/topics/{topic}/partitions": {
         parameters: {
             query?: never;
@@ -496,6 +517,23 @@ export interface paths {
          * @description This changes the mapping of keys to partitions.
          */
         post: operations["add_partitions"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read one record */
+        get: operations["read_record"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -537,16 +575,60 @@ export interface paths {
          * @description With `accept: text/event-stream`, records are streamed as `record` events until the client disconnects. To resume,
          *     send the last event id as `Last-Event-ID`. A `ping` event means there are no new records. An `error` event contains
          *     a problem document and ends the stream.
+         *
+         *     With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header.
          */
         get: operations["consume"];
         put?: never;
         /**
          * Write records
-         * @description Responds once all in-sync replicas have the records.
+         * @description Responds once all in-sync replicas have the records. Two more content types are accepted:
+         *
+         *     - `application/x-ndjson`: a stream of any length with one record on each line. The response has one report for each
+         *       record, in order, and ends with a line that has `done`.
+         *     - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers.
          */
         post: operations["produce"];
         /** Delete records from the start of partitions */
         delete: operations["delete_records"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/topics/{topic}/search": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Search records
+         * @description Returns the matches that it finds within `wait`. To continue, repeat the request with `cursor` in place of `from`.
+         *     Without `text` and `filter`, this pages through all records.
+         */
+        get: operations["search_records"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/topics/{topic}/timeline": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Count records over time */
+        get: operations["topic_timeline"];
+        put?: never;
+        post?: never;
+        delete?: never;
         options?: never;
         head?: never;
         patch?: never;
@@ -962,6 +1044,11 @@ export interface components {
          */
         Emit: "update" | "final";
         /**
+         * @description The format of an exported file.
+         * @enum {string}
+         */
+        ExportFormat: "ndjson" | "csv";
+        /**
          * @description The representation of a key or value in JSON.
          * @enum {string}
          */
@@ -1142,6 +1229,12 @@ export interface components {
             headers?: components["schemas"]["Header"][];
             /** @description The key in `key_format`. Records with the same key go to the same partition. */
             key?: unknown;
+            key_format?: components["schemas"]["Format"] | null;
+            /**
+             * Format: int64
+             * @description Ignored, so that a record that was read can be written again.
+             */
+            offset?: number | null;
             /**
              * Format: int32
              * @description The target partition. If omitted, the topic's partitioner plugin chooses. Without one, keys are hashed as in
@@ -1155,6 +1248,7 @@ export interface components {
             timestamp?: number | string | null;
             /** @description The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone. */
             value: unknown;
+            value_format?: components["schemas"]["Format"] | null;
         };
         /** @description A node of the cluster. */
         NodeStatus: {
@@ -1516,6 +1610,11 @@ export interface components {
             observers: components["schemas"]["QuorumMember"][];
             voters: components["schemas"]["QuorumMember"][];
         };
+        /**
+         * @description The representation of a key or value that is read.
+         * @enum {string}
+         */
+        ReadFormat: "text" | "json" | "base64" | "auto";
         /** @description A stored record. */
         ReadRecord: {
             headers: components["schemas"]["Header"][];
@@ -1525,6 +1624,7 @@ export interface components {
             key_base64?: string | null;
             /** @description The reason the key could not be decoded. If present, `key` is null. */
             key_error?: string | null;
+            key_format?: components["schemas"]["Format"] | null;
             /** Format: int64 */
             offset: number;
             /** Format: int32 */
@@ -1543,7 +1643,13 @@ export interface components {
             value_base64?: string | null;
             /** @description The reason the value could not be decoded. If present, `value` is null. */
             value_error?: string | null;
+            value_format?: components["schemas"]["Format"] | null;
         };
+        /**
+         * @description The key or the value of a record.
+         * @enum {string}
+         */
+        RecordPart: "key" | "value";
         /** @description The reason a record was not acknowledged. */
         RecordProblem: {
             code: string;
@@ -1573,12 +1679,76 @@ export interface components {
             size_bytes: number | null;
         };
         /**
+         * @description Which records of a stream are reported.
+         * @enum {string}
+         */
+        Reports: "all" | "errors";
+        /**
+         * @description Which records come first.
+         * @enum {string}
+         */
+        SearchOrder: "newest" | "oldest";
+        /** @description A page of matching records. */
+        SearchPage: {
+            /** @description The cursor for the next request, or null if the search is complete. A page can be empty before that. */
+            next: string | null;
+            progress: components["schemas"]["SearchProgress"];
+            records: components["schemas"]["ReadRecord"][];
+        };
+        /** @description What one request has searched. */
+        SearchProgress: {
+            /**
+             * Format: int64
+             * @description The size of their keys, values and headers.
+             */
+            bytes_read: number;
+            /** Format: int64 */
+            elapsed_ms: number;
+            /**
+             * Format: int64
+             * @description Records on which the filter or the topic's serde failed, for example on a missing field. They do not match.
+             */
+            filter_errors: number;
+            first_filter_error?: string | null;
+            /**
+             * Format: int64
+             * @description The offsets that are left. A compacted topic has fewer records than offsets.
+             */
+            offsets_remaining: number;
+            /**
+             * Format: int64
+             * @description The timestamp that the search has reached.
+             */
+            reached_timestamp?: number | null;
+            /** Format: int64 */
+            records_read: number;
+        };
+        /**
          * @description The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
          *     or resumed. `rejecting`: it is running, but its last 5 records or results (all records, if fewer) were rejected or
          *     had no key.
          * @enum {string}
          */
         TaskState: "restoring" | "running" | "paused" | "backing_off" | "stopped" | "rejecting";
+        /** @description A period, divided into buckets of equal length. */
+        Timeline: {
+            /** @description Empty if the topic has no records. */
+            buckets: components["schemas"]["TimelineBucket"][];
+            /** Format: int64 */
+            since: number;
+            /** Format: int64 */
+            until: number;
+        };
+        /** @description A part of a timeline. */
+        TimelineBucket: {
+            /**
+             * Format: int64
+             * @description The number of offsets. It is the number of records if timestamps ascend and the topic is not compacted.
+             */
+            offsets: number;
+            /** Format: int64 */
+            start: number;
+        };
         /** @description A topic that was created. */
         TopicCreated: {
             id: string;
@@ -2873,6 +3043,69 @@ export interface operations {
             };
         };
     };
+    export_records: {
+        parameters: {
+            query?: {
+                /** @description Text that the key, the value or a header must contain, in any case. */
+                text?: string;
+                /**
+                 * @description A CEL condition on `key`, `key_json`, `value`, `value_text`, `headers`, `partition`, `offset`, `timestamp`,
+                 *     `timestamp_ms` and `size`, such as `value.amount > 100`.
+                 */
+                filter?: string;
+                /** @description Which records come first. The default is `newest` for a search and `oldest` for an export. */
+                order?: components["schemas"]["SearchOrder"];
+                /** @description The partition to search. By default, all partitions are searched and merged by timestamp. */
+                partition?: number;
+                /** @description Only records at or after this time: milliseconds since 1970 or RFC 3339. */
+                since?: string;
+                /** @description Only records before this time. Later records are still read, because timestamps need not ascend. */
+                until?: string;
+                /** @description Where to start: `earliest`, `latest`, `offset:N` or `time:T`. `newest` reads the records before this position. */
+                from?: string;
+                /** @description Continue from the `next` value of a search. Cannot be combined with `from`. */
+                cursor?: string;
+                /** @description The format of returned keys (default `auto`). */
+                key_format?: components["schemas"]["ReadFormat"];
+                /** @description The format of returned values (default `auto`). */
+                value_format?: components["schemas"]["ReadFormat"];
+                /** @description The file format (default `ndjson`). */
+                format?: components["schemas"]["ExportFormat"];
+                /** @description Fields of JSON values that become additional CSV columns, such as `id,customer.name`. */
+                columns?: string;
+                /** @description Maximum number of records. By default, all matches are exported. */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The file */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/x-ndjson": string;
+                    "text/csv": string;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     add_partitions: {
         parameters: {
             query?: {
@@ -2893,6 +3126,57 @@ export interface operations {
         };
         responses: {
             /** @description The partitions were added or, with `validate_only`, the request is valid */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    read_record: {
+        parameters: {
+            query?: {
+                /** @description The format of the key (default `auto`). */
+                key_format?: components["schemas"]["ReadFormat"];
+                /** @description The format of the value (default `auto`). */
+                value_format?: components["schemas"]["ReadFormat"];
+                /** @description Return only the stored bytes of this part. */
+                raw?: components["schemas"]["RecordPart"];
+            };
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+                /** @description The partition */
+                partition: number;
+                /** @description The record's offset */
+                offset: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The record */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ReadRecord"];
+                    "application/octet-stream": unknown;
+                };
+            };
+            /** @description The part that `raw` names is null */
             204: {
                 headers: {
                     [name: string]: unknown;
@@ -3052,15 +3336,19 @@ export interface operations {
                 /** @description Continue from the `next` value of a response or from an event id. Cannot be combined with `from`. */
                 cursor?: string;
                 /**
-                 * @description The format of returned keys (default `text`). If the topic has a key serde, it decodes keys when this is `json`
-                 *     or omitted.
+                 * @description The format of returned keys (default `text`). If the topic has a key serde, it decodes keys when this is `json`,
+                 *     `auto` or omitted.
                  */
-                key_format?: components["schemas"]["Format"];
+                key_format?: components["schemas"]["ReadFormat"];
                 /**
                  * @description The format of returned values (default `json`). If the topic has a value serde, it decodes values when the
-                 *     format is `json`.
+                 *     format is `json` or `auto`. `auto` returns JSON, text or base64, whichever fits each record.
                  */
-                value_format?: components["schemas"]["Format"];
+                value_format?: components["schemas"]["ReadFormat"];
+                /** @description Only for event streams: text that the key, the value or a header must contain. */
+                text?: string;
+                /** @description Only for event streams: a CEL condition, as for a search. */
+                filter?: string;
             };
             header?: {
                 /** @description The id of the last event received, to resume an event stream */
@@ -3082,6 +3370,7 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["Records"];
                     "text/event-stream": string;
+                    "application/x-ndjson": string;
                 };
             };
             /** @description The offset is before the start of the log; see `log_start` */
@@ -3123,8 +3412,19 @@ export interface operations {
                 key_format?: components["schemas"]["Format"];
                 /** @description The format of values in the request (default `json`). If the topic has a value serde, it encodes `json` values. */
                 value_format?: components["schemas"]["Format"];
+                /** @description Only for NDJSON: which records are reported (default `all`). */
+                reports?: components["schemas"]["Reports"];
+                /** @description Only for a raw body: the record's key, as text unless `key_format` names another format. */
+                key?: string;
+                /** @description Only for a raw body: the record's partition. */
+                partition?: number;
+                /** @description Only for a raw body: the record's timestamp, as milliseconds since 1970 or RFC 3339. */
+                timestamp?: string;
             };
-            header?: never;
+            header?: {
+                /** @description For ten minutes, a request with the same key writes nothing and gets the first response */
+                "idempotency-key"?: string;
+            };
             path: {
                 /** @description The topic's name */
                 topic: string;
@@ -3134,16 +3434,19 @@ export interface operations {
         requestBody: {
             content: {
                 "application/json": components["schemas"]["Produce"];
+                "application/octet-stream": unknown;
+                "application/x-ndjson": string;
             };
         };
         responses: {
-            /** @description All records were written */
+            /** @description All records were written, or a stream has begun */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
                     "application/json": components["schemas"]["Produced"];
+                    "application/x-ndjson": string;
                 };
             };
             /** @description Some records were written; the others have an `error` */
@@ -3192,6 +3495,107 @@ export interface operations {
                 };
             };
             /** @description The request failed; records may already be deleted from earlier partitions in the request */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    search_records: {
+        parameters: {
+            query?: {
+                /** @description Text that the key, the value or a header must contain, in any case. */
+                text?: string;
+                /**
+                 * @description A CEL condition on `key`, `key_json`, `value`, `value_text`, `headers`, `partition`, `offset`, `timestamp`,
+                 *     `timestamp_ms` and `size`, such as `value.amount > 100`.
+                 */
+                filter?: string;
+                /** @description Which records come first. The default is `newest` for a search and `oldest` for an export. */
+                order?: components["schemas"]["SearchOrder"];
+                /** @description The partition to search. By default, all partitions are searched and merged by timestamp. */
+                partition?: number;
+                /** @description Only records at or after this time: milliseconds since 1970 or RFC 3339. */
+                since?: string;
+                /** @description Only records before this time. Later records are still read, because timestamps need not ascend. */
+                until?: string;
+                /** @description Where to start: `earliest`, `latest`, `offset:N` or `time:T`. `newest` reads the records before this position. */
+                from?: string;
+                /** @description Continue from the `next` value of a search. Cannot be combined with `from`. */
+                cursor?: string;
+                /** @description The format of returned keys (default `auto`). */
+                key_format?: components["schemas"]["ReadFormat"];
+                /** @description The format of returned values (default `auto`). */
+                value_format?: components["schemas"]["ReadFormat"];
+                /** @description Maximum number of records to return. */
+                limit?: number;
+                /** @description Milliseconds after which the search returns what it has found so far. */
+                wait?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Matching records and the progress of the search */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SearchPage"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    topic_timeline: {
+        parameters: {
+            query?: {
+                /** @description Milliseconds since 1970 or an RFC 3339 time. The default is the time of the first record. */
+                since?: string;
+                /** @description The end of the last bucket. The default is now. */
+                until?: string;
+                /** @description Maximum number of buckets. Topics with many partitions get fewer. */
+                buckets?: number;
+                /** @description The partition to count. By default, all partitions are added up. */
+                partition?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The timeline */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Timeline"];
+                };
+            };
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;
