@@ -32,7 +32,8 @@ async function check(browser, base) {
 
   // The value is copied and pasted, because the clipboard works differently on a host other than localhost.
   await page.getByRole("button", { name: "Copy value" }).click();
-  await page.getByRole("button", { name: "Produce" }).click();
+  await page.getByRole("button", { name: "Resume" }).click();
+  await page.getByRole("button", { name: "Produce", exact: true }).click();
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Key", { exact: true }).fill("from the page");
   await dialog.getByLabel("Value", { exact: true }).press("ControlOrMeta+V");

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { RING_ROWS_MAX, Ring } from "./ring";
+import { RING_CHARS_MAX, RING_ROWS_MAX, Ring } from "./ring";
 
 function ring() {
   const frames: (() => void)[] = [];
@@ -18,6 +18,16 @@ describe("a ring", () => {
     expect([rows[0], rows.at(-1), total]).toEqual([RING_ROWS_MAX + 2, 3, RING_ROWS_MAX + 3]);
   });
 
+  it("keeps fewer rows if they are large, but always the newest", () => {
+    const { store, frame } = ring();
+    for (const row of [1, 2, 3]) store.push(row, 0, RING_CHARS_MAX / 2);
+    frame();
+    expect(store.snapshot().rows).toEqual([3, 2]);
+    store.push(4, 0, RING_CHARS_MAX * 2);
+    frame();
+    expect(store.snapshot().rows).toEqual([4]);
+  });
+
   it("notifies once per frame", () => {
     const { store, frame, frames } = ring();
     let notifications = 0;
@@ -33,8 +43,8 @@ describe("a ring", () => {
     const { store, frame } = ring();
     store.push(1, 0);
     frame();
-    store.setPaused(true);
     store.push(2, 0);
+    store.setPaused(true);
     store.push(3, 0);
     frame();
     expect(store.snapshot()).toMatchObject({ rows: [1], waiting: 2, isPaused: true });

@@ -3,6 +3,8 @@
 // While it is paused, the view is frozen. New rows are still stored and counted.
 
 export const RING_ROWS_MAX = 2000;
+/** Of large rows, fewer are kept. */
+export const RING_CHARS_MAX = 32 * 1024 * 1024;
 const RATE_SECONDS = 5;
 
 export interface RingView<Row> {
@@ -16,8 +18,9 @@ export interface RingView<Row> {
 }
 
 export class Ring<Row> {
-  private rows: Row[] = [];
-  private first = 0;
+  /** Oldest first. */
+  private entries: { row: Row; chars: number }[] = [];
+  private chars = 0;
   private waiting = 0;
   private total = 0;
   private view: RingView<Row> = { rows: [], isPaused: false, waiting: 0, total: 0 };
@@ -31,11 +34,11 @@ export class Ring<Row> {
     this.schedule = schedule;
   }
 
-  push(row: Row, now: number): void {
-    if (this.rows.length < RING_ROWS_MAX) this.rows.push(row);
-    else {
-      this.rows[this.first] = row;
-      this.first = (this.first + 1) % RING_ROWS_MAX;
+  push(row: Row, now: number, chars = 0): void {
+    this.entries.push({ row, chars });
+    this.chars += chars;
+    while (this.entries.length > RING_ROWS_MAX || (this.chars > RING_CHARS_MAX && this.entries.length > 1)) {
+      this.chars -= this.entries.shift()?.chars ?? 0;
     }
     this.total += 1;
     if (this.view.isPaused) this.waiting += 1;
@@ -55,7 +58,8 @@ export class Ring<Row> {
 
   setPaused(isPaused: boolean): void {
     if (isPaused === this.view.isPaused) return;
-    this.waiting = 0;
+    // Pausing keeps the rows that are on the screen. Those not yet published count as waiting.
+    this.waiting = isPaused ? this.total - this.view.total : 0;
     this.publish(isPaused);
   }
 
@@ -82,12 +86,8 @@ export class Ring<Row> {
   }
 
   private publish(isPaused: boolean): void {
-    const rows = isPaused && this.view.isPaused ? this.view.rows : this.ordered();
+    const rows = isPaused ? this.view.rows : this.entries.map(({ row }) => row).reverse();
     this.view = { rows, isPaused, waiting: this.waiting, total: this.total };
     for (const listener of this.listeners) listener();
-  }
-
-  private ordered(): Row[] {
-    return [...this.rows.slice(this.first), ...this.rows.slice(0, this.first)].reverse();
   }
 }

@@ -54,3 +54,14 @@ it("formats sizes in the largest unit that fits", () => {
   const sizes = [1023, 1024, 2 ** 20, 1.5 * 2 ** 30, 2 ** 40, 2 ** 60];
   expect(sizes.map(formatBytes)).toEqual(["1023 B", "1.0 KiB", "1.0 MiB", "1.5 GiB", "1.0 TiB", "1024.0 PiB"]);
 });
+
+it.each([
+  ["2001-01-14", Date.UTC(2001, 0, 14)],
+  [" 2001-01-14 21:55 ", Date.UTC(2001, 0, 14, 21, 55)],
+  ["2001-01-14T22:55:00.250999+01:00", Date.UTC(2001, 0, 14, 21, 55, 0, 250)],
+  ["2001-02-30 10:00", null],
+  ["2001-13-01", null],
+  ["21:55", null],
+])("the pasted time %j is %s", (text, millis) => {
+  expect(timeOfField(text, "utc")).toBe(millis);
+});

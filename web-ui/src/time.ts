@@ -2,6 +2,8 @@
 
 export type Zone = "utc" | "local";
 
+export const ZONE_NAMES: Record<Zone, string> = { utc: "UTC", local: "local" };
+
 /** Milliseconds since 1970. Producers can set any 64-bit value; one that a number would round is a bigint. */
 export type Millis = number | bigint;
 
@@ -55,10 +57,15 @@ export function fieldOfTime(millis: Millis, zone: Zone): string {
   return `${date}T${time}`;
 }
 
-/** The inverse of `fieldOfTime`. Returns null if the text is invalid. */
+const TYPED_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?)?$/;
+
+/** Parses a date with an optional time and zone, or milliseconds. Returns null if the text is invalid. */
 export function timeOfField(text: string, zone: Zone): Millis | null {
-  const millis = Date.parse(zone === "utc" ? `${text}Z` : text);
-  return /^\d{4}-\d\d-\d\dT/.test(text) && Number.isFinite(millis) ? millis : parseMillis(text);
+  const [, date, clock = "00:00", offset = zone === "utc" ? "Z" : ""] = TYPED_TIME.exec(text.trim()) ?? [];
+  if (date === undefined) return parseMillis(text.trim());
+  const millis = Date.parse(`${date}T${clock}${offset}`);
+  // Date.parse takes February 30 for a day in March.
+  return Number.isFinite(millis) && new Date(date).toISOString().startsWith(date) ? millis : null;
 }
 
 export { formatBytes, formatCount, formatDuration, formatQuantity } from "./format";

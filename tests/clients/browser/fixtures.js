@@ -6,12 +6,12 @@ export const api = new Api(base);
 export const INT64_MAX = "9223372036854775807";
 export const cases = [];
 export const test = (name, run) => cases.push([name, run]);
-export const row = (page, id) => page.locator(`[role=row][data-id="${id}"]`);
+export const row = (page, id) => page.locator(`tr[data-id="${id}"]`);
 
 /** Waits for the message list and returns `partition:offset` of its rendered rows. */
 export async function rowIds(page) {
-  await page.locator("[role=row][data-id]").first().waitFor();
-  return page.locator("[role=row][data-id]").evaluateAll((rows) => rows.map((line) => line.dataset.id));
+  await page.locator("tr[data-id]").first().waitFor();
+  return page.locator("tr[data-id]").evaluateAll((rows) => rows.map((line) => line.dataset.id));
 }
 
 /** An input record for delay-statistics. */

@@ -1,6 +1,6 @@
-// Finds the latest records of a topic with any number of partitions.
+// Finds the latest records of a topic that has more partitions than the search route accepts.
 //
-// The API reads forward only. The search first reads a few records from the end of every partition. It then reads further
+// The records route reads forward only. This first reads a few records from the end of every partition. It then reads further
 // back only in partitions that can hold more of the latest records. The result is exact if timestamps ascend within each
 // partition.
 import { compareMillis } from "../time";

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 
 vi.hoisted(() => vi.stubGlobal("document", { baseURI: "http://node.test/ui/" }));
-const { produceBody, readRecord, readRecordsPage, recordsUrl } = await import("./records");
+const { readRecord, readRecordsPage, recordsUrl } = await import("./records");
 
 const record = (rest: string) => `{"partition":2,"offset":9007199254740991,"timestamp":12,${rest},"headers":[]}`;
 
@@ -18,7 +18,7 @@ describe("a record", () => {
   it("distinguishes null, empty text and JSON keys", () => {
     const both = readRecord(record('"key":null,"value":null'), "auto");
     expect([both.key.kind, both.value.kind]).toEqual(["null", "null"]);
-    expect(readRecord(record('"key":"","value":""'), "auto")).toMatchObject({
+    expect(readRecord(record('"key":"","key_format":"text","value":"","value_format":"json"'), "auto")).toMatchObject({
       key: { kind: "text", text: "" },
       value: { kind: "json", text: '""' },
     });
@@ -26,6 +26,10 @@ describe("a record", () => {
       kind: "json",
       text: "12345678901234567890",
     });
+  });
+
+  it("with the JSON value null is not a tombstone", () => {
+    expect(readRecord(record('"key":null,"value":null,"value_format":"json"'), "auto").value).toEqual({ kind: "json", text: "null" });
   });
 
   it("is text or base64 on request", () => {
@@ -62,23 +66,7 @@ it("a page has records and a cursor", () => {
 
 it("the URL contains the query", () => {
   expect(recordsUrl({ topic: "a b", partition: 0, from: "offset:5", limit: 10, format: "auto" })).toBe(
-    "http://node.test/api/v1/topics/a%20b/records?partition=0&from=offset%3A5&limit=10",
+    "http://node.test/api/v1/topics/a%20b/records?partition=0&from=offset%3A5&limit=10&key_format=auto&value_format=auto",
   );
   expect(recordsUrl({ topic: "t", format: "base64" })).toMatch(/\?key_format=base64&value_format=base64$/);
-});
-
-it("a record is written with the digits that were typed", () => {
-  const body = produceBody({
-    keyFormat: "text",
-    key: '"',
-    valueFormat: "json",
-    value: '{"n": 9223372036854775807}',
-    headers: [{ name: "h", value: "1" }],
-    partition: 3,
-  });
-  expect(body).toBe(
-    '{"records":[{"key":"\\"","value":{"n": 9223372036854775807},"headers":[{"name":"h","value":"1"}],"partition":3}]}',
-  );
-  const tombstone = produceBody({ keyFormat: "json", key: "1.0", valueFormat: "json", value: null, headers: [] });
-  expect(tombstone).toBe('{"records":[{"key":1.0,"value":null,"headers":[]}]}');
 });

@@ -1,11 +1,11 @@
-// Reads and writes records. Keys and values stay text from the response to the page, so no number is rounded.
+// Reads records. Keys and values stay text from the response to the page, so no number is rounded.
 import { elements, integerOf, members, stringOf } from "../json/text";
 import { stringifySearch } from "../search";
 import { type Millis, NO_TIMESTAMP, parseMillis } from "../time";
 import { serverUrl } from "./client";
 import { problemOfResponse } from "./problem";
 
-/** The requested format. `auto` uses the topic's serdes, or the API's defaults if it has none. */
+/** The requested format. `auto` uses the topic's serde, else JSON, else text, else base64. */
 export type PayloadFormat = "auto" | "text" | "base64";
 
 /** A key or a value. */
@@ -47,18 +47,20 @@ function payload(found: Map<string, string>, name: "key" | "value", format: Payl
   const base64 = stringOf(found.get(`${name}_base64`));
   if (base64 !== null) return raw(base64, decodeError ?? undefined);
   const text = found.get(name);
-  if (text === undefined || text === "null") return NULL_PAYLOAD;
-  const string = stringOf(text);
-  if (format === "base64" && string !== null) return { kind: "base64", text: string };
-  if (format === "text" && string !== null) return { kind: "text", text: string };
-  // A key without a serde arrives as a JSON string. Show it without the quotes.
-  if (name === "key" && string !== null) return { kind: "text", text: string };
+  const kind = stringOf(found.get(`${name}_format`)) ?? format;
+  // A stored JSON `null` has a format, and a tombstone has none.
+  if (text === undefined || (text === "null" && kind !== "json")) return NULL_PAYLOAD;
+  if (kind === "text" || kind === "base64") return { kind, text: stringOf(text) ?? text };
   return { kind: "json", text };
+}
+
+export function bytesOfBase64(base64: string): Uint8Array {
+  return Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
 }
 
 /** Bytes that failed to decode: text if they are valid UTF-8, otherwise base64. */
 function raw(base64: string, decodeError: string | undefined): Payload {
-  const bytes = Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
+  const bytes = bytesOfBase64(base64);
   try {
     return { kind: "text", text: new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes), decodeError };
   } catch {
@@ -99,6 +101,22 @@ export function readRecordsPage(text: string, format: PayloadFormat): RecordsPag
   };
 }
 
+/** The URL of a route below a topic. */
+export function topicUrl(topic: string, route: string, query: Record<string, unknown> = {}): string {
+  return serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/${route}${stringifySearch(query)}`);
+}
+
+export function formatParameters(format: PayloadFormat) {
+  return { key_format: format, value_format: format };
+}
+
+/** Returns the response body unparsed, or throws a `ProblemError`. */
+export async function fetchText(url: string, request: RequestInit): Promise<string> {
+  const response = await fetch(url, request);
+  if (!response.ok) throw await problemOfResponse(response);
+  return response.text();
+}
+
 export interface RecordsQuery {
   topic: string;
   partition?: number;
@@ -106,59 +124,22 @@ export interface RecordsQuery {
   cursor?: string;
   limit?: number;
   format: PayloadFormat;
+  /** Text to find. Only for searches and event streams. */
+  text?: string;
+  /** A CEL condition. Only for searches and event streams. */
+  filter?: string;
 }
 
 export function recordsUrl({ topic, format, ...query }: RecordsQuery): string {
-  const formats = format === "auto" ? {} : { key_format: format, value_format: format };
-  return serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records${stringifySearch({ ...query, ...formats })}`);
+  return topicUrl(topic, "records", { ...query, ...formatParameters(format) });
 }
 
 export async function fetchRecords(query: RecordsQuery, signal?: AbortSignal): Promise<RecordsPage> {
-  const response = await fetch(recordsUrl(query), { signal, headers: { accept: "application/json" } });
-  if (!response.ok) throw await problemOfResponse(response);
-  return readRecordsPage(await response.text(), query.format);
+  return readRecordsPage(await fetchText(recordsUrl(query), { signal }), query.format);
 }
 
-export interface NewRecord {
-  partition?: number;
-  keyFormat: "json" | "text" | "base64";
-  /** null: no key. */
-  key: string | null;
-  valueFormat: "json" | "text" | "base64";
-  /** null: a tombstone. */
-  value: string | null;
-  headers: { name: string; value: string }[];
-}
-
-/** Builds the request body. JSON is inserted exactly as typed. */
-export function produceBody(record: NewRecord): string {
-  const written = (format: string, text: string | null) => {
-    if (text === null) return "null";
-    return format === "json" ? text : JSON.stringify(text);
-  };
-  const parts = [
-    `"key":${written(record.keyFormat, record.key)}`,
-    `"value":${written(record.valueFormat, record.value)}`,
-    `"headers":${JSON.stringify(record.headers)}`,
-  ];
-  if (record.partition !== undefined) parts.push(`"partition":${record.partition}`);
-  return `{"records":[{${parts.join(",")}}]}`;
-}
-
-/** Writes one record and returns its partition and offset. */
-export async function produce(topic: string, record: NewRecord): Promise<{ partition: number; offset: number }> {
-  const formats = new URLSearchParams({ key_format: record.keyFormat, value_format: record.valueFormat });
-  const url = serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/records?${formats.toString()}`);
-  const response = await fetch(url, {
-    method: "POST",
-    headers: { "content-type": "application/json" },
-    body: produceBody(record),
-  });
-  if (!response.ok) throw await problemOfResponse(response);
-  const [written] = elements(members(await response.text()).get("offsets") ?? "[]");
-  const position = members(written ?? "{}");
-  return {
-    partition: integerOf(position.get("partition"), "the partition"),
-    offset: integerOf(position.get("offset"), "the offset"),
-  };
+/** The URL of the record with the id `partition:offset`. */
+export function recordUrl(topic: string, id: string, query?: Record<string, string>): string {
+  const [partition, offset] = id.split(":");
+  return topicUrl(topic, `partitions/${partition}/records/${offset}`, query);
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { compact, elements, integerOf, members, numbersOf, pretty, stringOf, jsonError } from "./text";
+import { elements, integerOf, members, numbersOf, pretty, spans, stringOf, jsonError } from "./text";
 
 const EXACT = [
   "9223372036854775807",
@@ -42,18 +42,16 @@ describe("members and elements", () => {
   });
 });
 
-describe("pretty and compact", () => {
-  it("keep every token", () => {
+describe("pretty", () => {
+  it("keeps every token", () => {
     const text = `{"a" : [ ${EXACT.join(",")} ],"b":{ },"c":[]}`;
     const expected = `{\n  "a": [\n    ${EXACT.join(",\n    ")}\n  ],\n  "b": {},\n  "c": []\n}`;
     expect(pretty(text)).toBe(expected);
-    expect(compact(expected)).toBe(`{"a":[${EXACT.join(",")}],"b":{},"c":[]}`);
   });
 
-  it("leave a single value alone", () => {
+  it("leaves a single value alone", () => {
     for (const text of EXACT) {
       expect(pretty(text)).toBe(text);
-      expect(compact(text)).toBe(text);
     }
   });
 });
@@ -85,4 +83,12 @@ describe("single values", () => {
     expect(numbersOf("[1]").size).toBe(0);
     expect(numbersOf(null).size).toBe(0);
   });
+});
+
+it("spans cover a text that is cut off anywhere", () => {
+  const text = pretty(String.raw`{"a\"":["b:\\",-1.0e+3]}`);
+  for (let length = 0; length <= text.length; length += 1) {
+    expect(spans(text.slice(0, length)).map((span) => span.text).join("")).toBe(text.slice(0, length));
+  }
+  expect(spans(text).map(({ kind }) => kind).filter((kind) => kind !== "punctuation")).toEqual(["name", "string", "literal"]);
 });

@@ -107,14 +107,17 @@ export function jsonError(text: string): string | null {
 }
 
 /** Matches one JSON token. */
-const TOKEN = /"(?:[^"\\]|\\.)*"|[-+.0-9A-Za-z]+|[{}[\],:]/gs;
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[-+.0-9A-Za-z]+|[{}[\],:]/gs;
+
+/** Without a limit, the indentation of deeply nested arrays would grow with the square of their size. */
+const INDENT_LEVELS_MAX = 20;
 
 /** Adds line breaks and indentation. */
 export function pretty(text: string): string {
   let out = "";
   let depth = 0;
   let before = "";
-  const line = () => `\n${"  ".repeat(depth)}`;
+  const line = () => `\n${"  ".repeat(Math.min(depth, INDENT_LEVELS_MAX))}`;
   for (const [token] of text.matchAll(TOKEN)) {
     if (token === "}" || token === "]") {
       depth -= 1;
@@ -127,9 +130,19 @@ export function pretty(text: string): string {
   return out;
 }
 
-/** Removes the whitespace between tokens. */
-export function compact(text: string): string {
-  return Array.from(text.matchAll(TOKEN), ([token]) => token).join("");
+export interface Span {
+  kind: "name" | "string" | "literal" | "punctuation";
+  text: string;
+}
+
+const SPAN = /("[^"\\]*(?:\\.?[^"\\]*)*"?)|([-+.\w]+)|[^-+.\w"]+/gs;
+
+/** Splits the output of `pretty` for syntax coloring. The text may be cut off anywhere. */
+export function spans(text: string): Span[] {
+  return Array.from(text.matchAll(SPAN), ({ 0: span, 1: string, 2: literal, index }) => {
+    if (string !== undefined) return { kind: text[index + span.length] === ":" ? "name" : "string", text: span };
+    return { kind: literal === undefined ? "punctuation" : "literal", text: span };
+  });
 }
 
 /** An object's numeric members. The values may be rounded, so use them only for charts. */

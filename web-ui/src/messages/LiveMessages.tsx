@@ -1,39 +1,93 @@
-// The live view of a topic. The parent remounts it when the topic, partition or format changes.
-import { useEffect, useState, useSyncExternalStore } from "react";
+// The live view of a topic. The parent remounts it when the stream's parameters change.
+//
+// The cost of a frame does not depend on the message rate: events are kept as text, and only one page of them is parsed
+// and rendered, a few times per second.
+import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { follow, type StreamState } from "../api/events";
-import { errorMessage } from "../api/problem";
 import { readRecord, type RecordRow, recordsUrl } from "../api/records";
-import { Empty, ProblemNotice } from "../parts/Notice";
+import { formatCount, formatQuantity, formatRate } from "../format";
+import { Empty, Fault } from "../parts/Notice";
+import { StreamBadge } from "../parts/StreamBadge";
 import { Ring } from "../ring";
-import { formatCount, formatQuantity, type Zone } from "../time";
-import { MessageGrid } from "./MessageGrid";
-import styles from "./Messages.module.css";
-import type { MessagesSearch } from "./search";
+import { ListActions } from "./ListActions";
+import { MessageList } from "./MessageList";
+import { PageButtons } from "./PageButtons";
+import { useMessagesRoute } from "./route";
+import { isFiltered } from "./search";
 
-interface LiveMessagesProps {
-  topic: string;
-  search: MessagesSearch;
-  zone: Zone;
-  onOpen: (id: string) => void;
-}
-
+const PAGE_ROWS = 40;
+const RENDER_EVERY_MS = 200;
 const RATE_EVERY_MS = 1000;
 
-export function LiveMessages({ topic, search, zone, onOpen }: LiveMessagesProps) {
-  const { partition, format = "auto" } = search;
-  const [ring] = useState(() => new Ring<RecordRow>());
+export function LiveMessages() {
+  const { topic, search, change } = useMessagesRoute();
+  const { partition, text, filter, format = "auto" } = search;
+  // The first row of the page that the user has paused on, or null. An open message also pauses the list.
+  const [pausedAt, setPausedAt] = useState<number | null>(null);
+  const isPaused = pausedAt !== null || search.open !== undefined;
+  const first = pausedAt ?? 0;
+  const { view, state, rate } = useTail(recordsUrl({ topic, partition, text, filter, format, from: "latest" }), isPaused);
+  const rows = useMemo(
+    () => view.rows.slice(first, first + PAGE_ROWS).map((json) => readRecord(json, format)),
+    [view.rows, first, format],
+  );
+  // The first full page decides the columns. They would otherwise change with every frame.
+  const [sample, setSample] = useState<RecordRow[]>();
+  if (sample === undefined && rows.length === PAGE_ROWS) setSample(rows);
+
+  const resume = () => {
+    setPausedAt(null);
+    if (search.open !== undefined) change({ open: undefined });
+  };
+  const goTo = (row: number) => (row < 0 || row >= view.rows.length ? null : () => setPausedAt(row));
+  const noun = isFiltered(search) ? "matching message" : "message";
+  return (
+    <div data-received={view.total}>
+      <div className="controls list-status">
+        <button type="button" className="button" onClick={isPaused ? resume : () => setPausedAt(0)}>
+          {isPaused ? "Resume" : "Pause"}
+        </button>
+        <StreamBadge state={state} />
+        <p role="status" aria-live={rate > 1 ? "off" : "polite"}>
+          <b>{view.isPaused ? `Paused: ${formatCount(view.waiting)} new` : formatQuantity(view.total, noun)}</b>
+          <span className="quiet">, {formatRate(rate)} per second</span>
+        </p>
+        <ListActions />
+      </div>
+      {state.phase === "ended" && <Fault error={state.error} title="The stream ended" />}
+      {state.phase !== "ended" && view.total === 0 && <Empty>Waiting for the next {noun}.</Empty>}
+      <MessageList rows={rows} sample={sample}>
+        {view.rows.length > PAGE_ROWS && (
+          <PageButtons
+            pages={[
+              ["Newer", goTo(first - PAGE_ROWS)],
+              ["Older", goTo(first + PAGE_ROWS)],
+            ]}
+          >
+            <span className="quiet">
+              {formatCount(first + 1)}–{formatCount(first + rows.length)} of the last {formatCount(view.rows.length)}
+            </span>
+          </PageButtons>
+        )}
+      </MessageList>
+    </div>
+  );
+}
+
+function useTail(url: string, isPaused: boolean) {
+  const [ring] = useState(() => new Ring<string>((publish) => setTimeout(publish, RENDER_EVERY_MS)));
   const [state, setState] = useState<StreamState>({ phase: "connecting" });
   const [rate, setRate] = useState(0);
   const view = useSyncExternalStore(ring.subscribe, ring.snapshot);
-
+  useEffect(() => ring.setPaused(isPaused), [ring, isPaused]);
   useEffect(() => {
     const stop = new AbortController();
     void follow({
-      url: recordsUrl({ topic, partition, from: "latest", format }),
+      url,
       signal: stop.signal,
       onState: setState,
       onEvent: ({ event, data }) => {
-        if (event === "record") ring.push(readRecord(data, format), performance.now());
+        if (event === "record") ring.push(data, performance.now(), data.length);
       },
     });
     const timer = setInterval(() => setRate(ring.rate(performance.now())), RATE_EVERY_MS);
@@ -41,55 +95,6 @@ export function LiveMessages({ topic, search, zone, onOpen }: LiveMessagesProps)
       stop.abort();
       clearInterval(timer);
     };
-  }, [ring, topic, partition, format]);
-
-  return (
-    <>
-      <div className={styles.paging}>
-        <button type="button" className="primary" onClick={() => ring.setPaused(!view.isPaused)}>
-          {view.isPaused ? "Resume" : "Pause"}
-        </button>
-        <StreamBadge state={state} />
-        <span role="status">
-          {view.isPaused ? `Paused: ${formatCount(view.waiting)} new` : formatQuantity(view.total, "message")}
-        </span>
-        <span className="quiet">{formatCount(rate)} per second</span>
-      </div>
-      {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream ended" />}
-      {view.rows.length === 0 ? (
-        <Empty>Waiting for the next message.</Empty>
-      ) : (
-        <MessageGrid rows={view.rows} zone={zone} open={search.open} onOpen={onOpen} />
-      )}
-    </>
-  );
-}
-
-export function StreamBadge({ state }: { state: StreamState }) {
-  switch (state.phase) {
-    case "open":
-      return (
-        <span className="badge good" data-stream="open">
-          live
-        </span>
-      );
-    case "connecting":
-      return (
-        <span className="badge" data-stream="connecting">
-          connecting
-        </span>
-      );
-    case "waiting":
-      return (
-        <span className="badge warn" data-stream="waiting" title={state.error === null ? undefined : errorMessage(state.error)}>
-          reconnecting
-        </span>
-      );
-    case "ended":
-      return (
-        <span className="badge bad" data-stream="ended">
-          ended
-        </span>
-      );
-  }
+  }, [ring, url]);
+  return { view, state, rate };
 }

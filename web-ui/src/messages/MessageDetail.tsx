@@ -1,112 +1,129 @@
-// The details of one message. It is fetched by partition and offset, so a link to it works from any page of the list.
+// The open message. It is fetched by partition and offset, so a link to it works from any page of the list.
 import { useQuery } from "@tanstack/react-query";
-import { useEffect } from "react";
-import { fetchRecords, type PayloadFormat, recordsUrl } from "../api/records";
-import { copyText } from "../parts/clipboard";
-import { Loading, ProblemNotice } from "../parts/Notice";
-import { formatTime, isDate, type Zone } from "../time";
-import styles from "./Messages.module.css";
-import { PayloadBlock } from "./PayloadText";
-import { parseMessageId } from "./search";
+import { Fragment, memo } from "react";
+import { formatParameters, type RecordHeader, recordUrl } from "../api/records";
+import { formatAgo, formatCount } from "../format";
+import { CopyButton, shellWord } from "../parts/Copy";
+import { Icon } from "../parts/Icon";
+import { QueryState } from "../parts/Notice";
+import { useZone } from "../parts/zone";
+import { stringifySearch } from "../search";
+import { formatTime, isDate } from "../time";
+import { PayloadBlock } from "./PayloadBlock";
+import { Highlighted } from "./PayloadText";
+import { recordQuery } from "./queries";
+import { useMessagesRoute } from "./route";
 
-interface MessageDetailProps {
-  topic: string;
-  open: string;
-  format: PayloadFormat;
-  zone: Zone;
-  onFormat: (format: PayloadFormat) => void;
+interface MessageProps {
+  /** `partition:offset`. */
+  id: string;
+  hit: RegExp | null;
+}
+
+interface MessageDetailProps extends MessageProps {
+  onPrevious?: () => void;
+  onNext?: () => void;
   onClose: () => void;
 }
 
-export function MessageDetail({ topic, open, format, zone, onFormat, onClose }: MessageDetailProps) {
-  const { partition, offset } = parseMessageId(open);
-  const query = { topic, partition, from: `offset:${offset}`, limit: 1, format };
-  const { data, error } = useQuery({
-    queryKey: ["record", topic, open, format],
-    queryFn: ({ signal }) => fetchRecords(query, signal),
-    // Stored records never change.
-    staleTime: Number.POSITIVE_INFINITY,
-  });
-  useEffect(() => {
-    const onKey = (event: KeyboardEvent) => {
-      if (event.key === "Escape" && document.querySelector("dialog[open]") === null) onClose();
-    };
-    document.addEventListener("keydown", onKey);
-    return () => document.removeEventListener("keydown", onKey);
-  }, [onClose]);
-  const [first] = data?.rows ?? [];
-  const row = first?.offset === offset ? first : undefined;
+export function MessageDetail({ id, hit, onPrevious, onNext, onClose }: MessageDetailProps) {
+  const [partition, offset] = id.split(":");
+  const buttons = [
+    ["up", "Previous message", "k", onPrevious],
+    ["down", "Next message", "j", onNext],
+    ["close", "Close the message", "Esc", onClose],
+  ] as const;
   return (
-    <aside className={styles.detail} aria-label="Message">
-      <div className="row center">
+    <article className="detail" aria-label="Message">
+      <header>
         <h2>
-          Partition {partition}, offset {offset}
+          Offset {formatCount(Number(offset))} <span className="quiet">in partition {partition}</span>
         </h2>
-        <button type="button" className="push" aria-label="Close the message" onClick={onClose}>
-          ✕
-        </button>
-      </div>
-      <div className="row center">
-        <label>
-          Show as{" "}
-          <select value={format} onChange={(event) => onFormat(event.target.value as PayloadFormat)}>
-            <option value="auto">decoded</option>
-            <option value="text">text</option>
-            <option value="base64">base64</option>
-          </select>
-        </label>
-        <button type="button" onClick={() => copyText(window.location.href)}>
-          Copy link
-        </button>
-        <button type="button" onClick={() => copyText(`curl '${recordsUrl(query)}'`)}>
+        {buttons.map(([icon, label, key, action]) => (
+          <button
+            key={icon}
+            type="button"
+            className="button bare"
+            aria-label={label}
+            title={`${label} (${key})`}
+            disabled={!action}
+            onClick={action}
+          >
+            <Icon name={icon} />
+          </button>
+        ))}
+      </header>
+      <Contents key={id} id={id} hit={hit} />
+    </article>
+  );
+}
+
+// Memoized, because the list renders again with every step of a search or stream.
+const Contents = memo(function Contents({ id, hit }: MessageProps) {
+  const { topic, search, replace } = useMessagesRoute();
+  const { format = "auto" } = search;
+  const [zone] = useZone();
+  const query = useQuery(recordQuery(topic, id, format));
+  const stored = useQuery(recordQuery(topic, id, "base64")).data?.row;
+  if (query.data === undefined) return <QueryState query={query} what="the message" />;
+
+  const { json, row } = query.data;
+  const link = () =>
+    new URL(stringifySearch({ ...search, from: search.from === "live" ? undefined : search.from }), window.location.href).href;
+  return (
+    <>
+      <p className="quiet" title={`${row.timestamp} ms`}>
+        {formatTime(row.timestamp, zone)},{" "}
+        {isDate(row.timestamp) ? formatAgo(Number(row.timestamp), query.dataUpdatedAt) : "outside the supported date range"}
+      </p>
+      <PayloadBlock name="key" payload={row.key} stored={stored?.key.text} hit={hit} />
+      <PayloadBlock name="value" payload={row.value} stored={stored?.value.text} hit={hit} />
+      <HeaderList headers={row.headers} hit={hit} />
+      <footer>
+        <CopyButton text={link}>Copy link</CopyButton>
+        <CopyButton text={json}>Copy as JSON</CopyButton>
+        <CopyButton text={`curl ${shellWord(recordUrl(topic, id, search.format && formatParameters(format)))}`}>
           Copy as curl
+        </CopyButton>
+        <button type="button" className="button" onClick={() => replace({ dialog: "produce-again" })}>
+          Produce again
         </button>
+        {row.value.kind !== "null" && (
+          <a
+            className="button"
+            href={recordUrl(topic, id, { raw: "value" })}
+            download={`${topic}-${row.partition}-${row.offset}.bin`}
+          >
+            Download value
+          </a>
+        )}
+      </footer>
+    </>
+  );
+});
+
+function HeaderList({ headers, hit }: { headers: RecordHeader[]; hit: RegExp | null }) {
+  return (
+    <>
+      <div className="part">
+        <h3>Headers</h3>
+        {headers.length === 0 && <span className="quiet">none</span>}
       </div>
-      {error !== null && <ProblemNotice error={error} title="Could not load the message" />}
-      {error === null && data === undefined && <Loading what="the message" />}
-      {data !== undefined && row === undefined && (
-        <p>No message at this offset. It may have been removed by compaction, or not be written yet.</p>
-      )}
-      {row !== undefined && (
-        <>
-          <dl className="facts">
-            <dt>Time</dt>
+      <dl className="facts">
+        {headers.map(({ name, value, isBase64 }, index) => (
+          // Header names are not unique.
+          // oxlint-disable-next-line react/no-array-index-key
+          <Fragment key={index}>
+            <dt>
+              <Highlighted text={name} hit={hit} />
+            </dt>
             <dd className="mono">
-              {formatTime(row.timestamp, zone)} ({isDate(row.timestamp) ? `${row.timestamp} ms` : "outside the supported date range"})
+              {isBase64 && <i className="quiet">base64 </i>}
+              {value === null ? <i className="quiet">null</i> : <Highlighted text={value} hit={isBase64 ? null : hit} />}
             </dd>
-          </dl>
-          <h3>Key</h3>
-          <PayloadBlock payload={row.key} name="Key" />
-          <h3>Value</h3>
-          <PayloadBlock payload={row.value} name="Value" />
-          <h3>Headers</h3>
-          {row.headers.length === 0 ? (
-            <p className="quiet">No headers.</p>
-          ) : (
-            <table>
-              <thead>
-                <tr>
-                  <th scope="col">Name</th>
-                  <th scope="col">Value</th>
-                </tr>
-              </thead>
-              <tbody>
-                {row.headers.map((header, index) => (
-                  // Header names are not unique.
-                  // oxlint-disable-next-line react/no-array-index-key
-                  <tr key={index}>
-                    <td className="mono">{header.name}</td>
-                    <td className="mono">
-                      {header.value ?? <span className={styles.none}>null</span>}{" "}
-                      {header.isBase64 && <span className="badge">base64</span>}
-                    </td>
-                  </tr>
-                ))}
-              </tbody>
-            </table>
-          )}
-        </>
-      )}
-    </aside>
+          </Fragment>
+        ))}
+      </dl>
+    </>
   );
 }

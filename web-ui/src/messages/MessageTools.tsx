@@ -1,139 +1,155 @@
-// The controls above the message list: partition, start position, page size and format. A selection updates the URL
-// immediately. A typed offset or time updates it on submit.
-import { type FormEvent, useState } from "react";
-import type { PayloadFormat } from "../api/records";
-import { Field } from "../parts/Field";
-import { TimeInput } from "../parts/TimeInput";
-import { fieldOfTime, parseMillis, timeOfField, type Zone } from "../time";
-import styles from "./Messages.module.css";
-import { type MessagesSearch, PAGE_SIZE_DEFAULT, PAGE_SIZES } from "./search";
+// The controls that select messages: text, condition, start position, partition and period.
+import { type FormEvent, useEffect, useRef, useState } from "react";
+import { formatCount } from "../format";
+import { Choice, Find } from "../parts/Controls";
+import { useZone } from "../parts/zone";
+import { parseMillis, ZONE_NAMES } from "../time";
+import { ConditionForm } from "./ConditionForm";
+import { PartitionSelect } from "./PartitionSelect";
+import { useMessagesRoute } from "./route";
+import { FIRST_PAGE, type Period, PERIODS, type Start, startOf } from "./search";
+import { parseTypedTime, TIME_HINT, typedTime } from "./typedTime";
 
-type Start = "last" | "earliest" | "offset" | "time" | "live";
+/** Each search scans the log, so it starts only after a pause in typing. */
+const TYPING_PAUSE_MS = 250;
 
 const STARTS: [Start, string][] = [
   ["last", "Latest"],
   ["earliest", "Earliest"],
-  ["offset", "Offset"],
   ["time", "Time"],
+  ["offset", "Offset"],
   ["live", "Live"],
 ];
 
 interface MessageToolsProps {
-  search: MessagesSearch;
-  partitions: number[];
-  zone: Zone;
-  onChange: (change: Partial<MessagesSearch>) => void;
+  partitionCount: number;
+  showsOptions: boolean;
+  onShowOptions: (shows: boolean) => void;
 }
 
-export function MessageTools({ search, partitions, zone, onChange }: MessageToolsProps) {
-  const [kind, argument] = (search.from ?? "last").split(":") as [Start, string?];
-  const [start, setStart] = useState<Start>(kind);
-  const [offset, setOffset] = useState(kind === "offset" ? (argument ?? "") : "");
-  const [time, setTime] = useState(kind === "time" ? fieldOfTime(parseMillis(argument) ?? 0, zone) : "");
-  const [error, setError] = useState<string | null>(null);
-
-  const begin = (change: Partial<MessagesSearch>) => {
-    setError(null);
-    onChange({ ...change, cursor: undefined, open: undefined });
-  };
-  const choose = (chosen: Start) => {
-    setStart(chosen);
-    setError(null);
-    if (chosen !== "offset" && chosen !== "time") begin({ from: chosen === "last" ? undefined : chosen });
-  };
-  const submit = (event: FormEvent) => {
-    event.preventDefault();
-    if (start === "offset") {
-      const wanted = offset.trim();
-      if (!/^\d+$/.test(wanted) || !Number.isSafeInteger(Number(wanted))) setError("Enter a whole number, 0 or greater");
-      else begin({ from: `offset:${wanted}` });
-    } else if (start === "time") {
-      const millis = timeOfField(time, zone);
-      if (millis === null || millis < 0) setError("Enter a date and time in 1970 or later");
-      else begin({ from: `time:${millis}` });
-    } else begin({});
-  };
-
+export function MessageTools({ partitionCount, showsOptions, onShowOptions }: MessageToolsProps) {
+  const { search, change } = useMessagesRoute();
+  const [wantsCondition, setWantsCondition] = useState(false);
+  const showsCondition = wantsCondition || search.filter !== undefined;
   return (
-    <form className={styles.tools} onSubmit={submit}>
-      <Field label="Partition">
-        {(control) => (
-          <select
-            {...control}
-            data-filter
-            value={search.partition ?? "all"}
-            onChange={(event) =>
-              begin({ partition: event.target.value === "all" ? undefined : Number(event.target.value) })
-            }
-          >
-            <option value="all">All</option>
-            {partitions.map((partition) => (
-              <option key={partition} value={partition}>
-                {partition}
-              </option>
-            ))}
-          </select>
-        )}
-      </Field>
-      <Field label="From">
-        {(control) => (
-          <select {...control} value={start} onChange={(event) => choose(event.target.value as Start)}>
-            {STARTS.map(([value, name]) => (
-              <option key={value} value={value}>
-                {name}
-              </option>
-            ))}
-          </select>
-        )}
-      </Field>
-      {start === "offset" && (
-        <Field label="Offset" error={error}>
-          {(control) => (
-            <input {...control} inputMode="numeric" value={offset} onChange={(event) => setOffset(event.target.value)} />
-          )}
-        </Field>
-      )}
-      {start === "time" && (
-        <Field label={zone === "utc" ? "Time (UTC)" : "Time (local)"} error={error}>
-          {(control) => <TimeInput {...control} value={time} onChange={(event) => setTime(event.target.value)} />}
-        </Field>
-      )}
-      {(start === "offset" || start === "time") && (
-        <button type="submit" className="primary">
-          Go
+    <div role="search">
+      <div className="controls message-tools">
+        <TextSearch />
+        <button
+          type="button"
+          className="button options"
+          aria-expanded={showsOptions}
+          onClick={() => onShowOptions(!showsOptions)}
+        >
+          Options
         </button>
-      )}
-      {start !== "live" && (
-        <Field label="Page size">
-          {(control) => (
+        <StartChoice />
+        <label className="field optional">
+          Partition
+          <PartitionSelect
+            count={partitionCount}
+            none={partitionCount === 1 ? "all" : `all ${formatCount(partitionCount)}`}
+            value={search.partition}
+            onChange={(partition) => change({ ...FIRST_PAGE, partition })}
+          />
+        </label>
+        {search.from !== "live" && (
+          <label className="field optional">
+            Within
             <select
-              {...control}
-              value={search.limit ?? PAGE_SIZE_DEFAULT}
-              onChange={(event) => onChange({ limit: Number(event.target.value) })}
+              value={search.within ?? ""}
+              onChange={({ target }) => change({ ...FIRST_PAGE, within: (target.value as Period | "") || undefined })}
             >
-              {PAGE_SIZES.map((size) => (
-                <option key={size}>{size}</option>
+              <option value="">all time</option>
+              {Object.entries(PERIODS).map(([period, { label }]) => (
+                <option key={period} value={period}>
+                  {label}
+                </option>
               ))}
             </select>
-          )}
-        </Field>
-      )}
-      <Field label="Show as">
-        {(control) => (
-          <select
-            {...control}
-            value={search.format ?? "auto"}
-            onChange={(event) => {
-              const format = event.target.value as PayloadFormat;
-              onChange({ format: format === "auto" ? undefined : format });
-            }}
-          >
-            <option value="auto">decoded</option>
-            <option value="text">text</option>
-            <option value="base64">base64</option>
-          </select>
+          </label>
         )}
-      </Field>
+        {!showsCondition && (
+          <button type="button" className="button optional" onClick={() => setWantsCondition(true)}>
+            Add condition
+          </button>
+        )}
+      </div>
+      {showsCondition && <ConditionForm onRemove={() => setWantsCondition(false)} />}
+    </div>
+  );
+}
+
+function TextSearch() {
+  const { search, replace } = useMessagesRoute();
+  const timer = useRef<number>(undefined);
+  useEffect(() => () => window.clearTimeout(timer.current), []);
+  const onType = (text: string | undefined) => {
+    window.clearTimeout(timer.current);
+    timer.current = window.setTimeout(() => replace({ ...FIRST_PAGE, text }), TYPING_PAUSE_MS);
+  };
+  return <Find label="Search messages" value={search.text} onChange={onType} />;
+}
+
+function StartChoice() {
+  const { search, change } = useMessagesRoute();
+  const [zone] = useZone();
+  const [current, argument] = startOf(search.from);
+  // Time and Offset reach the URL only when their form is submitted.
+  const [{ start, from }, setChoice] = useState({ start: current, from: search.from });
+  if (from !== search.from) setChoice({ start: current, from: search.from });
+
+  const choose = (chosen: Start) => {
+    setChoice({ start: chosen, from });
+    if (chosen !== "time" && chosen !== "offset") change({ ...FIRST_PAGE, from: chosen === "last" ? undefined : chosen });
+  };
+  return (
+    <>
+      <Choice label="Start at" value={start} options={STARTS} onChange={choose} />
+      {(start === "time" || start === "offset") && (
+        <PositionForm key={`${start} ${from} ${zone}`} start={start} initial={start === current ? argument : undefined} />
+      )}
+    </>
+  );
+}
+
+function PositionForm({ start, initial }: { start: "time" | "offset"; initial: string | undefined }) {
+  const { change } = useMessagesRoute();
+  const [zone] = useZone();
+  const isTime = start === "time";
+  const [text, setText] = useState(() =>
+    isTime ? typedTime(parseMillis(initial) ?? new Date().setMinutes(0, 0, 0), zone) : (initial ?? ""),
+  );
+  const [isInvalid, setInvalid] = useState(false);
+  const submit = (event: FormEvent) => {
+    event.preventDefault();
+    const position = isTime ? parseTypedTime(text, zone) : parseOffset(text);
+    setInvalid(position === undefined);
+    if (position !== undefined) change({ ...FIRST_PAGE, from: `${start}:${position}`, within: undefined });
+  };
+  return (
+    <form className="field position" onSubmit={submit}>
+      <input
+        aria-label={isTime ? `Start time (${ZONE_NAMES[zone]})` : "Start offset"}
+        aria-invalid={isInvalid}
+        inputMode={isTime ? "text" : "numeric"}
+        value={text}
+        onChange={(event) => setText(event.target.value)}
+      />
+      <button type="submit" className="button primary">
+        Go
+      </button>
+      {isInvalid && (
+        <span className="bad" role="alert">
+          {isTime ? TIME_HINT : "Enter a whole number, 0 or greater"}
+        </span>
+      )}
     </form>
   );
+}
+
+/** Accepts the thousands separators that the table shows. */
+function parseOffset(text: string): number | undefined {
+  const digits = text.trim().replaceAll(",", "");
+  return /^\d+$/.test(digits) && Number.isSafeInteger(Number(digits)) ? Number(digits) : undefined;
 }

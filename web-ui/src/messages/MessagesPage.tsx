@@ -1,75 +1,36 @@
 // The Messages tab of a topic: a paged list or the live view. All selections are stored in the URL.
 import { useQuery } from "@tanstack/react-query";
-import { getRouteApi } from "@tanstack/react-router";
-import { useCallback, useState } from "react";
-import { useZone } from "../parts/zone";
+import { useState } from "react";
 import { Loading } from "../parts/Notice";
 import { topicQuery } from "../topics/queries";
+import { ImportDialog } from "./ImportDialog";
 import { LiveMessages } from "./LiveMessages";
-import { MessageDetail } from "./MessageDetail";
-import styles from "./Messages.module.css";
 import { MessageTools } from "./MessageTools";
 import { PagedMessages } from "./PagedMessages";
-import { ProduceForm } from "./ProduceForm";
-import type { MessagesSearch } from "./search";
-
-const route = getRouteApi("/topics/$topic/messages");
+import { logsOf } from "./paging";
+import { ProduceAgainDialog, ProduceDialog } from "./ProduceForm";
+import { useMessagesRoute } from "./route";
 
 export function MessagesPage() {
-  const { topic } = route.useParams();
-  const search = route.useSearch();
-  const navigate = route.useNavigate();
-  const [zone] = useZone();
-  const [isProducing, setProducing] = useState(false);
+  const { topic, search } = useMessagesRoute();
+  const { partition, within, format, text, filter, dialog, open } = search;
   const { data: detail } = useQuery(topicQuery(topic));
-
-  const change = useCallback(
-    (part: Partial<MessagesSearch>) =>
-      void navigate({ search: (before) => ({ ...before, ...part }), resetScroll: false }),
-    [navigate],
-  );
-  const open = useCallback((id: string) => change({ open: id }), [change]);
-  const close = useCallback(() => change({ open: undefined }), [change]);
+  // A phone hides the less common controls, but never one that is in effect when a link is opened.
+  const [showsOptions, setShowsOptions] = useState((partition ?? within ?? format) !== undefined);
 
   if (detail === undefined) return <Loading what="the topic" />;
-  const view = { topic, search, zone, onOpen: open };
+  const partitionCount = detail.partitions.length;
   return (
-    <>
-      <div className="row">
-        <MessageTools
-          // Reset the inputs when the URL's start position changes.
-          key={`${topic} ${search.from} ${zone}`}
-          search={search}
-          partitions={detail.partitions.map(({ partition }) => partition)}
-          zone={zone}
-          onChange={change}
-        />
-        <button type="button" className="push" onClick={() => setProducing(true)}>
-          Produce
-        </button>
-      </div>
-      <div className={styles.split} data-open={search.open !== undefined}>
-        <div>
-          {search.from === "live" ? <LiveMessages key={`${topic} ${search.partition} ${search.format}`} {...view} /> : <PagedMessages {...view} detail={detail} />}
-        </div>
-        {search.open !== undefined && (
-          <MessageDetail
-            topic={topic}
-            open={search.open}
-            format={search.format ?? "auto"}
-            zone={zone}
-            onFormat={(format) => change({ format: format === "auto" ? undefined : format })}
-            onClose={close}
-          />
-        )}
-      </div>
-      {isProducing && (
-        <ProduceForm
-          topic={topic}
-          partitions={detail.partitions.map(({ partition }) => partition)}
-          onClose={() => setProducing(false)}
-        />
+    <div key={topic} className={showsOptions ? undefined : "few-options"}>
+      <MessageTools partitionCount={partitionCount} showsOptions={showsOptions} onShowOptions={setShowsOptions} />
+      {search.from === "live" ? (
+        <LiveMessages key={JSON.stringify([partition, format, text, filter])} />
+      ) : (
+        <PagedMessages logs={logsOf(detail, partition)} />
       )}
-    </>
+      {dialog === "produce" && <ProduceDialog partitionCount={partitionCount} />}
+      {dialog === "produce-again" && open !== undefined && <ProduceAgainDialog id={open} partitionCount={partitionCount} />}
+      {dialog === "import" && <ImportDialog />}
+    </div>
   );
 }

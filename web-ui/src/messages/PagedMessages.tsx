@@ -1,144 +1,106 @@
-// One page of messages. The next page uses the server's cursor. Earlier cursors are kept in the browser's history.
-import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import { getRouteApi, useRouterState } from "@tanstack/react-router";
-import { cursorAt, type OffsetRange, trimRanges, unreadRanges } from "../api/cursor";
-import { fetchLatest } from "../api/latest";
-import { fetchRecords, type RecordRow, type RecordsQuery } from "../api/records";
-import { Empty, Loading, ProblemNotice } from "../parts/Notice";
-import { formatQuantity, type Zone } from "../time";
-import { type TopicDetail, unavailablePartitions } from "../topics/queries";
-import { MessageGrid } from "./MessageGrid";
-import styles from "./Messages.module.css";
-import { type MessagesSearch, PAGE_SIZE_DEFAULT } from "./search";
+// One page of messages, with the time strip and the progress of the search that fills it.
+import { useEffect, useEffectEvent, useRef, useState, useSyncExternalStore } from "react";
+import { formatQuantity } from "../format";
+import { Fault, Note } from "../parts/Notice";
+import { ListActions } from "./ListActions";
+import { MessageList } from "./MessageList";
+import { EmptyTopic, NoMessages } from "./NoMessages";
+import { type PageButton, PageButtons } from "./PageButtons";
+import { isLatest, type Logs, type Neighbor, neighbors, pageSource } from "./paging";
+import { useMessagesRoute } from "./route";
+import { Scan, type ScanView } from "./scan";
+import { ScanStatus } from "./ScanStatus";
+import { FIRST_PAGE, isFiltered, PAGE_SIZE_DEFAULT, PAGE_SIZES } from "./search";
+import { TimeStrip } from "./TimeStrip";
 
-const route = getRouteApi("/topics/$topic/messages");
-
-const REFRESH_DELAY_MS = 200;
-const RETRY_DELAY_MS = 5000;
-
-interface PagedMessagesProps {
-  topic: string;
-  search: MessagesSearch;
-  detail: TopicDetail;
-  zone: Zone;
-  onOpen: (id: string) => void;
-}
-
-interface Page {
-  rows: RecordRow[];
-  /** Null if the page has no cursor to continue from. */
-  next: string | null;
-}
-
-declare module "@tanstack/react-router" {
-  interface HistoryState {
-    /** The cursors of the pages before this one; an empty string is the first page. */
-    trail?: string[];
-  }
-}
-
-export function PagedMessages({ topic, search, detail, zone, onOpen }: PagedMessagesProps) {
-  const navigate = route.useNavigate();
-  const trail = useRouterState({ select: ({ location }) => location.state.trail }) ?? [];
-  const limit = search.limit ?? PAGE_SIZE_DEFAULT;
-  const format = search.format ?? "auto";
-  const { partition, cursor } = search;
-  const from = search.from ?? "last";
-  const bounds = detail.partitions
-    .filter((row) => partition === undefined || row.partition === partition)
-    .map((row) => ({ partition: row.partition, start: row.start ?? 0, end: row.end ?? 0 }));
-  const isPartial = unavailablePartitions(detail).some((number) => partition === undefined || number === partition);
-
-  // A page computed from the log's offsets is out of date when they change.
-  const followsLog = cursor === undefined && (from === "last" || (partition === undefined && offsetOf(from) !== null));
-  const logVersion = bounds.map(({ start, end }) => `${start}-${end}`).join();
-
-  const { data, error, isFetching, isPlaceholderData, refetch } = useQuery<Page & { logVersion: string }>({
-    // The offsets are not in the key: on a busy topic, each change would cancel a slow read before it finishes.
-    queryKey: ["records", topic, { partition, from, cursor, limit, format }],
-    queryFn: async ({ signal }) => ({
-      ...(await fetchPage({ topic, partition, from, cursor, limit, format }, bounds, signal)),
-      logVersion,
-    }),
-    refetchInterval: ({ state }) => {
-      if (!followsLog || state.data?.logVersion === logVersion) return false;
-      return state.error === null ? REFRESH_DELAY_MS : RETRY_DELAY_MS;
-    },
-    placeholderData: keepPreviousData,
-  });
-
-  const go = (to: string | undefined, passed: string[]) =>
-    void navigate({
-      search: (before) => ({ ...before, cursor: to, open: undefined }),
-      state: (before) => ({ ...before, trail: passed }),
-    });
-  const previous = trail.at(-1);
-  const next = data?.next ?? null;
-  // A short page is not always the last one, because responses are also limited in bytes.
-  const isEnd = next === null || ((data?.rows.length ?? 0) < limit && unreadRanges(bounds, next).length === 0);
-
+export function PagedMessages({ logs }: { logs: Logs }) {
+  const { search } = useMessagesRoute();
+  const { scan, view, reload } = usePage(logs);
+  const { phase, rows, progress } = view;
+  const hasMessages = logs.ranges.some(({ start, end }) => start < end);
+  const isEmptyTopic = !hasMessages && !logs.isPartial && search.partition === undefined && rows.length === 0;
   return (
-    <>
-      {error !== null && <ProblemNotice error={error} title="Could not load messages" />}
-      {data === undefined && error === null && <Loading what="messages" />}
-      {data !== undefined && error === null && (
-        <>
-          {data.rows.length === 0 ? (
-            <Empty>{isPartial ? "No messages are available now." : emptyText(from, cursor)}</Empty>
-          ) : (
-            <MessageGrid rows={data.rows} zone={zone} open={search.open} onOpen={onOpen} />
-          )}
-          <div className={styles.paging}>
-            <button type="button" disabled={cursor === undefined} onClick={() => go(undefined, [])}>
-              First page
-            </button>
-            <button
-              type="button"
-              disabled={previous === undefined}
-              onClick={() => go(previous || undefined, trail.slice(0, -1))}
-            >
-              Previous page
-            </button>
-            <button
-              type="button"
-              disabled={isEnd || isPlaceholderData}
-              onClick={() => next !== null && go(next, [...trail, cursor ?? ""])}
-            >
-              Next page
-            </button>
-            <button type="button" onClick={() => void refetch()}>
-              Reload
-            </button>
-            <span className="quiet" role="status">
-              {isFetching ? "Loading…" : formatQuantity(data.rows.length, "message")}
-              {isEnd && !isFetching && !isPartial && ", end reached"}
-            </span>
-          </div>
-        </>
+    <div data-search={phase}>
+      {hasMessages && !logs.isPartial && <TimeStrip view={view} />}
+      {isEmptyTopic ? (
+        <EmptyTopic wasWritten={logs.ranges.some(({ end }) => end > 0)} />
+      ) : (
+        <div className="controls list-status">
+          <ScanStatus view={view} onStop={scan.stop} onResume={scan.resume} onReload={reload} />
+          <ListActions />
+        </div>
       )}
-    </>
+      {progress.filterErrors > 0 && (
+        <Note tone={progress.filterErrors === progress.records ? "warn" : undefined}>
+          The condition could not be evaluated for {formatQuantity(progress.filterErrors, "message")}:{" "}
+          <code>{progress.firstFilterError}</code>. Use <code>has(value.name)</code> to test for an optional field.
+        </Note>
+      )}
+      {phase === "failed" && (
+        <Fault
+          error={view.error}
+          title={isFiltered(search) ? "Could not search" : "Could not load messages"}
+          onRetry={scan.resume}
+        />
+      )}
+      {phase === "done" && rows.length === 0 && !isEmptyTopic && <NoMessages isPartial={logs.isPartial} />}
+      <MessageList rows={rows}>{!isEmptyTopic && <Paging view={view} />}</MessageList>
+    </div>
   );
 }
 
-type PageQuery = RecordsQuery & { from: string; limit: number };
+/** Reads the page that the URL selects. The latest messages follow the log, unless one is open. */
+function usePage(logs: Logs) {
+  const { topic, search } = useMessagesRoute();
+  const [scan] = useState(() => new Scan());
+  const view = useSyncExternalStore(scan.subscribe, scan.snapshot);
+  const { text, filter, partition, within, from, cursor, back, limit, format } = search;
+  const selection = JSON.stringify([text, filter, partition, within, from, cursor, back, limit, format, logs.isPartial]);
+  const offsets = logs.ranges.map(({ start, end }) => `${start}-${end}`).join();
+  const offsetsRead = useRef(offsets);
 
-async function fetchPage({ from, ...query }: PageQuery, logs: OffsetRange[], signal: AbortSignal): Promise<Page> {
-  const read = (cursor: string, limit: number) => fetchRecords({ ...query, cursor, limit }, signal);
-  if (query.cursor !== undefined) return read(query.cursor, query.limit);
-  if (from === "last") return { rows: await fetchLatest(read, logs, query.limit), next: null };
-  const offset = offsetOf(from);
-  if (offset === null || query.partition !== undefined) return fetchRecords({ ...query, from }, signal);
-  // The API takes an offset for one partition only. For all partitions, read those that have reached it.
-  const ranges = trimRanges(logs, () => offset);
-  return ranges.length === 0 ? { rows: [], next: null } : read(cursorAt(ranges), query.limit);
+  const reload = () => {
+    offsetsRead.current = offsets;
+    void scan.start(pageSource(topic, search, logs));
+  };
+  const onOutdated = useEffectEvent(reload);
+  useEffect(() => {
+    onOutdated();
+    return scan.cancel;
+    // oxlint-disable-next-line react/exhaustive-effect-dependencies -- only these parts of the URL restart a search
+  }, [scan, selection]);
+
+  // Waiting for `done` keeps a busy topic from cancelling every slow read.
+  const followsLog =
+    view.phase === "done" && search.open === undefined && (isLatest(search) || (view.rows.length === 0 && !isFiltered(search)));
+  useEffect(() => {
+    if (followsLog && offsets !== offsetsRead.current) onOutdated();
+  }, [followsLog, offsets]);
+  return { scan, view, reload };
 }
 
-function offsetOf(from: string): number | null {
-  return from.startsWith("offset:") ? Number(from.slice("offset:".length)) : null;
-}
-
-function emptyText(from: string, cursor: string | undefined): string {
-  if (cursor !== undefined) return "No more messages yet.";
-  const offset = offsetOf(from);
-  return offset === null ? "No messages." : `No messages at offset ${offset} or later.`;
+function Paging({ view }: { view: ScanView }) {
+  const { search, change } = useMessagesRoute();
+  const { limit = PAGE_SIZE_DEFAULT } = search;
+  // While a page loads, the view still has the cursor of the page before.
+  const { newer, older } = neighbors(search, view.phase === "loading" ? null : view.next);
+  const goTo = (page: Neighbor) => page && (() => change({ ...FIRST_PAGE, ...page }));
+  const isFirst = search.cursor === undefined && search.back === undefined;
+  if (isFirst && view.next === null && (newer ?? older) === null && search.limit === undefined) return null;
+  const pages: PageButton[] = [
+    ["Newer", goTo(newer)],
+    ["Older", goTo(older)],
+  ];
+  return (
+    <PageButtons pages={[["First page", goTo(isFirst ? null : {})], ...(search.from === undefined ? pages : pages.toReversed())]}>
+      <label className="field push optional">
+        Page size
+        <select value={limit} onChange={(event) => change({ limit: Number(event.target.value) })}>
+          {[...new Set([...PAGE_SIZES, limit])].map((size) => (
+            <option key={size}>{size}</option>
+          ))}
+        </select>
+      </label>
+    </PageButtons>
+  );
 }

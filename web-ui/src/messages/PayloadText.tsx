@@ -1,51 +1,56 @@
-// Displays a key or value, either on one line or in full.
-import { useState } from "react";
+// Displays keys and values with the searched text highlighted.
+// The pieces of a text have no identity other than their position.
+// oxlint-disable react/no-array-index-key
 import type { Payload } from "../api/records";
-import { compact, pretty } from "../json/text";
-import { copyText } from "../parts/clipboard";
-import { formatCount } from "../time";
-import styles from "./Messages.module.css";
+import { spans } from "../json/text";
+import { excerpt } from "./hits";
 
 const LINE_CHARS_MAX = 300;
-/** Longer payloads are truncated until the user expands them. */
-const PREVIEW_CHARS_MAX = 20 * 1024;
+const MARKS_MAX = 500;
 
-export function PayloadLine({ payload, isValue = false }: { payload: Payload; isValue?: boolean }) {
-  if (payload.kind === "null") return <span className={styles.none}>{isValue ? "tombstone" : "no key"}</span>;
-  if (payload.text === "") return <span className={styles.none}>empty</span>;
-  const begin = payload.text.slice(0, LINE_CHARS_MAX);
-  return <>{payload.kind === "json" && payload.text.length <= LINE_CHARS_MAX ? compact(begin) : begin}</>;
+interface TextProps {
+  text: string;
+  hit: RegExp | null;
 }
 
-export function PayloadBlock({ payload, name }: { payload: Payload; name: string }) {
-  const [isExpanded, setExpanded] = useState(false);
-  if (payload.kind === "null") {
-    return <p className={styles.none}>{name === "Value" ? "null (tombstone: deletes the key in a compacted topic)" : "null (no key)"}</p>;
-  }
-  const isTruncated = !isExpanded && payload.text.length > PREVIEW_CHARS_MAX;
-  const text = isTruncated ? payload.text.slice(0, PREVIEW_CHARS_MAX) : payload.text;
+export function Highlighted({ text, hit }: TextProps) {
+  if (hit === null) return text;
+  const pieces = text.split(hit, 2 * MARKS_MAX);
   return (
     <>
-      <p className="row center">
-        <span className="badge">{payload.kind}</span>
-        {payload.decodeError !== undefined && <span className="quiet">{payload.decodeError}</span>}
-        <button
-          type="button"
-          className="push"
-          aria-label={`Copy ${name.toLowerCase()}`}
-          onClick={() => copyText(payload.text)}
-        >
-          Copy
-        </button>
-      </p>
-      <pre data-payload={name.toLowerCase()} tabIndex={0} aria-label={name}>
-        {payload.kind === "json" && !isTruncated ? pretty(text) : text}
-      </pre>
-      {isTruncated && (
-        <button type="button" onClick={() => setExpanded(true)}>
-          Show all {formatCount(payload.text.length)} characters
-        </button>
-      )}
+      {pieces.map((piece, index) => (index % 2 === 0 ? piece : <mark key={index}>{piece}</mark>))}
+      {text.slice(pieces.join("").length)}
     </>
   );
+}
+
+/** For a cell that shows about `chars` characters. */
+export function Excerpt({ text, hit, chars }: TextProps & { chars: number }) {
+  return <Highlighted text={excerpt(text, hit, chars).slice(0, LINE_CHARS_MAX)} hit={hit} />;
+}
+
+interface PayloadLineProps {
+  payload: Payload;
+  /** Stands for null. */
+  absent: string;
+  hit: RegExp | null;
+  chars: number;
+}
+
+export function PayloadLine({ payload: { kind, text }, absent, hit, chars }: PayloadLineProps) {
+  if (text === "") return <i className="quiet">{kind === "null" ? absent : "empty"}</i>;
+  if (kind !== "base64") return <Excerpt text={text} hit={hit} chars={chars} />;
+  return (
+    <>
+      <i className="quiet">base64</i> {text.slice(0, LINE_CHARS_MAX)}
+    </>
+  );
+}
+
+export function ColoredJson({ text, hit }: TextProps) {
+  return spans(text).map((span, index) => (
+    <span key={index} className={`json-${span.kind}`}>
+      <Highlighted text={span.text} hit={hit} />
+    </span>
+  ));
 }

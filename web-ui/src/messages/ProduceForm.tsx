@@ -1,134 +1,158 @@
-// The form that produces one message. JSON is sent exactly as typed.
-import { useMutation, useQueryClient } from "@tanstack/react-query";
+// The form that produces one message, either a new one or a copy of a stored one.
+import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import { type FormEvent, useState } from "react";
-import { type NewRecord, produce } from "../api/records";
+import { produce } from "../api/produce";
+import type { Payload } from "../api/records";
 import { jsonError } from "../json/text";
+import { Check, Choice } from "../parts/Controls";
 import { Dialog } from "../parts/Dialog";
 import { Field } from "../parts/Field";
-import { ProblemNotice } from "../parts/Notice";
+import { ProblemNotice, QueryState } from "../parts/Notice";
+import { type Draft, draftOf, type Original, recordOf } from "./draft";
+import { PartitionSelect } from "./PartitionSelect";
+import { recordQuery } from "./queries";
+import { useMessagesRoute } from "./route";
 
-type Format = NewRecord["keyFormat"];
+const FORMATS = [
+  ["json", "JSON"],
+  ["text", "Text"],
+  ["base64", "Base64"],
+] as const;
 
-/** Parses `name: value` lines. Throws on an invalid line. */
-export function readHeaders(text: string): { name: string; value: string }[] {
-  const lines = text.split("\n").filter((line) => line.trim() !== "");
-  return lines.map((line) => {
-    const colon = line.indexOf(":");
-    if (colon < 1) throw new Error(`invalid header “${line}”: expected name: value`);
-    return { name: line.slice(0, colon).trim(), value: line.slice(colon + 1).trim() };
-  });
-}
-
-function FormatChoice({ label, value, onChange }: { label: string; value: Format; onChange: (value: Format) => void }) {
+export function ProduceDialog({ partitionCount }: { partitionCount: number }) {
+  const { topic, closeDialog } = useMessagesRoute();
   return (
-    <select aria-label={label} value={value} onChange={(event) => onChange(event.target.value as Format)}>
-      <option value="json">JSON</option>
-      <option value="text">text</option>
-      <option value="base64">base64</option>
-    </select>
+    <Dialog title={`Produce to ${topic}`} onClose={closeDialog}>
+      <ProduceForm partitionCount={partitionCount} />
+    </Dialog>
   );
 }
 
-export function ProduceForm({
-  topic,
-  partitions,
-  onClose,
-}: {
-  topic: string;
-  partitions: number[];
-  onClose: () => void;
-}) {
-  const [key, setKey] = useState("");
-  const [hasKey, setHasKey] = useState(true);
-  const [keyFormat, setKeyFormat] = useState<Format>("text");
-  const [value, setValue] = useState("");
-  const [valueFormat, setValueFormat] = useState<Format>("json");
-  const [isTombstone, setTombstone] = useState(false);
-  const [headers, setHeaders] = useState("");
-  const [partition, setPartition] = useState("");
+export function ProduceAgainDialog({ id, partitionCount }: { id: string; partitionCount: number }) {
+  const { topic, search, closeDialog } = useMessagesRoute();
+  const decoded = useQuery(recordQuery(topic, id, search.format ?? "auto"));
+  const stored = useQuery(recordQuery(topic, id, "base64"));
+  return (
+    <Dialog title="Produce again" onClose={closeDialog}>
+      <p>A key, value or header that you do not edit keeps its exact bytes.</p>
+      {decoded.data === undefined || stored.data === undefined ? (
+        <QueryState query={decoded.data === undefined ? decoded : stored} what="the message" />
+      ) : (
+        <ProduceForm partitionCount={partitionCount} original={{ decoded: decoded.data.row, stored: stored.data.row }} />
+      )}
+    </Dialog>
+  );
+}
+
+function ProduceForm({ partitionCount, original }: { partitionCount: number; original?: Original }) {
+  const { topic } = useMessagesRoute();
   const queries = useQueryClient();
-  const keyError = hasKey && keyFormat === "json" && key !== "" ? jsonError(key) : null;
-  const valueError = !isTombstone && valueFormat === "json" && value !== "" ? jsonError(value) : null;
+  const [target, setTarget] = useState(topic);
+  const [draft, setDraft] = useState(() => draftOf(original));
+  const edit = (change: Partial<Draft>) => setDraft({ ...draft, ...change });
+  // The partitions of this topic mean nothing in another.
+  const partition = target === topic ? draft.partition : undefined;
 
   const writing = useMutation({
-    mutationFn: async () =>
-      produce(topic, {
-        partition: partition === "" ? undefined : Number(partition),
-        keyFormat,
-        key: hasKey ? key : null,
-        valueFormat,
-        value: isTombstone ? null : value,
-        headers: readHeaders(headers),
-      }),
-    onSuccess: () => queries.invalidateQueries({ queryKey: ["topic", topic] }),
+    mutationFn: async (to: string) => produce(to, recordOf({ ...draft, partition }, original)),
+    onSuccess: (_, to) => void queries.invalidateQueries({ queryKey: ["topic", to] }),
   });
   const submit = (event: FormEvent) => {
     event.preventDefault();
-    writing.mutate();
+    writing.mutate(target);
   };
-  // Empty text is not valid JSON.
-  const lacksJson =
-    (hasKey && keyFormat === "json" && key.trim() === "") || (!isTombstone && valueFormat === "json" && value.trim() === "");
+  const isValid = payloadError(draft.key) === null && payloadError(draft.value) === null;
   return (
-    <Dialog title={`Produce to ${topic}`} onClose={onClose}>
-      <form onSubmit={submit}>
-        <div className="row center">
-          <label className="check">
-            <input type="checkbox" checked={hasKey} onChange={(event) => setHasKey(event.target.checked)} />
-            Include a key
-          </label>
-          <FormatChoice label="Key format" value={keyFormat} onChange={setKeyFormat} />
-          <Field label="Partition">
-            {(control) => (
-              <select {...control} value={partition} onChange={(event) => setPartition(event.target.value)}>
-                <option value="">Automatic (by key)</option>
-                {partitions.map((number) => (
-                  <option key={number}>{number}</option>
-                ))}
-              </select>
-            )}
-          </Field>
-        </div>
-        {hasKey && (
-          <Field label="Key" error={keyError}>
-            {(control) => (
-              <textarea {...control} rows={1} value={key} onChange={(event) => setKey(event.target.value)} />
-            )}
-          </Field>
-        )}
-        <div className="row center">
-          <label className="check">
-            <input type="checkbox" checked={isTombstone} onChange={(event) => setTombstone(event.target.checked)} />
-            Tombstone (null value)
-          </label>
-          {!isTombstone && <FormatChoice label="Value format" value={valueFormat} onChange={setValueFormat} />}
-        </div>
-        {!isTombstone && (
-          <Field label="Value" error={valueError} hint="JSON is sent exactly as typed">
-            {(control) => (
-              <textarea {...control} rows={6} value={value} onChange={(event) => setValue(event.target.value)} />
-            )}
-          </Field>
-        )}
-        <Field label="Headers" hint="One per line, for example trace: 7">
+    <form onSubmit={submit}>
+      <div className="form">
+        <PayloadField label="Key" absent="No key" rows={1} payload={draft.key} onChange={(key) => edit({ key })} />
+        <PayloadField label="Value" absent="Tombstone" rows={5} payload={draft.value} onChange={(value) => edit({ value })} />
+        <Field label="Headers" hint="One per line, for example trace: 7" isWhole>
           {(control) => (
-            <textarea {...control} rows={2} value={headers} onChange={(event) => setHeaders(event.target.value)} />
+            <textarea {...control} rows={3} value={draft.headers} onChange={(event) => edit({ headers: event.target.value })} />
           )}
         </Field>
-        {writing.isError && <ProblemNotice error={writing.error} title="Could not write the message" />}
-        <div className="row center">
-          <button
-            type="submit"
-            className="primary"
-            disabled={writing.isPending || lacksJson || keyError !== null || valueError !== null}
-          >
-            Write message
-          </button>
-          <span role="status">
-            {writing.isSuccess && `Written to partition ${writing.data.partition} at offset ${writing.data.offset}`}
-          </span>
-        </div>
-      </form>
-    </Dialog>
+        {original !== undefined && (
+          <Field label="Topic">
+            {(control) => (
+              <input {...control} required value={target} onChange={(event) => setTarget(event.target.value.trim())} />
+            )}
+          </Field>
+        )}
+        <Field label="Partition">
+          {({ id }) => (
+            <PartitionSelect
+              id={id}
+              count={target === topic ? partitionCount : 0}
+              none="Automatic (by key)"
+              value={partition}
+              onChange={(chosen) => edit({ partition: chosen })}
+            />
+          )}
+        </Field>
+        {original !== undefined && (
+          <Check
+            label="Keep the timestamp"
+            checked={draft.keepsTimestamp}
+            onChange={(keepsTimestamp) => edit({ keepsTimestamp })}
+          />
+        )}
+      </div>
+      {writing.isError && <ProblemNotice error={writing.error} title="Could not write the message" />}
+      <div className="controls">
+        <span role="status">{writing.isSuccess && <WrittenLink topic={writing.variables} {...writing.data} />}</span>
+        <button type="submit" className="button primary" disabled={writing.isPending || !isValid}>
+          Write message
+        </button>
+      </div>
+    </form>
+  );
+}
+
+function WrittenLink({ topic, partition, offset }: { topic: string; partition: number; offset: number }) {
+  return (
+    <Link to="/topics/$topic/messages" params={{ topic }} search={{ open: `${partition}:${offset}` }}>
+      Written to partition {partition} at offset {offset}
+    </Link>
+  );
+}
+
+function payloadError({ kind, text }: Payload): string | null {
+  return kind === "json" ? jsonError(text) : null;
+}
+
+interface PayloadFieldProps {
+  label: string;
+  /** The name of the option that writes null. */
+  absent: string;
+  rows: number;
+  payload: Payload;
+  onChange: (payload: Payload) => void;
+}
+
+function PayloadField({ label, absent, rows, payload, onChange }: PayloadFieldProps) {
+  const { kind, text } = payload;
+  return (
+    <div className="whole payload-field">
+      <Field label={label} error={text === "" ? null : payloadError(payload)}>
+        {(control) => (
+          <textarea
+            {...control}
+            rows={rows}
+            spellCheck={false}
+            disabled={kind === "null"}
+            value={kind === "null" ? "" : text}
+            onChange={(event) => onChange({ kind, text: event.target.value })}
+          />
+        )}
+      </Field>
+      <Choice
+        label={`${label} format`}
+        value={kind}
+        options={[...FORMATS, ["null", absent]]}
+        onChange={(chosen) => onChange({ kind: chosen, text })}
+      />
+    </div>
   );
 }

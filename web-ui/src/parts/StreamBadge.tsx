@@ -5,7 +5,7 @@ import { Marked } from "./Mark";
 
 const LABELS = {
   connecting: "Connecting…",
-  open: "Live",
+  open: "Connected",
   waiting: <Marked tone="mend">Reconnecting</Marked>,
   ended: <Marked tone="bad">Ended</Marked>,
 };

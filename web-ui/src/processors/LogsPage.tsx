@@ -3,7 +3,7 @@ import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useState, useSyncExternalStore } from "react";
 import { serverUrl } from "../api/client";
 import { follow, type StreamState } from "../api/events";
-import { StreamBadge } from "../messages/LiveMessages";
+import { StreamBadge } from "../parts/StreamBadge";
 import { Empty, ProblemNotice } from "../parts/Notice";
 import { Time } from "../parts/Time";
 import { Ring } from "../ring";

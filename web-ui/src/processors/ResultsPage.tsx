@@ -4,7 +4,7 @@ import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { follow, type StreamState } from "../api/events";
 import { readRecord, recordsUrl } from "../api/records";
-import { StreamBadge } from "../messages/LiveMessages";
+import { StreamBadge } from "../parts/StreamBadge";
 import { Empty, Loading, ProblemNotice } from "../parts/Notice";
 import { useZone } from "../parts/zone";
 import { formatCount, formatQuantity, formatTime } from "../time";

@@ -1,9 +1,21 @@
 // Timestamps that are not dates, such as microseconds and nanoseconds, are shown as exact numbers.
 import assert from "node:assert/strict";
 import { api, base, flight, INT64_MAX, row, rowIds, test } from "../fixtures.js";
+import { choose } from "../messages.js";
 
 const MICROS = "1700000000123456";
 const NANOS = "1700000000123456789";
+
+test("message_times_have_milliseconds_a_zone_and_no_hour_24", async (browser) => {
+  const topic = await api.topic();
+  await api.write(topic, flight("k", Date.UTC(2001, 0, 14, 23, 15, 0, 7)));
+  const page = await browser.page(`topics/${topic}/messages?zone=local&open=0:0`);
+  await row(page, "0:0").getByText("2001-01-15 00:15:00.007").waitFor();
+  await page.getByRole("article").getByText("2001-01-15 00:15:00.007+01:00").waitFor();
+  await page.getByLabel("Time zone").selectOption("utc");
+  await page.getByRole("columnheader", { name: "Time (UTC)" }).waitFor();
+  await row(page, "0:0").getByText("2001-01-14 23:15:00.007").waitFor();
+});
 
 test("messages_show_any_timestamp", async (browser) => {
   const topic = await api.topic();
@@ -13,19 +25,19 @@ test("messages_show_any_timestamp", async (browser) => {
   await api.write(topic, ...times.map((time) => flight("k", time)), flight("k", 1000));
   const expectAll = async () => {
     for (const [offset, time] of times.entries()) await row(page, `0:${offset}`).getByText(`${time} ms`).waitFor();
-    await row(page, "0:3").getByText("1970-01-01 00:00:01.000Z").waitFor();
+    await row(page, "0:3").getByText("1970-01-01 00:00:01.000").waitFor();
   };
   await expectAll();
-  await page.getByLabel("From").selectOption("last");
+  await choose(page, "Latest");
   await page.getByRole("button", { name: "Reload" }).waitFor();
   await page.reload();
   await expectAll();
   await row(page, "0:1").click();
-  await page.getByRole("complementary").getByText(`${NANOS} ms`).waitFor();
+  await page.getByRole("article").getByText(`${NANOS} ms`).waitFor();
 
   await page.goto(`${base}/ui/topics/${topic}/messages?from=time:${NANOS}&zone=utc`);
   assert.equal((await rowIds(page))[0], "0:1");
-  assert.equal(await page.getByLabel("Time (UTC)").inputValue(), NANOS);
+  assert.equal(await page.getByLabel("Start time (UTC)").inputValue(), NANOS);
 });
 
 test("status_results_and_chart_show_any_timestamp", async (browser) => {

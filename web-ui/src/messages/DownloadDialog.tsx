@@ -1,0 +1,84 @@
+// Downloads all selected messages. The server streams the file, so its size does not matter to the page.
+import { useState } from "react";
+import { exportUrl, type FileFormat } from "../api/search";
+import { Check, Choice } from "../parts/Controls";
+import { CopyButton, shellWord } from "../parts/Copy";
+import { Dialog, DialogButtons } from "../parts/Dialog";
+import { Field } from "../parts/Field";
+import { useZone } from "../parts/zone";
+import { type Millis, parseMillis, ZONE_NAMES } from "../time";
+import { useMessagesRoute } from "./route";
+import { isFiltered, periodStart, startOf } from "./search";
+import { parseTypedTime, TIME_HINT, typedTime } from "./typedTime";
+
+const FILE_FORMATS = [
+  ["ndjson", "NDJSON"],
+  ["csv", "CSV"],
+] as const;
+
+/** `fields` are the JSON fields that the table shows. */
+export function DownloadDialog({ fields }: { fields: string[] }) {
+  const { topic, search, closeDialog } = useMessagesRoute();
+  const { text, filter, partition, format = "auto" } = search;
+  const [zone] = useZone();
+  const [file, setFile] = useState<FileFormat>("ndjson");
+  const [isRaw, setRaw] = useState(format === "base64");
+  const [until, setUntil] = useState("");
+  const [since, setSince] = useState(() => {
+    const [start, argument] = startOf(search.from);
+    const millis = (start === "time" ? parseMillis(argument) : null) ?? periodStart(search.within);
+    return millis === undefined ? "" : typedTime(millis, zone);
+  });
+  const period = { since: parseTypedTime(since, zone), until: parseTypedTime(until, zone) };
+  const sinceError = since !== "" && period.since === undefined ? TIME_HINT : null;
+  const untilError = until !== "" && period.until === undefined ? TIME_HINT : orderError(period);
+  const decoded = format === "text" ? "text" : "auto";
+  const url = exportUrl(
+    { topic, text, filter, partition, ...period, order: "oldest", format: isRaw ? "base64" : decoded },
+    file,
+    fields,
+  );
+  return (
+    <Dialog title="Download messages" onClose={closeDialog}>
+      <p>
+        The file has all {isFiltered(search) && "matching "}messages of{" "}
+        {partition === undefined ? "the topic" : `partition ${partition}`} in the time range below, oldest first.
+      </p>
+      <div className="form">
+        <div className="whole file-format">
+          <Choice label="File format" value={file} options={FILE_FORMATS} onChange={setFile} />
+          <span className="quiet">
+            {file === "csv" ? "For spreadsheets, with the table's columns." : "One message per line. Import reads it."}
+          </span>
+        </div>
+        <Field label={`From (${ZONE_NAMES[zone]})`} hint="If empty, from the earliest message" error={sinceError}>
+          {(control) => (
+            <input {...control} placeholder="YYYY-MM-DD hh:mm" value={since} onChange={(event) => setSince(event.target.value)} />
+          )}
+        </Field>
+        <Field label={`Before (${ZONE_NAMES[zone]})`} hint="If empty, up to the latest message" error={untilError}>
+          {(control) => (
+            <input {...control} placeholder="YYYY-MM-DD hh:mm" value={until} onChange={(event) => setUntil(event.target.value)} />
+          )}
+        </Field>
+        <div className="whole">
+          <Check label="Keys and values as stored bytes, in base64" checked={isRaw} onChange={setRaw} />
+        </div>
+      </div>
+      <DialogButtons>
+        {sinceError === null && untilError === null && (
+          <>
+            <CopyButton text={`curl --fail -o ${shellWord(`${topic}.${file}`)} ${shellWord(url)}`}>Copy as curl</CopyButton>
+            <a className="button primary" href={url} download onClick={(event) => event.currentTarget.closest("dialog")?.close()}>
+              Download
+            </a>
+          </>
+        )}
+      </DialogButtons>
+    </Dialog>
+  );
+}
+
+function orderError({ since, until }: { since?: Millis; until?: Millis }): string | null {
+  return since !== undefined && until !== undefined && until <= since ? "Enter a time after the start" : null;
+}

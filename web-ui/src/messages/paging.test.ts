@@ -1,0 +1,35 @@
+import { expect, it, vi } from "vitest";
+import type { Logs } from "./paging";
+import type { MessagesSearch } from "./search";
+
+vi.hoisted(() => vi.stubGlobal("document", { baseURI: "http://node.test/ui/" }));
+const { pageSource } = await import("./paging");
+
+async function requests(search: MessagesSearch, logs: Logs): Promise<URL[]> {
+  const urls: URL[] = [];
+  vi.stubGlobal("fetch", async (url: string) => {
+    urls.push(new URL(url));
+    return new Response('{"records":[],"next":null}');
+  });
+  await pageSource("t", search, logs).read(null, 1, new AbortController().signal);
+  return urls;
+}
+
+it.each([
+  [undefined, "0:9,2:3"],
+  ["earliest", "0:5,2:0"],
+  ["offset:4", "0:5,2:3"],
+])("from=%s skips a partition without a leader", async (from, cursor) => {
+  const ranges = [
+    { partition: 0, start: 5, end: 9 },
+    { partition: 2, start: 0, end: 3 },
+  ];
+  const [url] = await requests({ from }, { ranges, isPartial: true });
+  expect(url?.searchParams.get("cursor")).toBe(cursor);
+});
+
+it("the latest messages of more than 1,000 partitions are read without the search route", async () => {
+  const ranges = Array.from({ length: 1001 }, (_, partition) => ({ partition, start: 0, end: 1 }));
+  const urls = await requests({}, { ranges, isPartial: false });
+  expect(new Set(urls.map(({ pathname }) => pathname))).toEqual(new Set(["/api/v1/topics/t/records"]));
+});
