@@ -173,8 +173,9 @@ def nodes_catch_up_from_a_snapshot(cluster, admin):
 
 
 @scenario
-def snapshot_takes_a_new_node_past_a_corrupt_metadata_batch(cluster, admin):
-    (first,) = cluster.form(combined=1, settings={"metadata.log.max.record.bytes.between.snapshots": 1024})
+def snapshot_takes_a_returning_node_past_a_corrupt_metadata_batch(cluster, admin):
+    first, away = cluster.form(combined=1, brokers=1, settings={"metadata.log.max.record.bytes.between.snapshots": 1024})
+    away.stop()
     topic = admin.create("needle", [1])
     damaged, (segment,) = quorum.describe(cluster).high_watermark, Topic(cluster, quorum.METADATA_TOPIC).segments(first)
 
@@ -186,8 +187,8 @@ def snapshot_takes_a_new_node_past_a_corrupt_metadata_batch(cluster, admin):
     with open(segment, "r+b") as file:
         file.seek(file.read().index(b"needle"))
         file.write(b"N")
-    cluster.start(cluster.add(2, BROKER))
-    equal(1, len(topic.seen_by(cluster[2])), "the partitions that the new node knows")
+    cluster.start(away)
+    equal(1, len(topic.seen_by(away)), "the partitions that the returning node knows")
 
 
 @scenario

@@ -31,6 +31,11 @@ const WASM: &str = "application/wasm";
 /// Maximum size of a body that contains no records.
 const SMALL_BYTES_MAX: usize = 256 * 1024;
 
+/// Bytes as they are stored.
+#[derive(utoipa::ToSchema)]
+#[schema(value_type = String, format = Binary)]
+pub(crate) struct RawBytes(pub(crate) Bytes);
+
 /// A body with records, limited only by the configured body size.
 pub(crate) type RecordsBody = JsonBody<{ usize::MAX }>;
 /// The body of an administrative request.

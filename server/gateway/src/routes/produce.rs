@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::outgoing::WriteFormats;
 use super::parameters::{Caller, NamedTopic, Parameters};
 use super::positions;
-use crate::bodies::{JSON, NDJSON, OCTET_STREAM, RecordsBody, at_most, essence, unsupported};
+use crate::bodies::{JSON, NDJSON, OCTET_STREAM, RawBytes, RecordsBody, at_most, essence, unsupported};
 use crate::format::Format;
 use crate::gateway::Gateway;
 use crate::idempotency::{self, Answer, KeyedRequest};
@@ -96,7 +96,7 @@ pub(crate) struct Produced {
         ("idempotency-key" = Option<String>, Header, nullable = false,
             description = "For ten minutes, a request with the same key writes nothing and gets the first response"),
     ),
-    request_body(content((Produce<'_> = "application/json"), (String = "application/x-ndjson"), ("application/octet-stream"))),
+    request_body(content((Produce<'_> = "application/json"), (String = "application/x-ndjson"), (RawBytes = "application/octet-stream"))),
     responses(
         (status = 200, description = "All records were written, or a stream has begun",
             content((Produced = "application/json"), (String = "application/x-ndjson"))),
@@ -132,7 +132,12 @@ pub(crate) async fn produce(
         BodyKind::Raw => {
             headers = record_headers(request.headers());
             let body = RecordsBody::raw(request, &gateway).await?;
-            (wanted.read_raw(&to, body.bytes.clone(), headers.clone()).await?, body)
+            (
+                wanted
+                    .read_raw(&to, RawBytes(body.bytes.clone()), headers.clone())
+                    .await?,
+                body,
+            )
         }
         BodyKind::Lines if key.is_some() => {
             return Err(Problem::invalid("`Idempotency-Key` cannot be used with NDJSON"));
@@ -197,7 +202,7 @@ impl ProduceParameters {
     async fn read_raw(
         &self,
         to: &Destination,
-        value: Bytes,
+        RawBytes(value): RawBytes,
         headers: Vec<RecordHeader>,
     ) -> Result<Vec<Drafted>, Problem> {
         let key_format = self.key_format.unwrap_or(Format::Text);

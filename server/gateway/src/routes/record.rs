@@ -15,7 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::consume::{Formats, ReadRecord};
 use super::parameters::{Caller, Parameters, topic_name};
-use crate::bodies::OCTET_STREAM;
+use crate::bodies::{OCTET_STREAM, RawBytes};
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -54,7 +54,7 @@ pub(crate) enum RecordPart {
         RecordParameters,
     ),
     responses(
-        (status = 200, description = "The record", content((ReadRecord = "application/json"), ("application/octet-stream"))),
+        (status = 200, description = "The record", content((ReadRecord = "application/json"), (RawBytes = "application/octet-stream"))),
         (status = 204, description = "The part that `raw` names is null"),
         (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
