@@ -1611,6 +1611,11 @@ export interface components {
             voters: components["schemas"]["QuorumMember"][];
         };
         /**
+         * Format: binary
+         * @description Bytes as they are stored.
+         */
+        RawBytes: string;
+        /**
          * @description The representation of a key or value that is read.
          * @enum {string}
          */
@@ -3173,7 +3178,7 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ReadRecord"];
-                    "application/octet-stream": unknown;
+                    "application/octet-stream": components["schemas"]["RawBytes"];
                 };
             };
             /** @description The part that `raw` names is null */
@@ -3434,7 +3439,7 @@ export interface operations {
         requestBody: {
             content: {
                 "application/json": components["schemas"]["Produce"];
-                "application/octet-stream": unknown;
+                "application/octet-stream": components["schemas"]["RawBytes"];
                 "application/x-ndjson": string;
             };
         };
