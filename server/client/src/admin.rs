@@ -57,7 +57,7 @@ pub(crate) use answer_of;
 
 impl Client {
     /// Sends the request and parses the response with `read`, retrying on transient errors.
-    async fn administer<T>(
+    pub(crate) async fn administer<T>(
         &self,
         context: &CallContext,
         target: Target,

@@ -202,6 +202,15 @@ impl Error {
         }
     }
 
+    /// Whether a group member's generation is stale, so that it must rejoin.
+    #[must_use]
+    pub fn ends_generation(&self) -> bool {
+        matches!(
+            self.code(),
+            ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration | ErrorCode::UnknownMemberId
+        )
+    }
+
     pub(crate) fn is_unknown_topic(&self) -> bool {
         matches!(
             self.code(),

@@ -10,8 +10,10 @@
 //! another.
 
 pub mod assignor;
+mod commit;
 mod heartbeat;
 mod membership;
+mod static_member;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -21,16 +23,16 @@ use std::time::Duration;
 
 use model::record_batch::Record;
 use model::{ErrorCode, GroupId, Offset, TopicName, TopicPartition};
-use protocol::Response;
 use tokio::time::Instant;
 
 use crate::fetcher::{OutOfRange, Start, Tail, TailOptions};
-use crate::retry::retrying;
-use crate::{CallContext, Chunk, Client, Error, Target};
+use crate::{CallContext, Chunk, Client, Error};
 use assignor::Assignor;
 use heartbeat::{GenerationEnd, Heartbeat};
-use membership::Membership;
 
+pub use commit::Commit;
+pub use membership::Membership;
+pub use static_member::StaticMember;
 pub(crate) use wire::assigned_partitions;
 
 /// The maximum number of join attempts while a group keeps rebalancing.
@@ -204,9 +206,14 @@ impl GroupMember {
         if moved.is_empty() {
             return Ok(());
         }
-        let attempt = || self.commit_once(&joined.membership, &moved);
-        retrying(self.client.options().call_wait_max, attempt).await?;
-        self.committed.extend(moved);
+        let commit = Commit {
+            offsets: moved,
+            ..Commit::default()
+        };
+        self.client
+            .commit_offsets(&self.context, &self.options.group, Some(&joined.membership), &commit)
+            .await?;
+        self.committed.extend(commit.offsets);
         Ok(())
     }
 
@@ -246,7 +253,7 @@ impl GroupMember {
             attempts += 1;
             match membership::join(&self.client, &self.context, &self.options, &mut self.member_id).await {
                 Ok(membership) => break membership,
-                Err(error) if attempts < JOINS_MAX && is_about_generation(&error) => {
+                Err(error) if attempts < JOINS_MAX && error.ends_generation() => {
                     self.forget_member_if_unknown(error.code());
                 }
                 Err(error) => return Err(error),
@@ -322,7 +329,7 @@ impl GroupMember {
         self.schedule_commit();
         match self.commit().await {
             // The heartbeat reports the same error and triggers the rejoin.
-            Err(error) if is_about_generation(&error) => Ok(()),
+            Err(error) if error.ends_generation() => Ok(()),
             done => done,
         }
     }
@@ -332,34 +339,6 @@ impl GroupMember {
             self.commit_at = Instant::now() + interval;
         }
     }
-
-    async fn commit_once(
-        &self,
-        membership: &Membership,
-        offsets: &BTreeMap<TopicPartition, Offset>,
-    ) -> Result<(), Error> {
-        let target = Target::CoordinatorOf(self.options.group.clone());
-        let request = membership.commit_request(&self.options, offsets);
-        let response = self.client.call(&self.context, target.clone(), request.into()).await?;
-        let Response::OffsetCommit(response) = response else {
-            return Err(crate::routing::unexpected(protocol::ApiKey::OffsetCommit));
-        };
-        for row in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            Error::check(row.error_code, None, || {
-                format!("committing offsets of group {}", self.options.group)
-            })
-            .inspect_err(|error| self.client.invalidate_route(&target, error))?;
-        }
-        Ok(())
-    }
-}
-
-/// Whether the member's generation is stale, so that it must rejoin.
-fn is_about_generation(error: &Error) -> bool {
-    matches!(
-        error.code(),
-        ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration | ErrorCode::UnknownMemberId
-    )
 }
 
 async fn sleep_until(instant: Option<Instant>) {

@@ -29,7 +29,7 @@ pub(crate) const OCTET_STREAM: &str = "application/octet-stream";
 pub(crate) const JSON: &str = "application/json";
 const WASM: &str = "application/wasm";
 /// Maximum size of a body that contains no records.
-const SMALL_BYTES_MAX: usize = 256 * 1024;
+pub(crate) const SMALL_BYTES_MAX: usize = 256 * 1024;
 
 /// Bytes as they are stored.
 #[derive(utoipa::ToSchema)]
@@ -73,16 +73,19 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
-        if essence(&request).is_none_or(|said| !said.eq_ignore_ascii_case(JSON)) {
-            return Err(unsupported("the content type must be application/json"));
-        }
-        let mut body = Self::raw(request, gateway).await?;
-        body.bytes = utf8_text(body.bytes)?;
-        Ok(body)
+        require_json(&request)?;
+        Self::read(request, gateway).await
     }
 }
 
 impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
+    /// Reads a body of any content type as UTF-8 text.
+    pub(crate) async fn read(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+        let mut body = Self::raw(request, gateway).await?;
+        body.bytes = utf8_text(body.bytes)?;
+        Ok(body)
+    }
+
     /// Reads and decompresses a body of any content type.
     pub(crate) async fn raw(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         let limit = gateway.limits.body_bytes_max.min(BYTES_MAX);
@@ -144,6 +147,13 @@ async fn gather_module(mut body: Body, announced: Option<u64>) -> Result<Bytes, 
         bytes.extend_from_slice(&piece);
     }
     Ok(bytes.freeze())
+}
+
+pub(crate) fn require_json(request: &Request) -> Result<(), Problem> {
+    if essence(request).is_none_or(|said| !said.eq_ignore_ascii_case(JSON)) {
+        return Err(unsupported("the content type must be application/json"));
+    }
+    Ok(())
 }
 
 /// The content type without its parameters.

@@ -10,6 +10,7 @@ use tokio::sync::{Mutex, Semaphore, watch};
 
 use crate::coders::Coders;
 use crate::compaction::Compaction;
+use crate::consumers::Consumers;
 use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::metrics::Metrics;
@@ -113,6 +114,7 @@ pub struct Figure {
 pub(crate) struct Shared {
     pub(crate) client: Client,
     pub(crate) producer: Producer,
+    pub(crate) consumers: Consumers,
     pub(crate) plugins: Arc<dyn RunningPlugins>,
     pub(crate) host: Arc<dyn Host>,
     /// Serializes this node's changes to modules and deployments.
@@ -155,6 +157,7 @@ impl Shared {
         let permits = (parts.limits.bodies_bytes_max / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         Shared {
             producer: Producer::new(parts.client.clone(), CallContext::anonymous(), options),
+            consumers: Consumers::new(parts.client.clone(), stop.clone()),
             client: parts.client,
             coders: Coders::new(parts.plugins.clone()),
             plugins: parts.plugins,

@@ -18,9 +18,10 @@ use axum::response::{IntoResponse, Response};
 use crate::gateway::{Gateway, Shared};
 use crate::metrics::NO_ROUTE;
 use crate::problem::{PROBLEM_JSON, Problem};
+use crate::rest_proxy_errors::{V2_JSON, Version};
 use crate::{cors, deployments};
 
-const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 /// Content types that need no preflight ("CORS-safelisted" in the Fetch standard).
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
@@ -28,7 +29,8 @@ const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "m
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Maximum time that records wait for a change from another node, which most likely concerns another topic.
 const RECORDS_WAIT_MAX: Duration = Duration::from_secs(2);
-const RECORDS_ROUTES: [&str; 4] = [
+const RECORDS_ROUTES: [&str; 5] = [
+    "/api/v1/groups/{group}/consumers/{name}/poll",
     "/api/v1/topics/{topic}/records",
     "/api/v1/topics/{topic}/search",
     "/api/v1/topics/{topic}/export",
@@ -47,7 +49,7 @@ pub(crate) struct ConnectionAddresses {
 }
 
 /// Assigns a request id, checks the request and converts every error to a problem document.
-pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
+pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request, next: Next) -> Response {
     let start = Instant::now();
     let id = given_request_id(request.headers()).unwrap_or_else(next_request_id);
     let origins = &gateway.allowed_hosts.cors_origins;
@@ -64,10 +66,18 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
     let method = request.method().clone();
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
+    let rest_proxy = Version::of(&method, request.uri().path());
+    let has_records = has_records(route, &method, rest_proxy);
     let checked = match check(&request, &gateway) {
-        Ok(()) if needs_plugins(route) => caught_up(&gateway, route).await,
+        Ok(()) if has_records || needs_plugins(route) => caught_up(&gateway, has_records).await,
         checked => checked,
     };
+    // A consumer's request keeps its id if it is forwarded.
+    if route.contains("/consumers/")
+        && let Ok(id) = HeaderValue::from_str(&id)
+    {
+        request.headers_mut().insert(REQUEST_ID, id);
+    }
     let response = match checked {
         Ok(()) => match origin.as_ref().and_then(|_| cors::preflight(&request)) {
             Some(response) => response,
@@ -75,7 +85,7 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
         },
         Err(problem) => problem.into_response(),
     };
-    let mut response = as_problem(response, &id);
+    let mut response = as_problem(response, &id, rest_proxy);
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CROSS_ORIGIN_RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
@@ -98,6 +108,14 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, request: Request, nex
     response
 }
 
+/// Whether the request or the response has records, which pass through their topic's plugins.
+fn has_records(route: &str, method: &Method, rest_proxy: Option<Version>) -> bool {
+    match rest_proxy {
+        Some(_) => route.contains("/records") || (method == Method::POST && route.starts_with("/topics/")),
+        None => RECORDS_ROUTES.contains(&route),
+    }
+}
+
 /// Whether the response depends on deployments.
 fn needs_plugins(route: &str) -> bool {
     [
@@ -106,19 +124,18 @@ fn needs_plugins(route: &str) -> bool {
         "/api/v1/topics/{topic}/plugins",
     ]
     .iter()
-    .chain(&RECORDS_ROUTES)
     .any(|prefix| route.starts_with(prefix))
 }
 
 /// Waits until this node has loaded all deployments. Before that, deployments would appear missing and records would
 /// bypass their topic's plugins.
-async fn caught_up(gateway: &Shared, route: &str) -> Result<(), Problem> {
+async fn caught_up(gateway: &Shared, has_records: bool) -> Result<(), Problem> {
     if gateway
         .await_plugins(CATCH_UP_WAIT_MAX, || gateway.plugins.is_caught_up())
         .await
     {
         let current = Box::pin(deployments::catch_up(gateway));
-        return match RECORDS_ROUTES.contains(&route) {
+        return match has_records {
             true => tokio::time::timeout(RECORDS_WAIT_MAX, current).await.unwrap_or(Ok(())),
             false => current.await,
         };
@@ -128,7 +145,7 @@ async fn caught_up(gateway: &Shared, route: &str) -> Result<(), Problem> {
 }
 
 /// Converts every 4xx and 5xx response to a problem document, including those from the framework.
-fn as_problem(mut response: Response, id: &str) -> Response {
+fn as_problem(mut response: Response, id: &str, rest_proxy: Option<Version>) -> Response {
     let status = response.status();
     if !status.is_client_error() && !status.is_server_error() {
         return response;
@@ -136,7 +153,7 @@ fn as_problem(mut response: Response, id: &str) -> Response {
     let is_document = response
         .headers()
         .get(CONTENT_TYPE)
-        .is_some_and(|kind| kind.as_bytes() == PROBLEM_JSON.as_bytes());
+        .is_some_and(|kind| kind == PROBLEM_JSON || kind == V2_JSON);
     if is_document {
         return response;
     }
@@ -150,7 +167,10 @@ fn as_problem(mut response: Response, id: &str) -> Response {
             "HTTP request failed"
         );
     }
-    let mut document = problem.with_request_id(id).document();
+    let mut document = match rest_proxy {
+        Some(version) => version.response(&problem),
+        None => problem.with_request_id(id).document(),
+    };
     for name in [ALLOW, RETRY_AFTER] {
         if let Some(value) = response.headers().get(&name) {
             document.headers_mut().insert(name, value.clone());

@@ -192,6 +192,14 @@ impl Problem {
         Problem::new(status, code, detail)
     }
 
+    pub(crate) fn status(&self) -> StatusCode {
+        StatusCode::from_u16(self.0.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+    }
+
+    pub(crate) fn code(&self) -> Code {
+        self.0.code
+    }
+
     /// The text that is logged for server errors.
     pub(crate) fn detail(&self) -> &str {
         &self.0.detail
@@ -199,7 +207,7 @@ impl Problem {
 
     /// The whole document as a response; `request_id` must be set.
     pub(crate) fn document(&self) -> Response {
-        let status = StatusCode::from_u16(self.0.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let status = self.status();
         let mut response = (status, self.text()).into_response();
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
@@ -212,7 +220,7 @@ impl Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let status = StatusCode::from_u16(self.0.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let status = self.status();
         let mut response = status.into_response();
         response.extensions_mut().insert(self);
         response

@@ -1,10 +1,12 @@
-//! The route table. [`documented`] builds both the router and the OpenAPI document.
+//! The route table. [`table`] builds both the router and the OpenAPI document.
 
 mod cluster;
 mod configs;
 mod consume;
+mod consumers;
 mod docs;
 mod export;
+mod forwarding;
 mod groups;
 mod modules;
 mod operations;
@@ -18,6 +20,7 @@ mod processors;
 mod produce;
 mod record;
 mod replicas;
+mod rest_proxy;
 mod search;
 mod stream;
 mod time_field;
@@ -47,6 +50,11 @@ pub(crate) use record::RecordPart;
 
 /// The routes with their documentation. A test detects routes that are added elsewhere.
 pub(crate) fn documented() -> OpenApiRouter<Gateway> {
+    table(|methods| methods)
+}
+
+/// `forwarded` wraps the routes that the consumer's node must serve.
+fn table(forwarded: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> OpenApiRouter<Gateway> {
     let routes = [
         routes!(cluster::describe),
         routes!(cluster::status),
@@ -69,6 +77,9 @@ pub(crate) fn documented() -> OpenApiRouter<Gateway> {
         routes!(timeline::timeline),
         routes!(groups::list),
         routes!(groups::describe, groups::delete),
+        routes!(consumers::describe, consumers::delete).map(&forwarded),
+        routes!(consumers::poll).map(&forwarded),
+        routes!(consumers::commit).map(&forwarded),
         routes!(modules::list, modules::upload),
         routes!(modules::describe, modules::delete),
         routes!(processors::list),
@@ -99,8 +110,10 @@ pub(crate) fn documented() -> OpenApiRouter<Gateway> {
 
 /// The router with its middleware.
 pub(crate) fn router(gateway: Gateway) -> Router {
-    let (router, _) = documented().split_for_parts();
+    let to_owner = middleware::from_fn_with_state(gateway.clone(), forwarding::to_owner);
+    let (router, _) = table(|methods| methods.route_layer(to_owner.clone())).split_for_parts();
     router
+        .merge(rest_proxy::router(&gateway))
         .fallback(no_route)
         .layer(middleware::from_fn_with_state(gateway.clone(), guard::finish))
         .with_state(gateway)

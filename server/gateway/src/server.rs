@@ -26,6 +26,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Buffer limit per connection for bodies and pipelined responses. It is raised to the header limit if that is larger.
 const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
+const CONSUMERS_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Serves HTTP until `stop` becomes true or its sender is dropped, then lets in-flight requests finish.
 ///
@@ -47,6 +48,8 @@ pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch
         ));
     }
     while acceptors.join_next().await.is_some() {}
+    // A consumer that does not leave its group keeps its partitions until its session times out.
+    let _ = timeout(CONSUMERS_STOP_WAIT_MAX, gateway.consumers.ended()).await;
     Ok(())
 }
 

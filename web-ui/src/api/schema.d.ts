@@ -11,7 +11,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Redirect to the web UI */
+        /**
+         * Redirect to the web UI
+         * @description A request that accepts a REST Proxy type, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
+         */
         get: operations["root"];
         put?: never;
         post?: never;
@@ -253,6 +256,72 @@ export interface paths {
         post?: never;
         /** Delete an empty group and its offsets */
         delete: operations["delete_group"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/groups/{group}/consumers/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Describe a consumer
+         * @description This also resets its idle timeout.
+         */
+        get: operations["describe_consumer"];
+        put?: never;
+        post?: never;
+        /**
+         * Remove a consumer from its group
+         * @description The other members take over its partitions. Nothing is committed.
+         */
+        delete: operations["delete_consumer"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/groups/{group}/consumers/{name}/commit": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Commit the records of a poll
+         * @description Send `{}` to commit the last poll, or `offsets` to commit up to a position. A commit never moves the group back, so
+         *     it is safe to repeat.
+         */
+        post: operations["commit_consumer"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/groups/{group}/consumers/{name}/poll": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Read records as a member of a group
+         * @description The first poll creates the consumer and waits for its assignment. Each poll starts at the group's committed offsets,
+         *     so records are returned again until you commit them. Any broker accepts the request.
+         */
+        post: operations["poll_consumer"];
+        delete?: never;
         options?: never;
         head?: never;
         patch?: never;
@@ -989,6 +1058,76 @@ export interface components {
         Configs: {
             configs: components["schemas"]["Config"][];
         };
+        /** @description What to commit. */
+        ConsumerCommit: {
+            /** @description If omitted, all records of the last poll are committed. */
+            offsets?: components["schemas"]["ConsumerOffset"][] | null;
+        };
+        /** @description The offsets that a commit moved. */
+        ConsumerCommitted: {
+            offsets: components["schemas"]["ConsumerOffset"][];
+        };
+        /** @description A consumer and its assignment. */
+        ConsumerDetail: {
+            /**
+             * Format: int32
+             * @description The broker that runs the consumer.
+             */
+            broker?: number | null;
+            group: string;
+            name: string;
+            /** @description The assigned partitions of each topic. */
+            partitions: {
+                [key: string]: number[];
+            };
+            /** @description Whether the consumer is waiting for an assignment. */
+            rebalancing: boolean;
+            topics: string[];
+        };
+        /** @description A position in a partition. */
+        ConsumerOffset: {
+            /**
+             * Format: int64
+             * @description The next offset to read: that of the last processed record plus one.
+             */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            topic: string;
+        };
+        /**
+         * @description What a consumer reads.
+         * @example {
+         *       "topics": [
+         *         "hello"
+         *       ]
+         *     }
+         */
+        ConsumerPoll: {
+            from?: components["schemas"]["ConsumerStart"] | null;
+            /**
+             * Format: int64
+             * @description The consumer leaves the group after this many milliseconds without a request (default 300000). Only the poll
+             *     that creates the consumer sets this.
+             */
+            idle_timeout_ms?: number | null;
+            key_format?: components["schemas"]["ReadFormat"] | null;
+            /** @description Maximum number of records to return (default 100). */
+            limit?: number | null;
+            /** @description The topics. A different list than in the last poll rebalances the group. */
+            topics: string[];
+            value_format?: components["schemas"]["ReadFormat"] | null;
+            /**
+             * Format: int64
+             * @description Milliseconds to wait if no record is available (default 1000).
+             */
+            wait?: number | null;
+        };
+        /**
+         * @description The start position in a partition without a committed offset.
+         * @enum {string}
+         */
+        ConsumerStart: "earliest" | "latest";
         /** @description A topic to be created. */
         CreateTopic: {
             /** @description Kafka topic configuration, such as `{"retention.ms": 3600000}`. */
@@ -1326,6 +1465,16 @@ export interface components {
         PlacedError: components["schemas"]["RecordProblem"] & {
             /** @description The zero-based index of the record in the request. */
             index: number;
+        };
+        /** @description A stored record and its topic. */
+        PolledRecord: components["schemas"]["ReadRecord"] & {
+            topic: string;
+        };
+        /** @description Records that the group has not committed. */
+        PolledRecords: {
+            /** @description The offsets that commit these records. */
+            offsets: components["schemas"]["ConsumerOffset"][];
+            records: components["schemas"]["PolledRecord"][];
         };
         /** @description An error response (RFC 9457). */
         Problem: {
@@ -2377,6 +2526,148 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_consumer: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name. */
+                group: string;
+                /** @description The consumer's name. Give each process its own. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The consumer */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsumerDetail"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_consumer: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name. */
+                group: string;
+                /** @description The consumer's name. Give each process its own. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The consumer has left */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    commit_consumer: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name. */
+                group: string;
+                /** @description The consumer's name. Give each process its own. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ConsumerCommit"];
+            };
+        };
+        responses: {
+            /** @description The offsets are stored */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsumerCommitted"];
+                };
+            };
+            /** @description The request failed; uncommitted records are delivered again */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    poll_consumer: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name. */
+                group: string;
+                /** @description The consumer's name. Give each process its own. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ConsumerPoll"];
+            };
+        };
+        responses: {
+            /** @description Records */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PolledRecords"];
+                };
             };
             /** @description The request failed */
             default: {

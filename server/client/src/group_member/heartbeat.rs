@@ -4,16 +4,13 @@
 use std::time::Duration;
 
 use model::ErrorCode;
-use protocol::messages::heartbeat_request::HeartbeatRequest;
-use protocol::{ApiKey, Response, Text};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::GroupMemberOptions;
 use super::membership::Membership;
-use crate::routing::unexpected;
-use crate::{CallContext, Client, Error, Target};
+use crate::{CallContext, Client, Error};
 
 /// The reason why a member's generation ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,7 +91,8 @@ impl HeartbeatTask {
             if self.last_asked.borrow().elapsed() > self.options.rebalance_timeout {
                 return self.leave().await;
             }
-            match self.beat().await {
+            let wait = self.options.session_timeout;
+            match self.membership.heartbeat(&self.client, &self.context, wait).await {
                 Ok(()) => {}
                 Err(error) => match error.code() {
                     ErrorCode::RebalanceInProgress => return Ok(GenerationEnd::Rebalance),
@@ -107,30 +105,6 @@ impl HeartbeatTask {
                 },
             }
         }
-    }
-
-    async fn beat(&self) -> Result<(), Error> {
-        let group = &self.options.group;
-        let target = Target::CoordinatorOf(group.clone());
-        let request = HeartbeatRequest {
-            group_id: Text::from(group.as_str()),
-            generation_id: self.membership.generation,
-            member_id: Text::from(&self.membership.member_id),
-            group_instance_id: self.options.instance_id.as_ref().map(Text::from),
-            ..Default::default()
-        };
-        let wait = self.options.session_timeout;
-        let response = self
-            .client
-            .call_within(&self.context, target.clone(), request.into(), wait)
-            .await?;
-        let Response::Heartbeat(response) = response else {
-            return Err(unexpected(ApiKey::Heartbeat));
-        };
-        Error::check(response.error_code, None, || {
-            format!("sending a heartbeat to group {group}")
-        })
-        .inspect_err(|error| self.client.invalidate_route(&target, error))
     }
 
     async fn leave(&self) -> Result<GenerationEnd, Error> {

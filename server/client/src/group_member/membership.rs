@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{ErrorCode, Offset, TopicName, TopicPartition};
+use model::{ErrorCode, GroupId, TopicName, TopicPartition};
+use protocol::messages::heartbeat_request::HeartbeatRequest;
 use protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use protocol::messages::join_group_response::JoinGroupResponse;
 use protocol::messages::offset_commit_request::OffsetCommitRequest;
@@ -23,24 +24,49 @@ const ANSWER_SLACK: Duration = Duration::from_secs(10);
 
 /// A member's id and assignment in one generation.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Membership {
-    pub(super) generation: i32,
+pub struct Membership {
+    group: GroupId,
+    instance_id: Option<String>,
+    generation: i32,
     pub(super) member_id: String,
-    pub(super) assigned: BTreeSet<TopicPartition>,
+    pub assigned: BTreeSet<TopicPartition>,
+    /// For the group's leader, the partition count of each topic that any member subscribes to, or 0 if the topic does
+    /// not exist. The assignment is outdated when a count changes.
+    pub partition_counts: BTreeMap<TopicName, i32>,
 }
 
 impl Membership {
-    pub(super) fn commit_request(
-        &self,
-        options: &GroupMemberOptions,
-        offsets: &BTreeMap<TopicPartition, Offset>,
-    ) -> OffsetCommitRequest {
-        OffsetCommitRequest {
-            generation_id_or_member_epoch: self.generation,
+    /// Makes `request` a commit by this member, which the coordinator refuses after the generation has ended.
+    pub(super) fn sign(&self, request: &mut OffsetCommitRequest) {
+        request.generation_id_or_member_epoch = self.generation;
+        request.member_id = Text::from(&self.member_id);
+        request.group_instance_id = self.instance_id.as_ref().map(Text::from);
+    }
+
+    /// Sends one heartbeat.
+    ///
+    /// # Errors
+    /// REBALANCE_IN_PROGRESS, ILLEGAL_GENERATION or UNKNOWN_MEMBER_ID if the member must rejoin, FENCED_INSTANCE_ID if
+    /// it was replaced, or an error from [`Client::call`].
+    pub async fn heartbeat(&self, client: &Client, context: &CallContext, wait: Duration) -> Result<(), Error> {
+        let target = Target::CoordinatorOf(self.group.clone());
+        let request = HeartbeatRequest {
+            group_id: Text::from(self.group.as_str()),
+            generation_id: self.generation,
             member_id: Text::from(&self.member_id),
-            group_instance_id: options.instance_id.as_ref().map(Text::from),
-            ..crate::admin::commit_request(&options.group, offsets)
-        }
+            group_instance_id: self.instance_id.as_ref().map(Text::from),
+            ..Default::default()
+        };
+        let response = client
+            .call_within(context, target.clone(), request.into(), wait)
+            .await?;
+        let Response::Heartbeat(response) = response else {
+            return Err(unexpected(ApiKey::Heartbeat));
+        };
+        Error::check(response.error_code, None, || {
+            format!("sending a heartbeat to group {}", self.group)
+        })
+        .inspect_err(|error| client.invalidate_route(&target, error))
     }
 }
 
@@ -59,17 +85,23 @@ pub(super) async fn join(
     }
     Error::check(joined.error_code, None, || format!("joining group {}", options.group))?;
     *member_id = joined.member_id.to_string();
+    // Only the leader is told the members.
+    let members = subscriptions(&joined);
+    let partition_counts = partition_counts(client, context, &members).await?;
     let assignments = if joined.leader == joined.member_id && !joined.skip_assignment {
-        assign(client, context, options, &joined).await?
+        assign(options, &joined, &members, &partition_counts)?
     } else {
         Vec::new()
     };
     let sync = || sync_group(client, context, options, &joined, assignments.clone());
     let assigned = retrying(wait, sync).await?;
     Ok(Membership {
+        group: options.group.clone(),
+        instance_id: options.instance_id.clone(),
         generation: joined.generation_id,
         member_id: member_id.clone(),
         assigned,
+        partition_counts,
     })
 }
 
@@ -112,12 +144,40 @@ async fn join_group(
     Ok(response)
 }
 
-/// Computes the assignment as the group leader.
-async fn assign(
+fn subscriptions(joined: &JoinGroupResponse) -> Vec<Subscription> {
+    let members = joined.members.iter().map(|member| Subscription {
+        member_id: member.member_id.to_string(),
+        instance_id: member.group_instance_id.as_ref().map(ToString::to_string),
+        topics: wire::subscribed_topics(&member.metadata).unwrap_or_default(),
+    });
+    members.collect()
+}
+
+async fn partition_counts(
     client: &Client,
     context: &CallContext,
+    members: &[Subscription],
+) -> Result<BTreeMap<TopicName, i32>, Error> {
+    let mut counts = BTreeMap::new();
+    let wanted: BTreeSet<&TopicName> = members.iter().flat_map(|member| &member.topics).collect();
+    for name in wanted {
+        let count = match client.describe_topic(context, name).await {
+            Ok(topic) => i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            // A topic that does not exist yet has no partitions to assign.
+            Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => 0,
+            Err(error) => return Err(error),
+        };
+        counts.insert(name.clone(), count);
+    }
+    Ok(counts)
+}
+
+/// Computes the assignment as the group leader.
+fn assign(
     options: &GroupMemberOptions,
     joined: &JoinGroupResponse,
+    members: &[Subscription],
+    partition_counts: &BTreeMap<TopicName, i32>,
 ) -> Result<Vec<SyncGroupRequestAssignment>, Error> {
     let chosen = joined.protocol_name.as_deref().unwrap_or_default();
     let assignor = Assignor::from_name(chosen).ok_or_else(|| {
@@ -126,29 +186,8 @@ async fn assign(
             options.group
         ))
     })?;
-    let members: Vec<Subscription> = joined
-        .members
-        .iter()
-        .map(|member| Subscription {
-            member_id: member.member_id.to_string(),
-            instance_id: member.group_instance_id.as_ref().map(ToString::to_string),
-            topics: wire::subscribed_topics(&member.metadata).unwrap_or_default(),
-        })
-        .collect();
-    let mut partitions = BTreeMap::new();
-    let wanted: BTreeSet<&TopicName> = members.iter().flat_map(|member| &member.topics).collect();
-    for name in wanted {
-        match client.describe_topic(context, name).await {
-            Ok(topic) => {
-                partitions.insert(name.clone(), i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
-            }
-            // A topic that does not exist yet has no partitions to assign.
-            Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
-            Err(error) => return Err(error),
-        }
-    }
-    let assignment = assignor.assign(&members, &partitions);
-    assignment
+    assignor
+        .assign(members, partition_counts)
         .into_iter()
         .map(|(member_id, partitions)| {
             let assignment = wire::encode_assignment(&partitions)

@@ -194,6 +194,8 @@ async fn every_method_of_a_path_is_documented_and_the_reverse() {
         let mut allowed: BTreeSet<String> = allowed.split(',').map(|name| name.trim().to_uppercase()).collect();
         // Implied by GET, so it is not documented.
         allowed.remove("HEAD");
+        // `POST /` belongs to the REST Proxy API.
+        allowed.retain(|method| path != "/" || method != "POST");
         assert_eq!(allowed, methods, "{path}");
     }
 }

@@ -327,7 +327,7 @@ pub(crate) async fn delete(
 }
 
 /// Whether the topic stores modules, deployments or task reports. Kafka clients see it as an ordinary topic.
-fn is_deployment_topic(name: &TopicName) -> bool {
+pub(super) fn is_deployment_topic(name: &TopicName) -> bool {
     [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, TASKS_TOPIC].contains(&name.as_str())
 }
 

@@ -1,8 +1,9 @@
 //! Routes that serve the web UI and redirect to it.
 
 use axum::http::{HeaderMap, Uri};
-use axum::response::{Redirect, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 
+use super::rest_proxy;
 use crate::problem::{Document, Problem};
 use crate::web_ui::{FILES, answer};
 
@@ -10,6 +11,8 @@ use crate::web_ui::{FILES, answer};
 const UI_LOCATION: &str = "ui/";
 
 /// Redirect to the web UI
+///
+/// A request that accepts a REST Proxy type, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
 #[utoipa::path(
     get,
     path = "/",
@@ -17,8 +20,8 @@ const UI_LOCATION: &str = "ui/";
     operation_id = "root",
     responses((status = 307, description = "The UI is at `/ui/`"))
 )]
-pub(crate) async fn root() -> Redirect {
-    Redirect::temporary(UI_LOCATION)
+pub(crate) async fn root(headers: HeaderMap) -> Response {
+    rest_proxy::root_for(&headers).unwrap_or_else(|| Redirect::temporary(UI_LOCATION).into_response())
 }
 
 /// Redirect to the web UI

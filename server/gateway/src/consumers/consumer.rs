@@ -1,0 +1,381 @@
+//! One consumer: its state, and the requests that change it.
+//!
+//! State changes in one step, without an await in between, so a request can be cancelled at any point.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use client::admin::OffsetSpec;
+use client::group_member::{Commit, Membership};
+use client::{CallContext, Client, Error, Isolation, Start};
+use model::{ErrorCode, TopicName, TopicPartition};
+use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::definition::{ConsumerId, Delivery, Reset, Settings};
+use super::progress::{Offsets, Progress};
+use super::source::Source;
+use crate::problem::Problem;
+
+/// How long a request other than a read waits for a rebalance.
+const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
+const COMMIT_PAUSE: Duration = Duration::from_millis(200);
+
+pub(crate) struct Consumer {
+    pub(crate) id: ConsumerId,
+    pub(crate) settings: Settings,
+    pub(super) client: Client,
+    pub(super) context: CallContext,
+    pub(super) fetches: Arc<Semaphore>,
+    /// Held while the group's offsets are read or written, so that an older commit cannot overtake a newer one.
+    pub(super) offsets_turn: Mutex<()>,
+    state: watch::Sender<State>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) source: Source,
+    /// Counts changes of `source`.
+    pub(super) revision: u64,
+    /// The revision that the assignment belongs to.
+    pub(super) assigned_revision: u64,
+    /// The topics that a pattern matches.
+    pub(super) matched: BTreeSet<TopicName>,
+    pub(super) phase: Phase,
+    pub(super) membership: Option<Arc<Membership>>,
+    /// Why the consumer cannot get an assignment.
+    pub(super) failure: Option<Problem>,
+    pub(super) progress: Progress,
+    /// Counts assignments and seeks. Records that were fetched in an earlier epoch are not sent.
+    pub(super) epoch: u64,
+    /// Counts reads. Only the latest may send records.
+    pub(super) reads: u64,
+    /// The next read starts after this partition, so that a busy one cannot starve the others.
+    pub(super) last_read: Option<TopicPartition>,
+    pub(super) sent_at: Option<Instant>,
+    pub(super) requests: usize,
+    pub(super) used_at: Option<Instant>,
+    pub(super) is_closed: bool,
+    pub(super) is_removed: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Phase {
+    #[default]
+    Stable,
+    /// A rebalance has begun. The client can commit, but gets no more records.
+    Revoking,
+    Joining,
+}
+
+impl State {
+    pub(super) fn is_stable(&self) -> bool {
+        self.phase == Phase::Stable && self.assigned_revision == self.revision && !self.is_closed
+    }
+
+    fn can_commit(&self) -> bool {
+        self.phase != Phase::Joining && self.assigned_revision == self.revision
+    }
+
+    fn seek(&mut self, offsets: &Offsets) {
+        self.progress.seek(offsets);
+        self.epoch += 1;
+    }
+}
+
+impl Consumer {
+    pub(super) fn new(
+        id: ConsumerId,
+        settings: Settings,
+        client: Client,
+        context: CallContext,
+        fetches: Arc<Semaphore>,
+    ) -> Self {
+        Consumer {
+            id,
+            settings,
+            client,
+            context,
+            fetches,
+            offsets_turn: Mutex::default(),
+            state: watch::Sender::default(),
+        }
+    }
+
+    /// Changes what the consumer reads. The driver applies the change.
+    pub(crate) fn set_source(&self, source: Source) -> Result<(), Problem> {
+        self.update(|state| {
+            if !state.source.can_become(&source) {
+                let detail = "a list of topics, a pattern and assigned partitions exclude each other; delete the \
+                              subscription first";
+                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+            }
+            if state.source != source {
+                self.confirm_last_page(state);
+                state.source = source;
+                state.revision += 1;
+                state.matched.clear();
+                state.failure = None;
+            }
+            Ok(())
+        })
+    }
+
+    pub(crate) fn topics(&self) -> BTreeSet<TopicName> {
+        self.view(|state| match &state.source {
+            Source::Topics(topics) => topics.clone(),
+            _ => state.matched.clone(),
+        })
+    }
+
+    /// The assigned partitions, or `None` during a rebalance.
+    pub(crate) fn assignment(&self) -> Option<Vec<TopicPartition>> {
+        self.view(|state| state.is_stable().then(|| state.progress.assigned().cloned().collect()))
+    }
+
+    /// Waits until the consumer has the assignment for its source.
+    pub(crate) async fn await_assignment(&self) -> Result<(), Problem> {
+        let is_stable = self
+            .reaches(Instant::now() + REBALANCE_WAIT_MAX, State::is_stable)
+            .await?;
+        is_stable.then_some(()).ok_or_else(|| self.rebalancing())
+    }
+
+    /// Moves all of the positions, or none.
+    pub(crate) async fn seek(&self, starts: Vec<(TopicPartition, Start)>) -> Result<(), Problem> {
+        self.await_assignment().await?;
+        let check = |state: &State| self.check_assigned(state, starts.iter().map(|(partition, _)| partition));
+        self.view(check)?;
+        let mut offsets = Offsets::new();
+        for (partition, start) in &starts {
+            let offset = self
+                .client
+                .position(&self.context, partition, *start, Isolation::default());
+            offsets.insert(partition.clone(), offset.await?);
+        }
+        self.update(|state| check(state).map(|()| state.seek(&offsets)))
+    }
+
+    /// Commits `wanted`, or everything that was sent so far. Returns the offsets that were stored.
+    pub(crate) async fn commit(&self, wanted: Option<Commit>) -> Result<Offsets, Problem> {
+        let deadline = Instant::now() + REBALANCE_WAIT_MAX;
+        let is_implicit = wanted.is_none();
+        let mut commit = wanted.unwrap_or_else(|| Commit {
+            offsets: self.view(|state| state.progress.uncommitted()),
+            ..Commit::default()
+        });
+        while Instant::now() < deadline && self.reaches(deadline, State::can_commit).await? {
+            // The positions of a deleted topic would skip records of its successor.
+            self.existing_topics().await?;
+            let turn = self.offsets_turn.lock().await;
+            let membership = self.view(|state| {
+                self.restrict(state, &mut commit.offsets, is_implicit)
+                    .map(|()| state.membership.clone())
+            })?;
+            match self.store(membership.as_deref(), &commit).await {
+                Ok(()) => {
+                    self.update(|state| state.progress.on_client_commit(&commit.offsets));
+                    return Ok(commit.offsets);
+                }
+                Err(error) if error.ends_generation() && membership.is_some() => drop(turn),
+                Err(error) if error.ends_generation() => {
+                    let detail = format!("group {} has members, so only they can commit", self.id.group);
+                    return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+                }
+                Err(error) => return Err(self.refusal(error)),
+            }
+            sleep(COMMIT_PAUSE).await;
+        }
+        Err(self.rebalancing())
+    }
+
+    /// Leaves the group and releases the name.
+    pub(crate) async fn close(&self) {
+        self.update(|state| {
+            self.confirm_last_page(state);
+            state.is_closed = true;
+        });
+        self.until(|state| state.is_removed).await;
+    }
+
+    /// Removes or refuses the offsets that this consumer must not commit.
+    fn restrict(&self, state: &State, offsets: &mut Offsets, is_implicit: bool) -> Result<(), Problem> {
+        let progress = &state.progress;
+        if is_implicit {
+            offsets.retain(|partition, offset| progress.has_sent(partition, *offset));
+        }
+        if self.settings.delivery != Delivery::UntilCommitted {
+            return Ok(());
+        }
+        self.check_assigned(state, offsets.keys())?;
+        if let Some((partition, offset)) = offsets.iter().find(|(it, offset)| !progress.has_sent(it, **offset)) {
+            let detail = format!("offset {offset} of {partition} is beyond the records that this consumer received");
+            return Err(Problem::new(StatusCode::CONFLICT, "not_delivered", detail));
+        }
+        offsets.retain(|partition, offset| progress.advances(partition, *offset));
+        Ok(())
+    }
+
+    fn check_assigned<'a>(
+        &self,
+        state: &State,
+        mut partitions: impl Iterator<Item = &'a TopicPartition>,
+    ) -> Result<(), Problem> {
+        let Some(partition) = partitions.find(|partition| !state.progress.is_assigned(partition)) else {
+            return Ok(());
+        };
+        let detail = format!("{partition} is not assigned to consumer {}", self.id.name);
+        Err(Problem::new(StatusCode::CONFLICT, "not_assigned", detail))
+    }
+
+    pub(super) fn confirm_last_page(&self, state: &mut State) {
+        match self.settings.delivery {
+            Delivery::UntilCommitted => state.progress.rewind(),
+            Delivery::ManualCommit | Delivery::AutoCommit => state.progress.confirm(),
+        }
+    }
+
+    /// Commits what the client has confirmed. After a failure, those records may be delivered again.
+    pub(super) async fn auto_commit(&self) {
+        if self.settings.delivery != Delivery::AutoCommit || self.existing_topics().await.is_err() {
+            return;
+        }
+        let _turn = self.offsets_turn.lock().await;
+        let (offsets, membership) = self.view(|state| (state.progress.committable(), state.membership.clone()));
+        let commit = Commit {
+            offsets,
+            ..Commit::default()
+        };
+        match self.store(membership.as_deref(), &commit).await {
+            Ok(()) => self.update(|state| state.progress.on_auto_commit(&commit.offsets)),
+            Err(error) => tracing::debug!(group_id = %self.id.group, %error, "cannot commit offsets automatically"),
+        }
+    }
+
+    /// Looks up where partitions without a committed offset start. Those without a leader are left for the next call.
+    pub(super) async fn find_starts(&self) -> Result<(), Error> {
+        let spec = match self.settings.reset {
+            Reset::Earliest => OffsetSpec::Earliest,
+            Reset::Latest => OffsetSpec::Latest,
+            Reset::Fail => return Ok(()),
+        };
+        if self.view(|state| state.progress.without_position().is_empty()) {
+            return Ok(());
+        }
+        let _turn = self.offsets_turn.lock().await;
+        let (lacking, membership) = self.view(|state| (state.progress.without_position(), state.membership.clone()));
+        let specs = lacking.into_iter().map(|partition| (partition, spec)).collect();
+        let listed = self
+            .client
+            .list_available_offsets(&self.context, &specs, Isolation::default())
+            .await;
+        let found = listed
+            .into_iter()
+            .filter_map(|(partition, found)| Some((partition, found.ok()??.offset)));
+        let starts = Commit {
+            offsets: found.collect(),
+            ..Commit::default()
+        };
+        if spec == OffsetSpec::Latest && self.settings.delivery == Delivery::UntilCommitted {
+            // A successor would look up a later end, and skip the records in between.
+            self.store(membership.as_deref(), &starts).await?;
+            self.update(|state| state.progress.on_auto_commit(&starts.offsets));
+        }
+        self.update(|state| state.progress.start(&starts.offsets));
+        Ok(())
+    }
+
+    /// The assigned topics that exist. A topic that was created again is read from its start.
+    pub(super) async fn existing_topics(&self) -> Result<BTreeSet<TopicName>, Error> {
+        let mut existing = BTreeSet::new();
+        for name in self.view(|state| state.progress.topics()) {
+            match self.client.describe_topic(&self.context, &name).await {
+                Ok(topic) => self.update(|state| state.epoch += u64::from(state.progress.identify(&name, topic.id))),
+                Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => continue,
+                Err(error) => return Err(error),
+            }
+            existing.insert(name);
+        }
+        Ok(existing)
+    }
+
+    async fn store(&self, membership: Option<&Membership>, commit: &Commit) -> Result<(), Error> {
+        if commit.offsets.is_empty() {
+            return Ok(());
+        }
+        self.client
+            .commit_offsets(&self.context, &self.id.group, membership, commit)
+            .await
+    }
+
+    /// Converts an error, and closes the consumer if one on another node has replaced it.
+    pub(super) fn refusal(&self, error: Error) -> Problem {
+        if error.code() != ErrorCode::FencedInstanceId {
+            return error.into();
+        }
+        self.update(|state| state.is_closed = true);
+        self.id.unknown()
+    }
+
+    pub(crate) fn rebalancing(&self) -> Problem {
+        let detail = format!("group {} is still rebalancing", self.id.group);
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "rebalancing", detail).retryable()
+    }
+
+    /// Whether `holds` becomes true by the deadline. Fails if the consumer is closed or cannot join its group.
+    pub(super) async fn reaches(&self, deadline: Instant, holds: fn(&State) -> bool) -> Result<bool, Problem> {
+        let decided = self.until(|state| holds(state) || state.is_closed || state.failure.is_some());
+        let is_in_time = timeout_at(deadline, decided).await.is_ok();
+        self.view(|state| match &state.failure {
+            _ if state.is_closed => Err(self.id.unknown()),
+            Some(failure) => Err(failure.clone()),
+            None => Ok(is_in_time),
+        })
+    }
+
+    pub(super) async fn until(&self, holds: impl FnMut(&State) -> bool) {
+        // The sender is `self.state`, so the wait cannot fail.
+        let _ = self.state.subscribe().wait_for(holds).await;
+    }
+
+    pub(super) fn view<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.state.borrow())
+    }
+
+    pub(super) fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut result = None;
+        self.state.send_modify(|state| result = Some(change(state)));
+        result.expect("`send_modify` calls the closure")
+    }
+}
+
+/// A request's use of a consumer. The consumer does not expire while it has a lease.
+pub(crate) struct Lease(Arc<Consumer>);
+
+impl Lease {
+    /// `None` if the consumer is closing.
+    pub(super) fn new(consumer: Arc<Consumer>) -> Option<Self> {
+        consumer.update(|state| state.requests += 1);
+        Some(Lease(consumer)).filter(|lease| lease.view(|state| !state.is_closed))
+    }
+}
+
+impl Deref for Lease {
+    type Target = Consumer;
+
+    fn deref(&self) -> &Consumer {
+        &self.0
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.update(|state| {
+            state.requests -= 1;
+            state.used_at = Some(Instant::now());
+        });
+    }
+}

@@ -1,0 +1,114 @@
+//! The name and the settings that a client gives a consumer.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use model::GroupId;
+
+use crate::format::Format;
+use crate::problem::Problem;
+
+const NAME_BYTES_MAX: usize = 200;
+const GROUP_BYTES_MAX: usize = 1024;
+const IDLE_TIMEOUT_MS: RangeInclusive<u64> = 1000..=3_600_000;
+const IDLE_TIMEOUT_MS_DEFAULT: u64 = 300_000;
+
+/// Each API has its own consumer names.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Api {
+    Native,
+    RestProxy,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct ConsumerId {
+    pub(crate) group: GroupId,
+    pub(crate) api: Api,
+    pub(crate) name: String,
+}
+
+impl ConsumerId {
+    pub(crate) fn new(api: Api, group: &str, name: &str) -> Result<Self, Problem> {
+        let Some(group) = GroupId::new(group).filter(|_| group.len() <= GROUP_BYTES_MAX) else {
+            return Err(Problem::invalid(format!(
+                "the group name must have 1 to {GROUP_BYTES_MAX} bytes"
+            )));
+        };
+        // Clients remove `.` and `..` from a path.
+        if matches!(name, "" | "." | "..") || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
+            return Err(Problem::invalid(format!(
+                "the consumer name must have 1 to {NAME_BYTES_MAX} bytes and no control characters, and cannot be `.` \
+                 or `..`"
+            )));
+        }
+        Ok(ConsumerId {
+            group,
+            api,
+            name: name.to_owned(),
+        })
+    }
+
+    /// The `group.instance.id`. The prefix keeps a consumer from replacing a Kafka client that has the same name.
+    pub(super) fn instance_id(&self) -> String {
+        match self.api {
+            Api::Native => format!("http-{}", self.name),
+            Api::RestProxy => format!("v2-{}", self.name),
+        }
+    }
+
+    pub(crate) fn unknown(&self) -> Problem {
+        let detail = format!(
+            "group {} has no consumer {}; it may have expired, or its node may have stopped",
+            self.group, self.name
+        );
+        Problem::new(StatusCode::NOT_FOUND, "unknown_consumer", detail)
+    }
+
+    pub(crate) fn exists(&self) -> Problem {
+        let detail = format!("group {} already has a consumer {}", self.group, self.name);
+        Problem::new(StatusCode::CONFLICT, "consumer_exists", detail)
+    }
+}
+
+/// The settings that are fixed when a consumer is created.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settings {
+    pub(crate) delivery: Delivery,
+    pub(crate) reset: Reset,
+    pub(crate) idle_timeout: Duration,
+    /// The format, default wait and minimum size of a read. The native API sets them with each request instead.
+    pub(crate) format: Format,
+    pub(crate) wait: Duration,
+    pub(crate) bytes_min: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Delivery {
+    /// Each read starts at the last commit.
+    UntilCommitted,
+    /// Each read continues after the previous one.
+    ManualCommit,
+    /// The same, and a read allows the previous one to be committed.
+    AutoCommit,
+}
+
+/// `auto.offset.reset`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Reset {
+    Earliest,
+    Latest,
+    Fail,
+}
+
+/// Validates a requested idle timeout.
+pub(crate) fn idle_timeout(millis: Option<u64>) -> Result<Duration, String> {
+    match millis.unwrap_or(IDLE_TIMEOUT_MS_DEFAULT) {
+        millis if IDLE_TIMEOUT_MS.contains(&millis) => Ok(Duration::from_millis(millis)),
+        _ => Err(format!(
+            "must be between {} and {}",
+            IDLE_TIMEOUT_MS.start(),
+            IDLE_TIMEOUT_MS.end()
+        )),
+    }
+}

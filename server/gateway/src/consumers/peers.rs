@@ -1,0 +1,297 @@
+//! Finds the node that runs a consumer, and forwards HTTP requests to it.
+//!
+//! An address comes only from the metadata and the configuration of a live broker. A request can at most name a broker
+//! id. The receiver checks [`FORWARDED_TO`] and never forwards again.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::http::header::HOST;
+use axum::http::{HeaderName, HeaderValue, Request, Response, StatusCode};
+use bytes::Bytes;
+use client::admin::ConfigResource;
+use client::{CallContext, Client, Node};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
+use model::BrokerId;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::OnceCell;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::definition::ConsumerId;
+use crate::problem::Problem;
+
+/// The cluster and broker that a forwarded request is meant for.
+pub(crate) const FORWARDED_TO: HeaderName = HeaderName::from_static("x-millstream-forwarded-to");
+const LISTENERS_KEY: &str = "millstream.http.listeners";
+const CONNECT_WAIT_MAX: Duration = Duration::from_secs(5);
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Longer than any read.
+const ANSWER_WAIT_MAX: Duration = Duration::from_secs(120);
+const LIVENESS_INTERVAL: Duration = Duration::from_secs(1);
+const ANSWER_BYTES_MAX: usize = 256 * 1024 * 1024;
+const IDLE_CONNECTIONS_MAX: usize = 64;
+/// Well below the time after which a node closes an idle connection.
+const IDLE_AGE_MAX: Duration = Duration::from_secs(5);
+const OWNERS_MAX: usize = 20_000;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// The other brokers of the cluster.
+#[derive(Clone)]
+pub(crate) struct Peers {
+    client: Client,
+    cluster_id: Arc<OnceCell<String>>,
+    cache: Arc<Mutex<Cache>>,
+}
+
+#[derive(Default)]
+struct Cache {
+    /// Where consumers were last found.
+    owners: BTreeMap<ConsumerId, BrokerId>,
+    idle: Vec<(Connection, Instant)>,
+}
+
+struct Connection {
+    broker: BrokerId,
+    /// Every node accepts an IP address as `Host`.
+    address: SocketAddr,
+    sender: SendRequest<Full<Bytes>>,
+}
+
+pub(crate) enum Forwarded {
+    Answered(Response<Bytes>),
+    /// The broker does not run the consumer, and has not acted on the request.
+    NotThere,
+    /// The broker may have acted on the request.
+    Failed(Problem),
+}
+
+pub(crate) enum Search {
+    Found(BrokerId),
+    Nowhere,
+    /// A live broker did not answer.
+    Incomplete(Problem),
+}
+
+impl Peers {
+    pub(super) fn new(client: Client) -> Self {
+        Peers {
+            client,
+            cluster_id: Arc::default(),
+            cache: Arc::default(),
+        }
+    }
+
+    pub(crate) async fn cluster_id(&self) -> Result<&str, client::Error> {
+        let ask = || async {
+            self.client
+                .describe_cluster(&CallContext::anonymous())
+                .await
+                .map(|cluster| cluster.id)
+        };
+        Ok(self.cluster_id.get_or_try_init(|| Box::pin(ask())).await?)
+    }
+
+    /// The value of [`FORWARDED_TO`] for a broker.
+    pub(crate) async fn label(&self, broker: BrokerId) -> Result<String, client::Error> {
+        Ok(format!("{}/{broker}", self.cluster_id().await?))
+    }
+
+    pub(crate) fn last_owner(&self, id: &ConsumerId) -> Option<BrokerId> {
+        self.cache().owners.get(id).copied()
+    }
+
+    /// Sends `probe`, which changes nothing, to all other brokers. The consumer's node answers it with 200.
+    pub(crate) async fn search(&self, id: &ConsumerId, probe: &Request<Bytes>) -> Result<Search, Problem> {
+        self.cache().owners.remove(id);
+        let mut asked = JoinSet::new();
+        for node in self.others().await? {
+            let (peers, probe) = (self.clone(), probe.clone());
+            asked.spawn(async move { (node.id, peers.send(&node, probe, PROBE_WAIT_MAX).await) });
+        }
+        let mut outcome = Search::Nowhere;
+        while let Some(Ok((broker, answer))) = asked.join_next().await {
+            match answer {
+                Forwarded::Answered(response) if response.status() == StatusCode::OK => {
+                    let owners = &mut self.cache().owners;
+                    if owners.len() >= OWNERS_MAX {
+                        owners.clear();
+                    }
+                    owners.insert(id.clone(), broker);
+                    return Ok(Search::Found(broker));
+                }
+                Forwarded::Failed(problem) => outcome = Search::Incomplete(problem),
+                Forwarded::Answered(_) | Forwarded::NotThere => {}
+            }
+        }
+        Ok(outcome)
+    }
+
+    pub(crate) async fn forward(&self, broker: BrokerId, request: Request<Bytes>) -> Result<Forwarded, Problem> {
+        Ok(match self.others().await?.iter().find(|node| node.id == broker) {
+            Some(node) => self.send(node, request, ANSWER_WAIT_MAX).await,
+            None => Forwarded::NotThere,
+        })
+    }
+
+    /// A gateway that runs outside the cluster has no peers.
+    async fn others(&self) -> Result<Vec<Node>, client::Error> {
+        let Some(own) = self.client.local_id() else {
+            return Ok(Vec::new());
+        };
+        let mut nodes = self.client.live_nodes(&CallContext::anonymous()).await?;
+        nodes.retain(|node| node.id != own);
+        Ok(nodes)
+    }
+
+    async fn send(&self, node: &Node, request: Request<Bytes>, wait: Duration) -> Forwarded {
+        let exchanged = tokio::select! {
+            exchanged = Box::pin(self.exchange(node, request)) => exchanged,
+            () = Box::pin(self.await_departure(node.id)) => Err("it has left the cluster".into()),
+            () = sleep(wait) => Err("it does not answer".into()),
+        };
+        exchanged.unwrap_or_else(|error| {
+            let detail = format!(
+                "cannot reach the HTTP listener of broker {}, which may run this consumer: {error}",
+                node.id
+            );
+            Forwarded::Failed(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "node_unreachable", detail).retryable())
+        })
+    }
+
+    async fn await_departure(&self, broker: BrokerId) {
+        loop {
+            sleep(LIVENESS_INTERVAL).await;
+            if self
+                .others()
+                .await
+                .is_ok_and(|nodes| nodes.iter().all(|node| node.id != broker))
+            {
+                return;
+            }
+        }
+    }
+
+    /// Cancelling this closes the connection, so the other node also learns that the client is gone.
+    async fn exchange(&self, node: &Node, mut request: Request<Bytes>) -> Result<Forwarded, Failure> {
+        let connection = match self.take_idle(node.id) {
+            None => timeout(CONNECT_WAIT_MAX, self.connect(node)).await??,
+            idle => idle,
+        };
+        let Some(mut connection) = connection else {
+            return Ok(Forwarded::NotThere);
+        };
+        let label = HeaderValue::try_from(self.label(node.id).await?)?;
+        request.headers_mut().extend([
+            (FORWARDED_TO, label),
+            (HOST, connection.address.to_string().try_into()?),
+        ]);
+        connection.sender.ready().await?;
+        let (head, body) = connection
+            .sender
+            .send_request(request.map(Full::new))
+            .await?
+            .into_parts();
+        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
+        let idle = &mut self.cache().idle;
+        if idle.len() < IDLE_CONNECTIONS_MAX {
+            idle.push((connection, Instant::now()));
+        }
+        Ok(match head.status {
+            StatusCode::MISDIRECTED_REQUEST => Forwarded::NotThere,
+            _ => Forwarded::Answered(Response::from_parts(head, body)),
+        })
+    }
+
+    fn take_idle(&self, broker: BrokerId) -> Option<Connection> {
+        let idle = &mut self.cache().idle;
+        idle.retain(|(it, since)| since.elapsed() < IDLE_AGE_MAX && !it.sender.is_closed());
+        let place = idle
+            .iter()
+            .rposition(|(it, _)| it.broker == broker && it.sender.is_ready())?;
+        Some(idle.swap_remove(place).0)
+    }
+
+    /// `None` if the broker has no HTTP listener that other nodes can use.
+    async fn connect(&self, node: &Node) -> Result<Option<Connection>, Failure> {
+        let (resource, keys) = (ConfigResource::Broker(node.id), [LISTENERS_KEY.to_owned()]);
+        let entries = self
+            .client
+            .describe_configs(&CallContext::anonymous(), &resource, Some(&keys))
+            .await?;
+        let listeners = entries
+            .into_iter()
+            .find(|entry| entry.name == LISTENERS_KEY)
+            .and_then(|entry| entry.value);
+        let hosts: Vec<IpAddr> = lookup_host(node.address()).await?.map(|address| address.ip()).collect();
+        let addresses = reachable(&listeners.unwrap_or_default(), &hosts);
+        if addresses.is_empty() {
+            return Ok(None);
+        }
+        let stream = TcpStream::connect(&addresses[..]).await?;
+        stream.set_nodelay(true)?;
+        let address = stream.peer_addr()?;
+        let (sender, driver) = handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(driver);
+        Ok(Some(Connection {
+            broker: node.id,
+            address,
+            sender,
+        }))
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The addresses of a broker's HTTP listeners as seen from here. `hosts` are the addresses of its Kafka listener.
+fn reachable(listeners: &str, hosts: &[IpAddr]) -> Vec<SocketAddr> {
+    let bound = listeners.split(',').filter_map(|entry| {
+        let address = entry.trim().strip_prefix("http://")?.trim_end_matches('/');
+        address.replace("localhost", "127.0.0.1").parse::<SocketAddr>().ok()
+    });
+    let mut addresses = Vec::new();
+    for address in bound.filter(|address| address.port() != 0) {
+        if address.ip().is_unspecified() {
+            let served = hosts.iter().filter(|host| host.is_ipv4() || address.is_ipv6());
+            addresses.extend(served.map(|host| SocketAddr::new(*host, address.port())));
+        } else if !address.ip().is_loopback() || hosts.iter().any(IpAddr::is_loopback) {
+            // The loopback address of another machine would lead to some program on this one.
+            addresses.push(address);
+        }
+    }
+    addresses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_is_used_only_where_it_leads_to_its_broker() {
+        for (listeners, host, expected) in [
+            ("http://0.0.0.0:8080", "192.0.2.7", "[192.0.2.7:8080]"),
+            ("http://[::]:8080/", "2001:db8::7", "[[2001:db8::7]:8080]"),
+            ("http://0.0.0.0:8080", "2001:db8::7", "[]"),
+            (
+                "http://127.0.0.1:8080, http://192.0.2.8:80",
+                "192.0.2.7",
+                "[192.0.2.8:80]",
+            ),
+            ("http://localhost:8081", "127.0.0.1", "[127.0.0.1:8081]"),
+            ("http://127.0.0.1:0", "127.0.0.1", "[]"),
+            ("", "127.0.0.1", "[]"),
+        ] {
+            assert_eq!(
+                format!("{:?}", reachable(listeners, &[host.parse().unwrap()])),
+                expected
+            );
+        }
+    }
+}

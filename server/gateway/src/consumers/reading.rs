@@ -1,0 +1,293 @@
+//! Reads one page of records for a consumer.
+//!
+//! Reading moves no position. [`Consumer::hand_over`] does, once the response is ready, so a request that fails or
+//! whose client disconnects skips nothing.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use client::admin::OffsetSpec;
+use client::{Error, FetchLimits, Fetched, Isolation, Start, TailOptions};
+use model::record_batch::Record;
+use model::{ErrorCode, Offset, TopicPartition};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use super::consumer::{Consumer, State};
+use super::definition::{Delivery, Reset};
+use super::progress::Offsets;
+use super::source::Source;
+use crate::problem::Problem;
+
+pub(crate) const PAGE_RECORDS_MAX: usize = 10_000;
+pub(crate) const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Partitions are fetched in turn, so this bounds the latency of a page.
+const FETCHES_PER_ROUND_MAX: usize = 64;
+const FETCH_BYTES_MAX: usize = 1024 * 1024;
+/// How long a read waits for the first assignment, in addition to its own wait.
+const FIRST_ASSIGNMENT_WAIT_MAX: Duration = Duration::from_secs(15);
+/// How often a waiting read looks for partitions that have become readable.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const MEMBERSHIP_CHECK_WAIT_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReadLimits {
+    pub(crate) records_max: usize,
+    /// The size of keys, values and headers. The first record may exceed it.
+    pub(crate) bytes_max: usize,
+    pub(crate) wait: Duration,
+}
+
+/// Records that were fetched but not yet sent.
+#[derive(Default)]
+pub(crate) struct Page {
+    pub(crate) records: Vec<(TopicPartition, Vec<Record>)>,
+    /// The position after this page, for each partition in which it moves.
+    pub(crate) next: Offsets,
+    count: usize,
+    bytes: usize,
+    is_full: bool,
+    epoch: u64,
+    read: u64,
+}
+
+impl Page {
+    /// Adds as many records as the limits allow.
+    pub(crate) fn add(&mut self, partition: &TopicPartition, fetched: Fetched, limits: &ReadLimits) {
+        let (mut next, mut taken) = (fetched.next, Vec::new());
+        for record in fetched.records {
+            let bytes = self.bytes + payload_bytes(&record);
+            self.is_full |= self.count > 0 && bytes > limits.bytes_max;
+            if self.is_full {
+                next = record.offset;
+                break;
+            }
+            taken.push(record);
+            self.bytes = bytes;
+            self.count += 1;
+            self.is_full = self.count >= limits.records_max;
+        }
+        self.next.insert(partition.clone(), next);
+        if !taken.is_empty() {
+            self.records.push((partition.clone(), taken));
+        }
+    }
+
+    fn is_current(&self, state: &State) -> bool {
+        state.is_stable() && state.epoch == self.epoch && state.reads == self.read
+    }
+}
+
+fn payload_bytes(record: &Record) -> usize {
+    let headers = record.headers.iter();
+    // Empty headers take memory too.
+    let headers = headers.map(|it| size_of_val(it) + it.key.len() + it.value.as_ref().map_or(0, bytes::Bytes::len));
+    record
+        .key
+        .iter()
+        .chain(&record.value)
+        .map(bytes::Bytes::len)
+        .chain(headers)
+        .sum()
+}
+
+impl Consumer {
+    /// Returns as soon as there are records, or with none after the wait.
+    pub(crate) async fn read(&self, limits: &ReadLimits) -> Result<Page, Problem> {
+        let read = self.update(|state| {
+            if state.source == Source::Nothing {
+                let detail = "the consumer has no subscription and no assigned partitions";
+                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+            }
+            self.confirm_last_page(state);
+            state.reads += 1;
+            Ok(state.reads)
+        })?;
+        let has_assignment = |state: &State| state.assigned_revision == state.revision;
+        self.reaches(Instant::now() + FIRST_ASSIGNMENT_WAIT_MAX, has_assignment)
+            .await?;
+        let deadline = Instant::now() + limits.wait;
+        while self.reaches(deadline, State::is_stable).await? {
+            let (epoch, latest_read) = self.view(|state| (state.epoch, state.reads));
+            if latest_read != read {
+                // The client has most likely given up on this request. If it reads from two threads instead, an
+                // immediate answer would make them displace each other without end.
+                self.reaches(deadline, |_| false).await?;
+                break;
+            }
+            let mut page = Page {
+                epoch,
+                read,
+                ..Page::default()
+            };
+            self.fill(&mut page, limits, deadline).await?;
+            if self.view(|state| page.is_current(state)) {
+                return self.check_membership(page).await;
+            }
+            if Instant::now() > deadline + RECHECK_INTERVAL {
+                break;
+            }
+        }
+        Ok(Page::default())
+    }
+
+    /// Moves the positions past the page. If this returns false, the page is outdated and must not be sent.
+    #[must_use]
+    pub(crate) fn hand_over(&self, page: &Page) -> bool {
+        self.update(|state| {
+            if !page.is_current(state) {
+                return false;
+            }
+            state.progress.on_sent(&page.next);
+            if let Some((partition, _)) = page.records.last() {
+                state.last_read = Some(partition.clone());
+                state.sent_at = Some(Instant::now());
+            }
+            true
+        })
+    }
+
+    /// A replaced consumer must not answer: the client's next commit could reach its successor and confirm a page that
+    /// was lost.
+    async fn check_membership(&self, page: Page) -> Result<Page, Problem> {
+        let membership = self.view(|state| state.membership.clone());
+        let Some(membership) = membership.filter(|_| self.settings.delivery == Delivery::UntilCommitted) else {
+            return Ok(page);
+        };
+        match membership
+            .heartbeat(&self.client, &self.context, MEMBERSHIP_CHECK_WAIT_MAX)
+            .await
+        {
+            Ok(()) => Ok(page),
+            Err(error) if error.code() == ErrorCode::RebalanceInProgress => Ok(page),
+            Err(error) if error.ends_generation() => Err(self.rebalancing()),
+            Err(error) => Err(self.refusal(error)),
+        }
+    }
+
+    async fn fill(&self, page: &mut Page, limits: &ReadLimits, deadline: Instant) -> Result<(), Problem> {
+        let mut not_before = Instant::now();
+        while self.view(|state| page.is_current(state)) {
+            let mut positions = self.readable_positions().await?;
+            positions.extend(page.next.clone());
+            self.fetch_round(page, &positions, limits).await?;
+            if page.is_full || (page.count > 0 && page.bytes >= self.settings.bytes_min) || Instant::now() >= deadline {
+                break;
+            }
+            positions.extend(page.next.clone());
+            let news = async {
+                // A partition that keeps failing ends each wait at once.
+                sleep_until(not_before).await;
+                self.await_records(positions).await;
+            };
+            tokio::select! {
+                waited = timeout_at(deadline, news) => if waited.is_err() { break },
+                () = sleep(RECHECK_INTERVAL) => {}
+                () = self.until(|state| !page.is_current(state)) => {}
+            }
+            not_before = Instant::now() + RETRY_PAUSE;
+        }
+        Ok(())
+    }
+
+    async fn readable_positions(&self) -> Result<Offsets, Problem> {
+        let topics = self.existing_topics().await?;
+        self.find_starts().await.map_err(|error| self.refusal(error))?;
+        let (mut positions, lacking) =
+            self.view(|state| (state.progress.positions(), state.progress.without_position()));
+        if let (Reset::Fail, Some(partition)) = (self.settings.reset, lacking.first()) {
+            let detail = format!("{partition} has no committed offset and `auto.offset.reset` is `none`; seek first");
+            return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+        }
+        positions.retain(|partition, _| topics.contains(&partition.topic));
+        Ok(positions)
+    }
+
+    /// Fetches once from each partition that has records. A partition's error is reported only if the page is empty.
+    async fn fetch_round(&self, page: &mut Page, positions: &Offsets, limits: &ReadLimits) -> Result<(), Error> {
+        let specs = positions
+            .keys()
+            .map(|partition| (partition.clone(), OffsetSpec::Latest))
+            .collect();
+        let mut ends = self
+            .client
+            .list_available_offsets(&self.context, &specs, Isolation::default())
+            .await;
+        let (mut due, mut errors) = (Vec::new(), Vec::new());
+        for (partition, position) in positions {
+            match ends.remove(partition) {
+                Some(Ok(Some(end))) if end.offset != *position => due.push((partition, *position)),
+                Some(Err(error)) => errors.push(error),
+                _ => {}
+            }
+        }
+        let served = self.view(|state| due.partition_point(|(it, _)| Some(*it) <= state.last_read.as_ref()));
+        due.rotate_left(served);
+        due.truncate(FETCHES_PER_ROUND_MAX);
+        for (partition, position) in due {
+            errors.extend(self.fetch_into(page, partition, position, limits).await.err());
+            if page.is_full {
+                break;
+            }
+        }
+        let lasting = errors.into_iter().find(|error| !error.is_retriable());
+        lasting.filter(|_| page.count == 0).map_or(Ok(()), Err)
+    }
+
+    async fn fetch_into(
+        &self,
+        page: &mut Page,
+        partition: &TopicPartition,
+        position: Offset,
+        limits: &ReadLimits,
+    ) -> Result<(), Error> {
+        let _turn = self.fetches.acquire().await.expect("the semaphore is never closed");
+        let room = FetchLimits {
+            records_max: limits.records_max.saturating_sub(page.count),
+            bytes_max: limits.bytes_max.saturating_sub(page.bytes).clamp(1, FETCH_BYTES_MAX),
+            ..FetchLimits::default()
+        };
+        match self
+            .client
+            .fetch(&self.context, partition, Start::Offset(position), &room)
+            .await
+        {
+            Ok(fetched) => page.add(partition, fetched, limits),
+            Err(Error::OutOfRange { log_start, log_end, .. }) if self.settings.reset != Reset::Fail => {
+                let skips = self.settings.reset == Reset::Latest && self.settings.delivery != Delivery::UntilCommitted;
+                let start = if skips { log_end } else { log_start };
+                self.update(|state| {
+                    if page.is_current(state) {
+                        state.progress.seek(&[(partition.clone(), start)].into());
+                    }
+                });
+                let fetched = self
+                    .client
+                    .fetch(&self.context, partition, Start::Offset(start), &room)
+                    .await?;
+                page.add(partition, fetched, limits);
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Returns when a partition has records or fails.
+    async fn await_records(&self, positions: Offsets) {
+        if positions.is_empty() {
+            return std::future::pending().await;
+        }
+        let starts = positions
+            .into_iter()
+            .map(|(partition, offset)| (partition, Start::Offset(offset)));
+        // One batch is enough of a signal.
+        let options = TailOptions {
+            partition_bytes_max: 1,
+            bytes_max: 1,
+            ..TailOptions::default()
+        };
+        if let Ok(mut tail) = self.client.tail(&self.context, starts.collect(), options).await {
+            while matches!(tail.next().await, Some(Ok(chunk)) if chunk.records.is_empty()) {}
+        }
+    }
+}

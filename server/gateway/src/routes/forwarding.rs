@@ -1,0 +1,164 @@
+//! Middleware that takes a request to the node that runs its consumer, so that clients can use a load balancer.
+//!
+//! The entry node has checked `Host` and `Origin`. A forwarded request has no privileges: the receiver only refrains
+//! from forwarding it again.
+
+use std::fmt::Write;
+use std::hash::{BuildHasher, RandomState};
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts, Path, Request, State};
+use axum::http::header::{ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::request::Parts;
+use axum::http::{self, HeaderMap, HeaderName, StatusCode, Uri};
+use axum::middleware::Next;
+use axum::response::Response;
+use bytes::Bytes;
+use model::BrokerId;
+
+use crate::bodies::SmallBody;
+use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
+use crate::gateway::{Gateway, Shared};
+use crate::guard::REQUEST_ID;
+use crate::problem::Problem;
+
+/// A generated name continues with the id of its node.
+const GENERATED_PREFIX: &str = "rest-consumer-";
+
+impl FromRequestParts<Gateway> for ConsumerId {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
+        let Path((group, name)) = Path::<(String, String)>::from_request_parts(parts, gateway).await?;
+        let api = if parts.uri.path().starts_with("/api/") {
+            Api::Native
+        } else {
+            Api::RestProxy
+        };
+        ConsumerId::new(api, &group, &name)
+    }
+}
+
+pub(super) async fn to_owner(
+    State(gateway): State<Gateway>,
+    id: ConsumerId,
+    request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    let is_here = gateway.consumers.contains(&id);
+    if let Some(label) = request.headers().get(FORWARDED_TO).cloned() {
+        let own = gateway.client.local_id().filter(|_| is_here).ok_or_else(misdirected)?;
+        if label != gateway.consumers.peers.label(own).await? {
+            return Err(misdirected());
+        }
+    }
+    if is_here {
+        return Ok(next.run(request).await);
+    }
+    let (mut head, body) = request.into_parts();
+    let body = SmallBody::read(Request::from_parts(head.clone(), body), &gateway).await?;
+    head.headers.remove(http::header::CONTENT_ENCODING);
+    let mut copy = http::Request::new(body.bytes.clone());
+    *copy.method_mut() = head.method.clone();
+    *copy.uri_mut() = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+    *copy.headers_mut() = only(
+        &head.headers,
+        &[
+            ACCEPT,
+            CONTENT_TYPE,
+            REQUEST_ID,
+            HeaderName::from_static("sec-fetch-mode"),
+        ],
+    );
+    let Some(answer) = forward(&gateway, &id, copy).await? else {
+        return Ok(next.run(Request::from_parts(head, body.bytes.into())).await);
+    };
+    let mut response = answer.map(Body::from);
+    *response.headers_mut() = only(response.headers(), &[ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER]);
+    Ok(response)
+}
+
+/// `None` if no other node runs the consumer.
+async fn forward(
+    gateway: &Shared,
+    id: &ConsumerId,
+    request: http::Request<Bytes>,
+) -> Result<Option<http::Response<Bytes>>, Problem> {
+    let peers = &gateway.consumers.peers;
+    let mut forwarded = Forwarded::NotThere;
+    if let Some(broker) = peers.last_owner(id).or_else(|| named_node(&id.name)) {
+        forwarded = peers.forward(broker, request.clone()).await?;
+    }
+    // A poll skips nothing if it runs twice, and it creates a consumer that replaces the unreachable one.
+    let takes_over =
+        id.api == Api::Native && request.method() == http::Method::POST && request.uri().path().ends_with("/poll");
+    if matches!(forwarded, Forwarded::NotThere) {
+        forwarded = match search(gateway, id).await? {
+            Search::Found(broker) => peers.forward(broker, request).await?,
+            Search::Nowhere => Forwarded::NotThere,
+            Search::Incomplete(problem) => Forwarded::Failed(problem),
+        };
+    }
+    match forwarded {
+        Forwarded::Answered(response) => Ok(Some(response)),
+        Forwarded::Failed(problem) if !takes_over => Err(problem),
+        Forwarded::Failed(_) | Forwarded::NotThere => Ok(None),
+    }
+}
+
+/// Asks the other nodes whether they run the consumer.
+pub(super) async fn search(gateway: &Shared, id: &ConsumerId) -> Result<Search, Problem> {
+    let target = match id.api {
+        Api::Native => path_of(id),
+        Api::RestProxy => path_of(id) + "/subscription",
+    };
+    let probe = http::Request::get(target)
+        .body(Bytes::new())
+        .expect("the path is short and percent-encoded");
+    gateway.consumers.peers.search(id, &probe).await
+}
+
+pub(super) fn path_of(id: &ConsumerId) -> String {
+    let (group, name) = (percent_encoded(id.group.as_str()), percent_encoded(&id.name));
+    match id.api {
+        Api::Native => format!("/api/v1/groups/{group}/consumers/{name}"),
+        Api::RestProxy => format!("/consumers/{group}/instances/{name}"),
+    }
+}
+
+/// Encodes all but the unreserved characters of RFC 3986.
+pub(super) fn percent_encoded(segment: &str) -> String {
+    let mut encoded = String::with_capacity(segment.len());
+    for byte in segment.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            let _ = write!(encoded, "%{byte:02X}");
+        }
+    }
+    encoded
+}
+
+/// A unique name that tells other nodes where the consumer runs.
+pub(super) fn generated_name(gateway: &Shared) -> String {
+    let node = gateway.client.local_id().map_or(0, BrokerId::get);
+    format!("{GENERATED_PREFIX}{node}-{:016x}", RandomState::new().hash_one(node))
+}
+
+fn named_node(name: &str) -> Option<BrokerId> {
+    let (node, _) = name.strip_prefix(GENERATED_PREFIX)?.split_once('-')?;
+    BrokerId::from_wire(node.parse().ok()?)
+}
+
+fn only(headers: &HeaderMap, names: &[HeaderName]) -> HeaderMap {
+    let kept = headers.iter().filter(|(name, _)| names.contains(name));
+    kept.map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
+fn misdirected() -> Problem {
+    Problem::new(
+        StatusCode::MISDIRECTED_REQUEST,
+        "misdirected",
+        "this node does not run the consumer",
+    )
+}

@@ -1,0 +1,98 @@
+//! What the handlers of both versions need from a request: the caller and the resources that the path names.
+
+use std::collections::BTreeMap;
+
+use axum::extract::{FromRequestParts, Path};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use client::{CallContext, Client, Isolation, Partition, Start, Topic};
+use model::{PartitionIndex, TopicName, TopicPartition};
+
+use crate::gateway::Gateway;
+use crate::problem::Problem;
+use crate::routes::parameters::{Caller, topic_name};
+use crate::routes::topics::is_deployment_topic;
+
+pub(super) struct Call {
+    pub(super) gateway: Gateway,
+    pub(super) context: CallContext,
+    parameters: BTreeMap<String, String>,
+}
+
+impl FromRequestParts<Gateway> for Call {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
+        let Ok(Caller(context)) = Caller::from_request_parts(parts, gateway).await;
+        let Path(parameters) = Path::from_request_parts(parts, gateway).await?;
+        Ok(Call {
+            gateway: gateway.clone(),
+            context,
+            parameters,
+        })
+    }
+}
+
+impl Call {
+    pub(super) fn client(&self) -> &Client {
+        &self.gateway.client
+    }
+
+    /// Whether the route has this path parameter.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.parameters.contains_key(name)
+    }
+
+    pub(super) fn parameter(&self, name: &str) -> &str {
+        self.parameters.get(name).map_or("", String::as_str)
+    }
+
+    pub(super) fn topic_name(&self) -> Result<TopicName, Problem> {
+        topic_name(self.parameter("topic"))
+    }
+
+    pub(super) async fn topic(&self) -> Result<Topic, Problem> {
+        Ok(self.client().describe_topic(&self.context, &self.topic_name()?).await?)
+    }
+
+    /// Lists topics without the internal ones, as the REST Proxy does.
+    pub(super) async fn listed_topics(&self) -> Result<Vec<Topic>, Problem> {
+        let mut topics = self.client().list_topics(&self.context).await?;
+        topics.retain(|topic| !topic.internal && !is_deployment_topic(&topic.name));
+        Ok(topics)
+    }
+
+    pub(super) async fn partition(&self) -> Result<(TopicPartition, Partition), Problem> {
+        let (topic, index) = (self.topic().await?, self.parameter("partition"));
+        let found = index
+            .parse()
+            .ok()
+            .and_then(PartitionIndex::from_wire)
+            .and_then(|index| topic.partition(index));
+        let found = found.cloned().ok_or_else(|| unknown_partition(&topic.name, index))?;
+        Ok((
+            TopicPartition {
+                topic: topic.name,
+                partition: found.index,
+            },
+            found,
+        ))
+    }
+
+    /// The log start offset and the end offset.
+    pub(super) async fn bounds(&self, partition: &TopicPartition) -> Result<(i64, i64), Problem> {
+        let offset = |start| {
+            self.client()
+                .position(&self.context, partition, start, Isolation::default())
+        };
+        Ok((offset(Start::Earliest).await?.get(), offset(Start::Latest).await?.get()))
+    }
+}
+
+pub(super) fn unknown_partition(topic: &TopicName, index: impl std::fmt::Display) -> Problem {
+    Problem::new(
+        StatusCode::NOT_FOUND,
+        "unknown_partition",
+        format!("topic {topic} has no partition {index}"),
+    )
+}

@@ -1,0 +1,134 @@
+//! The media types of v2. A type such as `application/vnd.kafka.json.v2+json` names the format of keys and values.
+
+use axum::Json;
+use axum::extract::{FromRequest, Request};
+use axum::http::header::{ACCEPT, CONTENT_TYPE, HeaderName};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use serde::{Deserialize, Serialize};
+
+use crate::bodies::{JsonBody, SMALL_BYTES_MAX};
+use crate::format::Format;
+use crate::gateway::Gateway;
+use crate::problem::Problem;
+use crate::rest_proxy_errors::V2_JSON;
+use crate::routes::rest_proxy::writing::no_schema_registry;
+
+const GENERIC_TYPES: [&str; 4] = [
+    V2_JSON,
+    "application/vnd.kafka+json",
+    "application/json",
+    "application/octet-stream",
+];
+
+/// What a media type says about keys and values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Embedded {
+    Unspecified,
+    Plain(Format),
+    Schema,
+}
+
+impl Embedded {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        match name {
+            "binary" => Some(Embedded::Plain(Format::Base64)),
+            "json" => Some(Embedded::Plain(Format::Json)),
+            "text" | "string" => Some(Embedded::Plain(Format::Text)),
+            "avro" | "jsonschema" | "protobuf" => Some(Embedded::Schema),
+            _ => None,
+        }
+    }
+
+    fn of_type(media_type: &str) -> Option<Self> {
+        if GENERIC_TYPES.contains(&media_type) {
+            return Some(Embedded::Unspecified);
+        }
+        Embedded::named(
+            media_type
+                .strip_prefix("application/vnd.kafka.")?
+                .strip_suffix(".v2+json")?,
+        )
+    }
+
+    pub(super) fn format(self) -> Result<Format, Problem> {
+        match self {
+            Embedded::Unspecified => Ok(Format::Base64),
+            Embedded::Plain(format) => Ok(format),
+            Embedded::Schema => Err(no_schema_registry()),
+        }
+    }
+}
+
+pub(super) fn type_of(format: Format) -> &'static str {
+    match format {
+        Format::Base64 => "application/vnd.kafka.binary.v2+json",
+        Format::Json => "application/vnd.kafka.json.v2+json",
+        Format::Text => "application/vnd.kafka.text.v2+json",
+    }
+}
+
+/// The media types in a header, in lowercase and without parameters.
+pub(super) fn types(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = String> {
+    let lists = headers
+        .get_all(name)
+        .into_iter()
+        .filter_map(|value| value.to_str().ok());
+    let entries = lists.flat_map(|list| list.split(','));
+    entries.filter_map(|entry| Some(entry.split(';').next()?.trim().to_ascii_lowercase()))
+}
+
+/// The formats that `Accept` names. If there is none, any will do.
+pub(super) fn accepted(headers: &HeaderMap) -> Vec<Embedded> {
+    let known = types(headers, ACCEPT).filter_map(|media_type| Embedded::of_type(&media_type));
+    known.filter(|embedded| *embedded != Embedded::Unspecified).collect()
+}
+
+pub(super) fn answer(document: impl Serialize) -> Response {
+    ([(CONTENT_TYPE, V2_JSON)], Json(document)).into_response()
+}
+
+/// A request body in one of the media types of v2.
+pub(super) struct Body<const BYTES_MAX: usize = SMALL_BYTES_MAX> {
+    pub(super) json: JsonBody<BYTES_MAX>,
+    pub(super) embedded: Embedded,
+}
+
+impl<const BYTES_MAX: usize> Body<BYTES_MAX> {
+    /// An empty body counts as `{}`.
+    pub(super) fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<T, Problem> {
+        let invalid = |detail| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_field", detail);
+        if matches!(self.json.bytes.trim_ascii(), b"" | b"null") {
+            return serde_json::from_str("{}").map_err(|_| invalid("this request needs a body".to_owned()));
+        }
+        self.json.parse().map_err(|problem| match problem.code() {
+            crate::problem::Code::Own("malformed_json") => problem,
+            _ => invalid(problem.detail().to_owned()),
+        })
+    }
+}
+
+impl<const BYTES_MAX: usize> FromRequest<Gateway> for Body<BYTES_MAX> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+        // Only a GET gets here without a content type. Of a list, a browser would go by the last entry.
+        let said: Vec<String> = types(request.headers(), CONTENT_TYPE).collect();
+        let embedded = match &said[..] {
+            [] => Some(Embedded::Unspecified),
+            [media_type] => Embedded::of_type(media_type),
+            _ => None,
+        };
+        let embedded = embedded.ok_or_else(|| {
+            let detail = format!(
+                "the content type must be {V2_JSON}, or a type such as {}",
+                type_of(Format::Json)
+            );
+            Problem::of_status(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail)
+        })?;
+        Ok(Body {
+            json: JsonBody::read(request, gateway).await?,
+            embedded,
+        })
+    }
+}

@@ -1,0 +1,194 @@
+//! Returns records in v2, for an instance or from an offset of one partition.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
+use axum::http::{HeaderMap, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use client::{FetchLimits, Start};
+use model::Offset;
+use model::record_batch::RecordHeader;
+use plugin::serde::Part;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use super::media::{Embedded, accepted, type_of};
+use crate::consumers::{ConsumerId, PAGE_BYTES_MAX, PAGE_RECORDS_MAX, Page, ReadLimits};
+use crate::decoded::show_part;
+use crate::format::{Format, Rendered};
+use crate::gateway::{Gateway, Shared};
+use crate::problem::Problem;
+use crate::routes::parameters::Parameters;
+use crate::routes::rest_proxy::call::Call;
+
+const WAIT_MAX: Duration = Duration::from_secs(30);
+const PARTITION_WAIT_DEFAULT: Duration = Duration::from_secs(1);
+const PARTITION_FETCH_BYTES_MAX: usize = 1024 * 1024;
+
+#[derive(Deserialize)]
+pub(super) struct ReadParameters {
+    offset: Option<i64>,
+    timeout: Option<i64>,
+    max_bytes: Option<i64>,
+    /// The added fields are opt-in, because strict clients fail on unknown fields.
+    #[serde(default)]
+    include_headers: bool,
+    #[serde(default)]
+    include_timestamp: bool,
+}
+
+#[derive(Serialize)]
+struct ShownRecord<'a> {
+    topic: &'a str,
+    key: Option<Box<RawValue>>,
+    value: Option<Box<RawValue>>,
+    partition: i32,
+    offset: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    timestamp: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    headers: Option<Vec<ShownHeader>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+}
+
+#[derive(Serialize)]
+struct ShownHeader {
+    key: String,
+    value: Option<Box<RawValue>>,
+}
+
+pub(super) async fn of_instance(
+    State(gateway): State<Gateway>,
+    id: ConsumerId,
+    Parameters(wanted): Parameters<ReadParameters>,
+    method: Method,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    // A HEAD would consume records without returning them.
+    if method == Method::HEAD {
+        return Ok((StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET")]).into_response());
+    }
+    // So would an image or a link on any web page. Browsers send no `Origin` for those.
+    if is_from_markup(&headers) {
+        let detail = "this request consumes records, so it cannot come from a link or an element of a web page";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail));
+    }
+    let consumer = gateway.consumers.get(&id)?;
+    let (format, accepted) = (consumer.settings.format, accepted(&headers));
+    if !accepted.is_empty() && !accepted.contains(&Embedded::Plain(format)) {
+        let detail = format!(
+            "`accept` does not match the format of the instance, which is {}",
+            type_of(format)
+        );
+        return Err(Problem::new(StatusCode::NOT_ACCEPTABLE, "format_mismatch", detail));
+    }
+    let page = consumer.read(&wanted.limits(consumer.settings.wait)).await?;
+    let mut records = show(&gateway, &page, format, &wanted).await;
+    if !consumer.hand_over(&page) {
+        records.clear();
+    }
+    Ok(respond(format, &records))
+}
+
+fn is_from_markup(headers: &HeaderMap) -> bool {
+    headers
+        .get("sec-fetch-mode")
+        .is_some_and(|mode| mode == "no-cors" || mode == "navigate")
+}
+
+pub(super) async fn of_partition(
+    call: Call,
+    Parameters(wanted): Parameters<ReadParameters>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let format = accepted(&headers).first().unwrap_or(&Embedded::Unspecified).format()?;
+    let offset = wanted.offset.and_then(Offset::from_wire);
+    let offset = offset.ok_or_else(|| Problem::invalid("`offset` is required and must not be negative"))?;
+    let (partition, _) = call.partition().await?;
+    let limits = wanted.limits(PARTITION_WAIT_DEFAULT);
+    let fetch = FetchLimits {
+        bytes_max: limits.bytes_max.min(PARTITION_FETCH_BYTES_MAX),
+        wait: limits.wait,
+        ..FetchLimits::default()
+    };
+    let (mut page, mut stop) = (Page::default(), call.gateway.stop.clone());
+    let fetching = call
+        .client()
+        .fetch(&call.context, &partition, Start::Offset(offset), &fetch);
+    tokio::select! {
+        fetched = fetching => page.add(&partition, fetched?, &limits),
+        _ = stop.wait_for(|stop| *stop) => {}
+    }
+    Ok(respond(format, &show(&call.gateway, &page, format, &wanted).await))
+}
+
+impl ReadParameters {
+    /// Negative values select the defaults, and large ones the maxima.
+    fn limits(&self, default_wait: Duration) -> ReadLimits {
+        let wait = self.timeout.and_then(|millis| u64::try_from(millis).ok());
+        let bytes_max = self.max_bytes.and_then(|bytes| usize::try_from(bytes).ok());
+        ReadLimits {
+            records_max: PAGE_RECORDS_MAX,
+            bytes_max: bytes_max
+                .filter(|bytes| (1..PAGE_BYTES_MAX).contains(bytes))
+                .unwrap_or(PAGE_BYTES_MAX),
+            wait: wait.map_or(default_wait, Duration::from_millis).min(WAIT_MAX),
+        }
+    }
+}
+
+fn respond(format: Format, records: &[ShownRecord<'_>]) -> Response {
+    (
+        [(CONTENT_TYPE, type_of(format)), (CACHE_CONTROL, "no-store")],
+        Json(records),
+    )
+        .into_response()
+}
+
+async fn show<'a>(gateway: &Shared, page: &'a Page, format: Format, wanted: &ReadParameters) -> Vec<ShownRecord<'a>> {
+    let mut shown = Vec::new();
+    for (partition, records) in &page.records {
+        let render = |part, stored| show_part(&gateway.coders, &partition.topic, part, Some(format.into()), stored);
+        let (keys, values) = records.iter().map(|it| (it.key.clone(), it.value.clone())).unzip();
+        let (keys, values) = (render(Part::Key, keys).await, render(Part::Value, values).await);
+        for (record, (key, value)) in records.iter().zip(keys.into_iter().zip(values)) {
+            shown.push(ShownRecord {
+                topic: partition.topic.as_str(),
+                key: key.value.or_else(|| as_text(record.key.as_deref()?)),
+                value: value.value.or_else(|| as_text(record.value.as_deref()?)),
+                partition: partition.partition.get(),
+                offset: record.offset.get(),
+                timestamp: wanted.include_timestamp.then_some(record.timestamp.millis()),
+                headers: wanted
+                    .include_headers
+                    .then(|| record.headers.iter().map(show_header).collect()),
+                key_error: key.error,
+                key_base64: key.base64,
+                value_error: value.error,
+                value_base64: value.base64,
+            });
+        }
+    }
+    shown
+}
+
+/// Bytes that are not in the format. A client that does not know `value_error` would take null for a tombstone.
+fn as_text(stored: &[u8]) -> Option<Box<RawValue>> {
+    Rendered::text(&String::from_utf8_lossy(stored)).value
+}
+
+fn show_header(header: &RecordHeader) -> ShownHeader {
+    ShownHeader {
+        key: String::from_utf8_lossy(&header.key).into_owned(),
+        value: Format::Base64.show(header.value.as_deref()).value,
+    }
+}

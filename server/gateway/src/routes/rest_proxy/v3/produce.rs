@@ -1,0 +1,305 @@
+//! Produces records in v3, as a stream of concatenated JSON objects or as a batch. Each record has its own formats.
+
+use std::collections::BTreeSet;
+
+use axum::Json;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use bytes::{Bytes, BytesMut};
+use chrono::{DateTime, SecondsFormat};
+use client::ProduceRecord;
+use model::TopicName;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use serde_json::value::RawValue;
+
+use super::scope::Scope;
+use super::splitter::Splitter;
+use crate::bodies::{self, JSON, RecordsBody, at_most};
+use crate::format::Format;
+use crate::problem::{Problem, RecordProblem};
+use crate::rest_proxy_errors::{ErrorDocument, Version};
+use crate::routes::rest_proxy::writing::{self, Header, NO_SCHEMA_REGISTRY};
+use crate::routes::time_field;
+use crate::streaming_produce::{self, Codec, Drafted, Settled};
+
+const BATCH_ENTRIES_MAX: usize = 1000;
+const ENTRY_ID_BYTES_MAX: usize = 80;
+const TYPES: [(&str, Format); 3] = [
+    ("BINARY", Format::Base64),
+    ("JSON", Format::Json),
+    ("STRING", Format::Text),
+];
+const SCHEMA_TYPES: [&str; 3] = ["AVRO", "JSONSCHEMA", "PROTOBUF"];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewRecord<'a> {
+    #[serde(rename = "id")]
+    _entry_id: Option<IgnoredAny>,
+    partition_id: Option<i32>,
+    #[serde(borrow)]
+    headers: Option<Vec<Header<'a>>>,
+    #[serde(borrow)]
+    key: Option<Data<'a>>,
+    #[serde(borrow)]
+    value: Option<Data<'a>>,
+    #[serde(default, deserialize_with = "time_field::deserialize")]
+    timestamp: Option<i64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Data<'a> {
+    #[serde(rename = "type")]
+    kind: Option<&'a str>,
+    #[serde(borrow)]
+    data: Option<&'a RawValue>,
+    subject: Option<IgnoredAny>,
+    subject_name_strategy: Option<IgnoredAny>,
+    schema_id: Option<IgnoredAny>,
+    schema_version: Option<IgnoredAny>,
+    schema: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+struct Batch<'a> {
+    #[serde(borrow, deserialize_with = "at_most::<_, _, BATCH_ENTRIES_MAX>")]
+    entries: Vec<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+struct EntryId {
+    id: String,
+}
+
+/// What a report says about a key or a value.
+#[derive(Clone, Copy, Serialize)]
+struct DataReport {
+    #[serde(rename = "type")]
+    kind: &'static str,
+    /// The stored size, or -1 for null.
+    size: i64,
+    #[serde(skip)]
+    format: Format,
+}
+
+/// For the key and the value.
+type DataReports = [Option<DataReport>; 2];
+
+#[derive(Serialize)]
+struct Report<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_code: Option<u16>,
+    cluster_id: &'a str,
+    topic_name: &'a str,
+    partition_id: i32,
+    offset: i64,
+    timestamp: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<DataReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<DataReport>,
+}
+
+pub(super) async fn stream(scope: Scope, request: Request) -> Result<Response, Problem> {
+    bodies::require_json(&request)?;
+    let codec = Records::open(scope).await?;
+    let (gateway, topic) = (codec.scope.gateway.clone(), codec.topic.clone());
+    let body = streaming_produce::respond(&gateway, topic, request, codec).await?;
+    Ok(([(CONTENT_TYPE.as_str(), JSON), ("x-accel-buffering", "no")], body).into_response())
+}
+
+pub(super) async fn batch(scope: Scope, body: RecordsBody) -> Result<Response, Problem> {
+    let invalid = |detail: &str| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_batch", detail);
+    let entries = body
+        .parse::<Batch<'_>>()
+        .map_err(|problem| invalid(problem.detail()))?
+        .entries;
+    let ids = entry_ids(&entries).map_err(|detail| invalid(&detail))?;
+    let texts = entries
+        .iter()
+        .map(|entry| body.bytes.slice_ref(entry.get().as_bytes()))
+        .collect();
+    let mut records = Records::open(scope).await?;
+    let (notes, drafts): (Vec<_>, Vec<_>) = records.prepare(texts).await?.into_iter().unzip();
+    let outcomes = streaming_produce::send(&records.scope.gateway, &records.topic, drafts).await?;
+    let (mut successes, mut failures) = (Vec::new(), Vec::new());
+    for ((id, note), outcome) in ids.into_iter().zip(notes).zip(outcomes) {
+        let (list, mut entry) = match records.describe(note, outcome, None) {
+            Ok(report) => (&mut successes, json!(report)),
+            Err(error) => (&mut failures, json!(error)),
+        };
+        entry["id"] = id.into();
+        list.push(entry);
+    }
+    Ok((
+        StatusCode::MULTI_STATUS,
+        Json(json!({"successes": successes, "failures": failures})),
+    )
+        .into_response())
+}
+
+fn entry_ids(entries: &[&RawValue]) -> Result<Vec<String>, String> {
+    let id_of = |entry: &&RawValue| {
+        let EntryId { id } = writing::parse_record(entry.get().as_bytes()).ok()?;
+        (1..=ENTRY_ID_BYTES_MAX).contains(&id.len()).then_some(id)
+    };
+    match entries.iter().map(id_of).collect::<Option<Vec<_>>>() {
+        None => Err(format!(
+            "each entry needs an `id`, a string of 1 to {ENTRY_ID_BYTES_MAX} bytes"
+        )),
+        Some(ids) if ids.is_empty() => Err("`entries` must contain at least one record".to_owned()),
+        Some(ids) if BTreeSet::from_iter(&ids).len() < ids.len() => Err("two entries have the same `id`".to_owned()),
+        Some(ids) => Ok(ids),
+    }
+}
+
+/// The records of one request.
+struct Records {
+    scope: Scope,
+    topic: TopicName,
+    splitter: Splitter,
+    is_empty: bool,
+}
+
+impl Records {
+    async fn open(scope: Scope) -> Result<Self, Problem> {
+        let topic = writing::destination(&scope).await?;
+        Ok(Records {
+            scope,
+            topic,
+            splitter: Splitter::default(),
+            is_empty: true,
+        })
+    }
+
+    fn describe(
+        &self,
+        [key, value]: DataReports,
+        outcome: Settled,
+        error_code: Option<u16>,
+    ) -> Result<Report<'_>, ErrorDocument> {
+        let written = outcome.map_err(|problem| Version::V3.record_document(problem))?;
+        let time = DateTime::from_timestamp_millis(written.timestamp.millis());
+        Ok(Report {
+            error_code,
+            cluster_id: &self.scope.cluster_id,
+            topic_name: self.topic.as_str(),
+            partition_id: written.partition.get(),
+            offset: written.offset.get(),
+            timestamp: time.map(|time| time.to_rfc3339_opts(SecondsFormat::AutoSi, true)),
+            key,
+            value,
+        })
+    }
+}
+
+impl Codec for Records {
+    type Note = DataReports;
+
+    fn split(&mut self, input: &mut BytesMut, at_end: bool) -> Option<Bytes> {
+        self.splitter.split(input, at_end)
+    }
+
+    async fn prepare(&mut self, texts: Vec<Bytes>) -> Result<Vec<(DataReports, Drafted)>, Problem> {
+        self.is_empty = false;
+        let mut notes = vec![DataReports::default(); texts.len()];
+        let mut drafts: Vec<Drafted> = texts
+            .iter()
+            .zip(&mut notes)
+            .map(|(text, note)| read_record(text, note))
+            .collect();
+        // Plugins run once for each run of records that have the same formats.
+        let formats: Vec<_> = notes
+            .iter()
+            .map(|note| note.map(|it| it.map_or(Format::Json, |it| it.format)))
+            .collect();
+        let mut start = 0;
+        while let Some(first) = formats.get(start) {
+            let end = start + formats[start..].iter().take_while(|it| *it == first).count();
+            writing::apply_plugins(&self.scope, &self.topic, *first, &mut drafts[start..end]).await?;
+            start = end;
+        }
+        for (note, draft) in notes.iter_mut().zip(&drafts) {
+            for (report, stored) in note.iter_mut().zip(draft.iter().flat_map(|it| [&it.key, &it.value])) {
+                if let (Some(report), Some(stored)) = (report, stored) {
+                    report.size = i64::try_from(stored.len()).unwrap_or(i64::MAX);
+                }
+            }
+        }
+        Ok(notes.into_iter().zip(drafts).collect())
+    }
+
+    fn report(&mut self, note: DataReports, outcome: Settled, out: &mut Vec<u8>) {
+        match self.describe(note, outcome, Some(StatusCode::OK.as_u16())) {
+            Ok(report) => write_line(&report, out),
+            Err(error) => write_line(&error, out),
+        }
+    }
+
+    /// An error that ends the stream stands in the place of the first record that was not written.
+    fn finish(&mut self, error: Option<Problem>, out: &mut Vec<u8>) {
+        let empty = || {
+            Problem::new(
+                StatusCode::UNPROCESSABLE_ENTITY,
+                "invalid_field",
+                "the request contains no record",
+            )
+        };
+        if let Some(problem) = error.or(self.is_empty.then(empty)) {
+            write_line(&Version::V3.document(&problem), out);
+        }
+    }
+}
+
+fn write_line(document: &impl Serialize, out: &mut Vec<u8>) {
+    serde_json::to_writer(&mut *out, document).expect("a report is plain data");
+    out.extend_from_slice(b"\r\n");
+}
+
+fn read_record(text: &Bytes, [key, value]: &mut DataReports) -> Drafted {
+    let record: NewRecord<'_> = writing::parse_record(text).map_err(RecordProblem::invalid)?;
+    let envelope = writing::envelope(
+        record.partition_id,
+        record.timestamp,
+        record.headers.unwrap_or_default(),
+    );
+    Ok(ProduceRecord {
+        key: read_data("the key", record.key, text, key)?,
+        value: read_data("the value", record.value, text, value)?,
+        ..envelope.map_err(RecordProblem::invalid)?
+    })
+}
+
+fn read_data(
+    what: &str,
+    data: Option<Data<'_>>,
+    text: &Bytes,
+    report: &mut Option<DataReport>,
+) -> Result<Option<Bytes>, RecordProblem> {
+    let Some(data) = data else { return Ok(None) };
+    let is_type = |name: &str| data.kind.is_some_and(|kind| kind.eq_ignore_ascii_case(name));
+    let schema = [
+        data.subject,
+        data.subject_name_strategy,
+        data.schema_id,
+        data.schema_version,
+        data.schema,
+    ];
+    // Data without a type means the topic's latest schema.
+    if data.kind.is_none() || schema.iter().any(Option::is_some) || SCHEMA_TYPES.into_iter().any(is_type) {
+        let detail = format!("{what} needs a `type` and no schema: {NO_SCHEMA_REGISTRY}");
+        return Err(RecordProblem::refused("no_schema_registry", detail));
+    }
+    let Some((kind, format)) = TYPES.into_iter().find(|(name, _)| is_type(name)) else {
+        return Err(RecordProblem::invalid(format!(
+            "the `type` of {what} must be BINARY, JSON or STRING"
+        )));
+    };
+    *report = Some(DataReport { kind, size: -1, format });
+    writing::field(what, format, data.data, text).map_err(RecordProblem::invalid)
+}

@@ -1,0 +1,149 @@
+//! What producing shares between v2 and v3: headers, topic creation and the topic's plugins.
+
+use axum::http::StatusCode;
+use bytes::Bytes;
+use client::ProduceRecord;
+use client::admin::ConfigResource;
+use model::record_batch::RecordHeader;
+use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::call::Call;
+use crate::format::Format;
+use crate::problem::Problem;
+use crate::routes::outgoing::{Outgoing, WriteFormats};
+use crate::routes::topics::is_deployment_topic;
+use crate::streaming_produce::Drafted;
+
+/// Maximum headers per record.
+const HEADERS_MAX: usize = 1000;
+pub(super) const NO_SCHEMA_REGISTRY: &str = "Avro, Protobuf and JSON Schema need a schema registry, which this server does not have; use binary, JSON or \
+     string data";
+const AUTO_CREATE_KEY: &str = "auto.create.topics.enable";
+
+/// A header with a value in base64.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Header<'a> {
+    #[serde(alias = "key")]
+    name: String,
+    #[serde(borrow)]
+    value: Option<&'a RawValue>,
+}
+
+/// Parses one record. Serde alone would accept an array and assign the fields by position.
+pub(super) fn parse_record<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, String> {
+    if !text.starts_with(b"{") {
+        return Err("a record must be a JSON object".to_owned());
+    }
+    serde_json::from_slice(text).map_err(|error| format!("cannot parse the record: {error}"))
+}
+
+/// A record without its key and value.
+pub(super) fn envelope(
+    partition: Option<i32>,
+    timestamp: Option<i64>,
+    headers: Vec<Header<'_>>,
+) -> Result<ProduceRecord, String> {
+    if headers.len() > HEADERS_MAX {
+        return Err(format!("a record can have at most {HEADERS_MAX} headers"));
+    }
+    let partition = partition.map(|index| PartitionIndex::from_wire(index).ok_or("the partition must not be negative"));
+    let timestamp = timestamp.map(|millis| Timestamp::from_wire(millis).ok_or("`timestamp` must not be before 1970"));
+    let headers = headers.into_iter().map(|Header { name, value }| {
+        let value = field("a header value", Format::Base64, value, &Bytes::new())?;
+        Ok(RecordHeader {
+            key: name.into(),
+            value,
+        })
+    });
+    Ok(ProduceRecord {
+        partition: partition.transpose()?,
+        timestamp: timestamp.transpose()?,
+        headers: headers.collect::<Result<_, String>>()?,
+        ..ProduceRecord::default()
+    })
+}
+
+/// The bytes of `data`, which is a slice of `body`.
+pub(super) fn field(
+    what: &str,
+    format: Format,
+    data: Option<&RawValue>,
+    body: &Bytes,
+) -> Result<Option<Bytes>, String> {
+    data.map_or(Ok(None), |data| format.bytes(data, body))
+        .map_err(|error| format!("{what} {error}"))
+}
+
+pub(super) fn no_schema_registry() -> Problem {
+    Problem::new(
+        StatusCode::UNPROCESSABLE_ENTITY,
+        "no_schema_registry",
+        NO_SCHEMA_REGISTRY,
+    )
+}
+
+/// Refuses a topic that holds the node's own data.
+pub(super) fn changeable(topic: TopicName) -> Result<TopicName, Problem> {
+    if is_deployment_topic(&topic) || topic.as_str() == "__consumer_offsets" {
+        let detail = format!("topic {topic} is internal and cannot be changed through this API");
+        return Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail));
+    }
+    Ok(topic)
+}
+
+/// Creates a missing topic if the broker would create it for a Kafka producer, which the REST Proxy is.
+pub(super) async fn destination(call: &Call) -> Result<TopicName, Problem> {
+    let topic = changeable(call.topic_name()?)?;
+    let Err(error) = call.client().topic(&call.context, &topic).await else {
+        return Ok(topic);
+    };
+    let is_missing = error.code() == ErrorCode::UnknownTopicOrPartition && !topic.as_str().starts_with("__");
+    if is_missing && Box::pin(auto_create(call, &topic)).await? {
+        return Ok(topic);
+    }
+    Err(error.into())
+}
+
+async fn auto_create(call: &Call, topic: &TopicName) -> Result<bool, client::Error> {
+    let Some(broker) = call.client().local_id().map(ConfigResource::Broker) else {
+        return Ok(false);
+    };
+    let entries = call
+        .client()
+        .describe_configs(&call.context, &broker, Some(&[AUTO_CREATE_KEY.to_owned()]))
+        .await?;
+    let mut values = entries
+        .iter()
+        .filter(|entry| entry.name == AUTO_CREATE_KEY)
+        .flat_map(|entry| &entry.value);
+    if !values.any(|value| value.eq_ignore_ascii_case("true")) {
+        return Ok(false);
+    }
+    let options = client::ProducerOptions {
+        auto_create_topics: true,
+        ..Default::default()
+    };
+    client::Producer::new(call.client().clone(), call.context.clone(), options)
+        .partition_count(topic)
+        .await?;
+    Ok(true)
+}
+
+/// Runs the topic's serdes on JSON keys and values, then its partitioner.
+pub(super) async fn apply_plugins(
+    call: &Call,
+    topic: &TopicName,
+    [key, value]: [Format; 2],
+    drafts: &mut [Drafted],
+) -> Result<(), Problem> {
+    let formats = WriteFormats {
+        key_format: Some(key),
+        value_format: Some(value),
+    };
+    Outgoing::new(&call.gateway, &call.context, topic, &formats)
+        .finish(drafts)
+        .await
+}
