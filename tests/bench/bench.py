@@ -4,6 +4,7 @@
     bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,validation,log] [--slow-sync MS] [--quick]
              [--json FILE] [--check]
     bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
+    bench.py --only rest,search [--baseline BINARY]
 
 The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
 clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
@@ -41,8 +42,11 @@ import cluster_report  # noqa: E402
 import clusters  # noqa: E402
 import measure  # noqa: E402
 import report  # noqa: E402
+import rest  # noqa: E402
+import search  # noqa: E402
 
-SECTIONS = (*cells.SECTIONS, *cluster_cells.SECTIONS)
+HTTP_SECTIONS = {"rest": rest, "search": search}
+SECTIONS = (*cells.SECTIONS, *HTTP_SECTIONS, *cluster_cells.SECTIONS)
 RESIDENT_AFTER_SECONDS = 10
 TOPIC_SECONDS_MAX = 60
 PAYLOADS_PER_FILE = 1000
@@ -199,6 +203,17 @@ def measure_cluster(kind, side, options, results):
                 results.fail(cell, side, str(error))
 
 
+def measure_http(section, options, results):
+    try:
+        for cell, side, sample in section.samples(options):
+            note(f"{cell.section}: {side.title}, {', '.join(cell.labels())}: {sample['records_per_second']:.0f} records/s")
+            results.add(cell, side, sample)
+    except SIDE_ERRORS as error:
+        note(f"FAILED {section.__name__}: {error}")
+        for cell in section.CELLS:
+            results.fail(cell, section.CURRENT, str(error))
+
+
 def rotated(items, steps):
     first = steps % len(items)
     return (*items[first:], *items[:first])
@@ -349,6 +364,7 @@ def arguments():
     parser.add_argument("--kafka-warm-up", type=int, default=seconds, metavar="SECONDS", help=warm_up)
     slow = "each sync takes so much longer, on all sides: produce, consume, latency, start"
     parser.add_argument("--slow-sync", type=float, default=0, metavar="MS", help=slow)
+    parser.add_argument("--baseline", metavar="BINARY", help="an earlier build to compare with in the rest section")
     parser.add_argument("--quick", action="store_true", help="a tenth of the data, one round: to try the program")
     parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="every sample, as JSON")
     parser.add_argument("--check", action="store_true", help="fail if a bound is not met")
@@ -404,13 +420,18 @@ def main():
         if cells.Log.section in options.only:
             note(f"round {turn + 1} of {options.rounds}: {sides.LOG.title}")
             measure_log(options, results)
+    http_sections = [section for name, section in HTTP_SECTIONS.items() if name in options.only]
+    for section in http_sections:
+        measure_http(section, options, results)
     for section, kind in cluster_cells.SECTIONS.items():
         for side in kind.measured_on:
             if section in options.only and side.key in options.sides:
                 measure_cluster(kind, side, options, results)
     seconds = time.monotonic() - begin
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
+    verdicts += rest.verdicts(results)
     lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only)]
+    lines += [line for section in http_sections for line in section.tables(results)]
     lines += [*cluster_report.tables(results, options.only), ""]
     lines += [line for verdict in verdicts for line in verdict.lines()]
     lines.append(f"{len(results.failures)} failed to run; {seconds / 60:.1f} minutes")

@@ -10,6 +10,7 @@ import clients
 import cluster_cells
 import cluster_report
 import report
+import rest
 import sides
 
 FSYNC, REPLICATED, KAFKA_FSYNC, KAFKA = sides.SIDES
@@ -266,6 +267,17 @@ class ThreeNodes(unittest.TestCase):
         self.assertEqual([True], self.met(results, cell.section))
         results.fail(cell, FSYNC, "timed out")
         self.assertFalse(any(self.met(results, *cluster_cells.SECTIONS)))
+
+
+class RestBaseline(unittest.TestCase):
+    def test_the_native_api_must_keep_the_baselines_rate(self):
+        results = report.Results()
+        for cell, rate in zip(rest.BASELINE_CELLS, (96, 94)):
+            results.add(cell, rest.CURRENT, {"records_per_second": rate})
+        self.assertEqual([], list(rest.verdicts(results)))
+        for cell in rest.BASELINE_CELLS:
+            results.add(cell, rest.BASELINE, {"records_per_second": 100})
+        self.assertEqual([True, False], [verdict.met for verdict in rest.verdicts(results)])
 
 
 if __name__ == "__main__":
