@@ -1,7 +1,8 @@
 //! Routes requests to their handlers. This is the only table of the APIs that the broker supports.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use client::admin::NodeReport;
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request};
@@ -16,12 +17,13 @@ use crate::workers::Workers;
 /// Dispatches client requests to the broker's handlers.
 pub struct BrokerDispatch {
     workers: Arc<Workers>,
+    report: Arc<Mutex<NodeReport>>,
     versions: Vec<ApiVersionRange>,
 }
 
 impl BrokerDispatch {
     #[must_use]
-    pub fn new(workers: Arc<Workers>) -> Self {
+    pub fn new(workers: Arc<Workers>, report: Arc<Mutex<NodeReport>>) -> Self {
         let plain = ApiVersionRange::plain;
         let mut versions = vec![
             ApiVersionRange {
@@ -50,7 +52,11 @@ impl BrokerDispatch {
                 .map(|(api_key, range)| plain(*api_key, range.clone())),
         );
         versions.sort_by_key(|range| range.api_key.code());
-        BrokerDispatch { workers, versions }
+        BrokerDispatch {
+            workers,
+            report,
+            versions,
+        }
     }
 }
 
@@ -90,7 +96,9 @@ impl BrokerDispatch {
             Request::DescribeConfigs(request) => describe_configs::handle(broker, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
             Request::AlterReplicaLogDirs(request) => alter_replica_log_dirs::handle(workers, request).await,
-            Request::DescribeLogDirs(request) => describe_log_dirs::handle(broker, request).await,
+            Request::DescribeLogDirs(request) => {
+                describe_log_dirs::handle(broker, &self.report, context, request).await
+            }
             Request::DescribeTopicPartitions(request) => describe_topic_partitions::handle(broker, context, &request),
             request if forwarded::is_forwarded(&request) => forwarded::handle(broker, context, request).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.

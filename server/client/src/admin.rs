@@ -5,15 +5,18 @@
 
 mod brokers;
 mod cluster;
+mod config_hints;
 mod configs;
 mod directories;
 mod elections;
 mod groups;
 mod health;
 mod moves;
+mod node_report;
 mod offsets;
 mod plan;
 mod probe;
+mod sample;
 mod state;
 mod survey;
 #[cfg(test)]
@@ -25,13 +28,16 @@ mod voters;
 pub(crate) use groups::commit_request;
 
 pub use cluster::Cluster;
+pub use config_hints::ConfigHints;
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ConfigType};
 pub use elections::{Elected, Election};
 pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMemberDescription};
 pub use health::{ClusterFault, FaultKind};
 pub use moves::MoveOptions;
+pub use node_report::{NodeReport, Warning};
 pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
 pub use plan::{Destination, Move};
+pub use sample::{ClusterSample, GroupSample, Retention};
 pub use state::{
     BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,
     ReplicaLog, Selection,

@@ -8,7 +8,8 @@ use std::time::Duration;
 use client::{Client, Options};
 use gateway::{AllowedHosts, Build, GatewayParts, Limits, Readiness};
 use model::TopicName;
-use plugin::running::{Deployed, DeploymentError, Followed, NextChange, ProcessorStatus};
+use plugin::dead_letter::RedriveProgress;
+use plugin::running::{Deployed, DeploymentError, Followed, ModuleUser, NextChange, ProcessorStatus};
 use plugin::{
     Deployment, Digest, Host, Logs, Measurements, Module, ModuleError, ModuleInfo, ProcessorName, RunningPlugins,
     TopicPlugins,
@@ -63,6 +64,10 @@ impl RunningPlugins for NoPlugins {
         None
     }
 
+    fn redrive_progress(&self, _: &ProcessorName) -> Option<RedriveProgress> {
+        None
+    }
+
     fn logs(&self, _: &ProcessorName) -> Option<Arc<Logs>> {
         None
     }
@@ -83,7 +88,7 @@ impl RunningPlugins for NoPlugins {
         false
     }
 
-    fn users(&self, _: &Digest) -> Vec<String> {
+    fn users(&self, _: &Digest) -> Vec<ModuleUser> {
         Vec::new()
     }
 }
@@ -107,6 +112,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         host: Arc::new(NoPlugins),
         compaction: Arc::new(|_| std::collections::BTreeMap::new()),
         figures: Arc::new(Vec::new),
+        history_file: None,
         build: Build {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             commit: "unknown".to_owned(),

@@ -13,6 +13,7 @@ use axum::http::StatusCode;
 use client::CallContext;
 use client::conditional::Append;
 use model::{BrokerId, Offset, TopicName};
+use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{DeploymentsKey, encode_value};
 use plugin::{Deployment, ProcessorName, TopicPlugins};
 use tokio::sync::OwnedMutexGuard;
@@ -97,6 +98,15 @@ impl<'a> Writer<'a> {
     ) -> Result<(), Problem> {
         let key = DeploymentsKey::Topic(topic.clone()).encode();
         self.write_deployment((key, plugins.map(encode_value))).await
+    }
+
+    pub(crate) async fn write_redrive(
+        &mut self,
+        name: &ProcessorName,
+        progress: &RedriveProgress,
+    ) -> Result<(), Problem> {
+        let key = DeploymentsKey::Redrive(name.clone()).encode();
+        self.write_deployment((key, Some(encode_value(progress)))).await
     }
 
     /// Fails if another broker has taken the lock. Call it before a step outside the deployments topic.

@@ -11,9 +11,12 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
+use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, ModuleRecord, PLUGINS_TOPIC, PluginsKey, decode_value};
 use plugin::partitioner::Topic;
-use plugin::running::{Deployed, DeploymentError, Followed, NextChange, ProcessorStatus, TaskPhase, TaskStatus};
+use plugin::running::{
+    Deployed, DeploymentError, Followed, ModuleUser, NextChange, ProcessorStatus, TaskPhase, TaskStatus,
+};
 use plugin::serde::{Datum, Part};
 use plugin::{
     Batch, Deployment, Descriptor, Digest, Host, InstanceSettings, Logs, Measurements, Module, ModuleError, ModuleInfo,
@@ -49,6 +52,7 @@ struct State {
     modules: BTreeMap<Digest, Bytes>,
     processors: BTreeMap<ProcessorName, (Deployment, Timestamp)>,
     topics: BTreeMap<TopicName, TopicPlugins>,
+    redrives: BTreeMap<ProcessorName, RedriveProgress>,
 }
 
 impl FakePlugins {
@@ -103,6 +107,10 @@ impl FakePlugins {
                     state.processors.insert(name, deployed);
                 }
                 (DeploymentsKey::Processor(name), None) => drop(state.processors.remove(&name)),
+                (DeploymentsKey::Redrive(name), Some(value)) => {
+                    state.redrives.insert(name, decode_value(&value).unwrap());
+                }
+                (DeploymentsKey::Redrive(name), None) => drop(state.redrives.remove(&name)),
                 (DeploymentsKey::Topic(name), Some(value)) => {
                     state.topics.insert(name, decode_value(&value).unwrap());
                 }
@@ -235,6 +243,10 @@ impl RunningPlugins for FakePlugins {
         })
     }
 
+    fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
+        self.state().redrives.remove(name)
+    }
+
     fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>> {
         self.processor(name)?;
         Some(self.logs.lock().unwrap().entry(name.clone()).or_default().clone())
@@ -259,7 +271,7 @@ impl RunningPlugins for FakePlugins {
         matches!(key.first(), Some(0 | 1))
     }
 
-    fn users(&self, digest: &Digest) -> Vec<String> {
+    fn users(&self, digest: &Digest) -> Vec<ModuleUser> {
         let state = self.state();
         let processors = state.processors.iter();
         let processors = processors.filter(|(_, (deployment, _))| deployment.module == *digest);
@@ -267,8 +279,11 @@ impl RunningPlugins for FakePlugins {
             [plugins.key_serde, plugins.value_serde, plugins.partitioner].contains(&Some(*digest))
         });
         processors
-            .map(|(name, _)| format!("processor {name}"))
-            .chain(topics.map(|(name, _)| format!("topic {name}")))
+            .map(|(name, _)| ModuleUser::Processor(name.clone()))
+            .chain(topics.map(|(name, _)| ModuleUser::Topic {
+                name: name.clone(),
+                role: "plugin",
+            }))
             .collect()
     }
 }
@@ -284,6 +299,8 @@ pub(crate) fn task(partition: i32, phase: TaskPhase) -> TaskStatus {
         processed: 40,
         late: 3,
         null_keys: 2,
+        last_late: None,
+        last_null_key: None,
         rejected: 1,
         future_rows: 1,
         is_rejecting: false,

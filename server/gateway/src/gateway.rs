@@ -1,5 +1,6 @@
 //! The gateway's dependencies, limits and shared handler state.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,6 +15,7 @@ use crate::consumers::Consumers;
 use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::metrics::Metrics;
+use crate::monitor::Monitor;
 use crate::search::Searches;
 
 /// Resource limits of the HTTP API.
@@ -89,6 +91,8 @@ pub struct GatewayParts {
     pub figures: Figures,
     /// Compaction status of topics.
     pub compaction: Compaction,
+    /// Where the history of rates, sizes and lag is saved. `None` keeps it only in memory.
+    pub history_file: Option<PathBuf>,
     pub build: Build,
     pub readiness: watch::Receiver<Readiness>,
     pub limits: Limits,
@@ -119,6 +123,9 @@ pub(crate) struct Shared {
     pub(crate) host: Arc<dyn Host>,
     /// Serializes this node's changes to modules and deployments.
     pub(crate) changes: Arc<Mutex<()>>,
+    /// Serializes this node's redrives.
+    pub(crate) redrives: Arc<Mutex<()>>,
+    pub(crate) monitor: Monitor,
     /// The serdes and partitioners bound to topics.
     pub(crate) coders: Coders,
     pub(crate) figures: Figures,
@@ -158,11 +165,13 @@ impl Shared {
         Shared {
             producer: Producer::new(parts.client.clone(), CallContext::anonymous(), options),
             consumers: Consumers::new(parts.client.clone(), stop.clone()),
+            monitor: Monitor::new(parts.client.clone(), parts.plugins.clone(), parts.history_file),
             client: parts.client,
             coders: Coders::new(parts.plugins.clone()),
             plugins: parts.plugins,
             host: parts.host,
             changes: Arc::default(),
+            redrives: Arc::default(),
             metrics: Metrics::new(&parts.build),
             figures: parts.figures,
             compaction: parts.compaction,

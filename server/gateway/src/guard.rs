@@ -121,6 +121,8 @@ fn needs_plugins(route: &str) -> bool {
     [
         "/api/v1/modules",
         "/api/v1/processors",
+        "/api/v1/stats/processors",
+        "/api/v1/topics/{topic}/usage",
         "/api/v1/topics/{topic}/plugins",
     ]
     .iter()

@@ -16,6 +16,7 @@ const TAGS: &[(&str, &str)] = &[
     ("groups", "Consumer groups"),
     ("modules", "WebAssembly modules and topic plugins"),
     ("processors", "Deploy, monitor and pause windowed processors"),
+    ("stats", "Rates, sizes, lag and faults, with seven days of history"),
     ("operations", "Health checks, metrics and API documentation"),
 ];
 

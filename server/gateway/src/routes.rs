@@ -7,6 +7,7 @@ mod consumers;
 mod docs;
 mod export;
 mod forwarding;
+mod group_reset;
 mod groups;
 mod modules;
 mod operations;
@@ -19,13 +20,16 @@ mod processor_status;
 mod processors;
 mod produce;
 mod record;
+mod rejections;
 mod replicas;
 mod rest_proxy;
 mod search;
+mod stats;
 mod stream;
 mod time_field;
 mod timeline;
 mod topic_plugins;
+mod topic_usage;
 mod topics;
 mod truncate;
 mod ui;
@@ -69,6 +73,7 @@ fn table(forwarded: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> 
         routes!(topics::list, topics::create),
         routes!(topics::describe, topics::delete),
         routes!(topics::add_partitions),
+        routes!(topic_usage::usage),
         routes!(configs::describe, configs::alter),
         routes!(consume::consume, produce::produce, truncate::truncate),
         routes!(record::read),
@@ -80,6 +85,7 @@ fn table(forwarded: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> 
         routes!(consumers::describe, consumers::delete).map(&forwarded),
         routes!(consumers::poll).map(&forwarded),
         routes!(consumers::commit).map(&forwarded),
+        routes!(group_reset::reset),
         routes!(modules::list, modules::upload),
         routes!(modules::describe, modules::delete),
         routes!(processors::list),
@@ -88,7 +94,16 @@ fn table(forwarded: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> 
         routes!(processors::resume),
         routes!(processor_status::status),
         routes!(processor_logs::logs),
+        routes!(rejections::list),
+        routes!(rejections::redrive),
         routes!(topic_plugins::describe, topic_plugins::bind, topic_plugins::unbind),
+        routes!(stats::overview::overview),
+        routes!(stats::overview::history),
+        routes!(stats::topics::list),
+        routes!(stats::topics::describe),
+        routes!(stats::groups::list),
+        routes!(stats::groups::describe),
+        routes!(stats::processors::list),
         routes!(operations::live, operations::live_options),
         routes!(operations::ready, operations::ready_options),
         routes!(operations::metrics),

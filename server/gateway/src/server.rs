@@ -47,6 +47,9 @@ pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch
             stop.clone(),
         ));
     }
+    if !acceptors.is_empty() {
+        gateway.monitor.run(stopped(&mut stop.clone())).await;
+    }
     while acceptors.join_next().await.is_some() {}
     // A consumer that does not leave its group keeps its partitions until its session times out.
     let _ = timeout(CONSUMERS_STOP_WAIT_MAX, gateway.consumers.ended()).await;

@@ -1,9 +1,20 @@
 //! Logging: one line per event on standard error, filtered by `MILLSTREAM_LOG` (default `info`).
+//!
+//! The latest warnings and errors are also kept in memory, for the overview of the HTTP API.
 
+use std::fmt;
 use std::io::IsTerminal;
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::time::UNIX_EPOCH;
 
+use client::admin::NodeReport;
+use model::Timestamp;
+use tracing::field::Field;
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+use tracing_subscriber::util::SubscriberInitExt;
 
 const VARIABLE: &str = "MILLSTREAM_LOG";
 const DEFAULT_FILTER: &str = "info";
@@ -21,10 +32,40 @@ pub(crate) fn install() {
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
+        .finish()
+        .with(WarningLayer(report()))
         .init();
     if let Some(error) = wrong {
         tracing::warn!(variable = VARIABLE, %error, "invalid log filter; using the default");
     }
+}
+
+/// The start time and the latest warnings of this process.
+pub(crate) fn report() -> Arc<Mutex<NodeReport>> {
+    static REPORT: LazyLock<Arc<Mutex<NodeReport>>> = LazyLock::new(|| Arc::new(Mutex::new(NodeReport::new(now()))));
+    REPORT.clone()
+}
+
+struct WarningLayer(Arc<Mutex<NodeReport>>);
+
+impl<S: Subscriber> Layer<S> for WarningLayer {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        if *event.metadata().level() > Level::WARN {
+            return;
+        }
+        let (mut message, mut fields) = (String::new(), Vec::new());
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| match field.name() {
+            "message" => message = format!("{value:?}"),
+            name => fields.push(format!("{name}={value:?}")),
+        });
+        let mut report = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        report.warn(now(), &message, &fields.join(" "));
+    }
+}
+
+fn now() -> Timestamp {
+    let millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+    Timestamp::from_millis(i64::try_from(millis).unwrap_or(i64::MAX))
 }
 
 /// A word that is not a level selects a module. Without a default level, a misspelt level would hide all warnings.

@@ -10,6 +10,7 @@
 //! __millstream_deployments
 //!   a processor             processor/NAME                                       JSON: Deployment
 //!   plugins of a topic      topic/NAME                                           JSON: TopicPlugins
+//!   redriven dead letters   redrive/NAME                                         JSON: RedriveProgress
 //!   a change in progress    lock                                                 the id of the broker that makes it
 //! ```
 //!
@@ -192,6 +193,7 @@ pub enum PluginsKey {
 pub enum DeploymentsKey {
     Processor(ProcessorName),
     Topic(TopicName),
+    Redrive(ProcessorName),
 }
 
 /// A record of one of the two topics that this version cannot read.
@@ -232,6 +234,7 @@ impl DeploymentsKey {
     pub fn encode(&self) -> Bytes {
         Bytes::from(match self {
             DeploymentsKey::Processor(name) => format!("processor/{name}"),
+            DeploymentsKey::Redrive(name) => format!("redrive/{name}"),
             DeploymentsKey::Topic(name) => format!("topic/{name}"),
         })
     }
@@ -244,6 +247,10 @@ impl DeploymentsKey {
             Some(("processor", name)) => {
                 let name = ProcessorName::new(name).map_err(|_| RecordError::Key)?;
                 Ok(DeploymentsKey::Processor(name))
+            }
+            Some(("redrive", name)) => {
+                let name = ProcessorName::new(name).map_err(|_| RecordError::Key)?;
+                Ok(DeploymentsKey::Redrive(name))
             }
             Some(("topic", name)) => {
                 let name = TopicName::new(name).map_err(|_| RecordError::Key)?;

@@ -10,6 +10,7 @@ pub mod builtin;
 #[path = "../../../plugins/sdk/rust/src/calendar.rs"]
 pub mod calendar;
 pub mod columns;
+pub mod dead_letter;
 pub mod deployment;
 pub mod descriptor;
 pub mod error;

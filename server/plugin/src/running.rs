@@ -3,12 +3,14 @@
 //! [`RunningPlugins`] hides module storage and task execution. Changes are written to the topics in
 //! [`crate::deployment`] and appear here once the node has applied them.
 
+use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
+use crate::dead_letter::RedriveProgress;
 use crate::deployment::{Deployment, ProcessorName, TopicPlugins};
 use crate::host::{Digest, Module, ModuleError, ModuleInfo};
 use crate::logs::Logs;
@@ -58,6 +60,9 @@ pub struct TaskStatus {
     pub late: u64,
     /// Rows without a key.
     pub null_keys: u64,
+    /// The latest late row and the latest row without a key, since the task started.
+    pub last_late: Option<Offset>,
+    pub last_null_key: Option<Offset>,
     /// Rows and results that went to the dead-letter topic.
     pub rejected: u64,
     /// Rows whose event time was too far ahead of the wall clock. They are also counted in `rejected`.
@@ -86,6 +91,8 @@ impl TaskStatus {
             processed: 0,
             late: 0,
             null_keys: 0,
+            last_late: None,
+            last_null_key: None,
             rejected: 0,
             future_rows: 0,
             is_rejecting: false,
@@ -125,6 +132,22 @@ pub enum DeploymentError {
     /// The processor's existing state is incompatible with the new deployment.
     #[error("{0}")]
     OrphansState(String),
+}
+
+/// One use of a module.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ModuleUser {
+    Processor(ProcessorName),
+    Topic { name: TopicName, role: &'static str },
+}
+
+impl fmt::Display for ModuleUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ModuleUser::Processor(name) => write!(f, "processor {name}"),
+            ModuleUser::Topic { name, role } => write!(f, "{role} of topic {name}"),
+        }
+    }
 }
 
 /// See [`RunningPlugins::next_change`].
@@ -167,6 +190,8 @@ pub trait RunningPlugins: Send + Sync {
 
     fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus>;
 
+    fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress>;
+
     fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>>;
 
     fn measurements(&self, name: &ProcessorName) -> Option<Arc<Measurements>>;
@@ -177,6 +202,6 @@ pub trait RunningPlugins: Send + Sync {
     /// Whether `key` is a valid changelog key.
     fn is_changelog_key(&self, key: &[u8]) -> bool;
 
-    /// Describes the processors and topics that use a module.
-    fn users(&self, digest: &Digest) -> Vec<String>;
+    /// The processors and topics that use a module.
+    fn users(&self, digest: &Digest) -> Vec<ModuleUser>;
 }

@@ -327,6 +327,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/groups/{group}/reset": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Reset a group's offsets
+         * @description The group must have no members, except for a dry run. To apply exactly what a dry run showed, send its `partitions` as
+         *     `plan`. That fails with `stale_plan` if a committed offset has changed or a new offset has left the log.
+         */
+        post: operations["reset_group_offsets"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/modules": {
         parameters: {
             query?: never;
@@ -454,6 +475,45 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/processors/{name}/redrive": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Redrive a processor's dead letters
+         * @description Copies rejected records to the end of the input topic. Other processors ignore the copies, but consumers of that topic
+         *     receive them. A record whose windows have closed counts as late. Repeat the request while `remaining` is above zero, and
+         *     after an error. It continues where the last one ended.
+         */
+        post: operations["redrive_dead_letters"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/processors/{name}/rejections": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List a processor's rejected and late records by reason */
+        get: operations["list_rejections"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/processors/{name}/resume": {
         parameters: {
             query?: never;
@@ -486,6 +546,125 @@ export interface paths {
          * @description Lists the tasks on all brokers. The counts of a task on another broker are about half a second old.
          */
         get: operations["processor_status"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/stats/groups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List groups with their lag and its trend */
+        get: operations["list_group_stats"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/stats/groups/{group}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a group's lag by partition, and its history */
+        get: operations["describe_group_stats"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/stats/history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the history of the cluster's throughput and disks */
+        get: operations["describe_cluster_history"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/stats/overview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the cluster's faults, throughput, brokers and recent warnings */
+        get: operations["describe_overview"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/stats/processors": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List processors with their status and rates */
+        get: operations["list_processor_stats"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/stats/topics": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List topics with their sizes, rates and readers */
+        get: operations["list_topic_stats"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/stats/topics/{topic}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the history of a topic's rates and size */
+        get: operations["describe_topic_stats"];
         put?: never;
         post?: never;
         delete?: never;
@@ -703,6 +882,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/topics/{topic}/usage": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the groups, processors and plugins that use a topic
+         * @description Producers, and consumers without a group, are not listed.
+         */
+        get: operations["describe_topic_usage"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/docs": {
         parameters: {
             query?: never;
@@ -888,6 +1087,12 @@ export interface components {
             partitions: number[];
             topic: string;
         };
+        /** @description How many groups, processors and brokers have a fault that does not end by itself. */
+        Attention: {
+            brokers: number;
+            groups: number;
+            processors: number;
+        };
         /** @description The plugins to bind to a topic, each identified by its module's SHA-256. At least one is required. */
         BindTopicPlugins: {
             /** @description Configuration shared by all of the topic's plugins. */
@@ -909,6 +1114,43 @@ export interface components {
             /** Format: int32 */
             port: number;
             rack: string | null;
+        };
+        /** @description The statistics of a broker. Null means unknown. */
+        BrokerStats: {
+            address: string;
+            /** @description Whether the node is the active controller. */
+            controller: boolean;
+            disks: components["schemas"]["DiskStats"][];
+            /** Format: int32 */
+            id: number;
+            /**
+             * Format: int64
+             * @description The records that its out-of-sync replicas lack.
+             */
+            lag: number | null;
+            /** @description The number of partitions that it leads. */
+            leaders: number;
+            out_of_sync_replicas: number;
+            /**
+             * Format: double
+             * @description Records written a second to the partitions that it leads.
+             */
+            rate_in: number | null;
+            /** Format: double */
+            rate_out: number | null;
+            replicas: number;
+            /**
+             * Format: int64
+             * @description The size of its logs.
+             */
+            size_bytes: number | null;
+            /** Format: int64 */
+            started_at: number | null;
+            /**
+             * @description `catching_up`: the broker runs and has replicas that are out of sync.
+             * @enum {string}
+             */
+            state: "running" | "catching_up" | "fenced" | "unreachable";
         };
         /** @description A broker's share of the partitions, and its disks. */
         BrokerStatus: {
@@ -945,6 +1187,26 @@ export interface components {
             /** @description The Millstream version of this node. */
             version: string;
         };
+        /** @description Something that happened. */
+        ClusterEvent: {
+            /**
+             * @description `log`: a warning or error in a broker's server log. `fault`: a fault began.
+             * @enum {string}
+             */
+            code: "log" | "broker_started" | "members_left" | "fault";
+            /**
+             * Format: int32
+             * @description How often it happened.
+             */
+            count: number;
+            message: string;
+            subject: components["schemas"]["Subject"];
+            /**
+             * Format: int64
+             * @description When it happened last.
+             */
+            time: number;
+        };
         /** @description Something that needs an operator's attention. */
         ClusterFault: {
             /**
@@ -970,6 +1232,18 @@ export interface components {
             faults: components["schemas"]["ClusterFault"][];
             /** @description True if there are no faults. */
             healthy: boolean;
+        };
+        /** @description The history of the cluster's throughput and disks. */
+        ClusterHistory: {
+            axis: components["schemas"]["TimeAxis"];
+            disks: components["schemas"]["DiskHistory"][];
+            /** @description The restarts of brokers in the range. */
+            events: components["schemas"]["ClusterEvent"][];
+            rate_in: components["schemas"]["Points"];
+            rate_in_week_ago: components["schemas"]["Points"];
+            rate_out: components["schemas"]["Points"];
+            rate_out_week_ago: components["schemas"]["Points"];
+            size_bytes: components["schemas"]["Points"];
         };
         /** @description The nodes of the cluster, its controller quorum and its faults. */
         ClusterStatus: {
@@ -1043,7 +1317,15 @@ export interface components {
         CompactionState: "idle" | "due" | "cleaning" | "failed" | "uncleanable" | "disabled";
         /** @description A configuration key and its effective value. */
         Config: {
+            /** @description The valid values, or the valid entries of a list. */
+            allowed_values?: string[] | null;
+            /** @description The value that applies without the topic's override. */
+            default?: string | null;
             documentation?: string | null;
+            /** Format: double */
+            maximum?: number | null;
+            /** Format: double */
+            minimum?: number | null;
             name: string;
             read_only: boolean;
             sensitive: boolean;
@@ -1146,6 +1428,35 @@ export interface components {
              */
             replication_factor?: number | null;
         };
+        /** @description A record of the dead-letter topic. */
+        DeadLetter: {
+            /**
+             * @description `row`: an input record. `result`: a result or a window, which cannot be redriven.
+             * @enum {string}
+             */
+            kind: "row" | "result";
+            reason: string;
+            record: components["schemas"]["RowPreview"];
+            /** @description Whether it was rejected again after a redrive. */
+            redriven: boolean;
+            source: components["schemas"]["SourceRow"] | null;
+            /**
+             * Format: int64
+             * @description The version of the processor that rejected it.
+             */
+            version: number | null;
+        };
+        /** @description A former member of a group. */
+        DepartedMember: {
+            client_host: string;
+            client_id: string;
+            id: string;
+            /**
+             * Format: int64
+             * @description The time of the first sample without it.
+             */
+            left_at: number;
+        };
         /** @description A log directory. */
         DirectoryStatus: {
             offline: boolean;
@@ -1157,6 +1468,32 @@ export interface components {
             total_bytes: number | null;
             /** Format: int64 */
             usable_bytes: number | null;
+        };
+        /** @description The history of a log directory's file system. */
+        DiskHistory: {
+            /** Format: int32 */
+            broker: number;
+            path: string;
+            used_bytes: components["schemas"]["Points"];
+        };
+        /** @description The file system of a log directory. */
+        DiskStats: {
+            /**
+             * Format: int64
+             * @description When it will be full at this growth. Null if not within a year.
+             */
+            full_at: number | null;
+            /**
+             * Format: int64
+             * @description Measured over the last 6 hours. Null in the first 30 minutes.
+             */
+            growth_bytes_per_hour: number | null;
+            offline: boolean;
+            path: string;
+            /** Format: int64 */
+            total_bytes: number | null;
+            /** Format: int64 */
+            used_bytes: number | null;
         };
         /** @description A request to drain a broker. */
         DrainBroker: {
@@ -1187,6 +1524,28 @@ export interface components {
          * @enum {string}
          */
         ExportFormat: "ndjson" | "csv";
+        /** @description Something that needs an operator's attention. */
+        Fault: {
+            /**
+             * @description A code of `/api/v1/cluster/health`, or `disk_filling`, `groups_behind`, `processor_failed`, `processor_rejecting`
+             *     or `processor_retrying`.
+             */
+            code: string;
+            /** @description The cause, as far as it is known. */
+            detail: string;
+            /** @description The first 100 affected partitions, such as `orders-0`. */
+            partitions: string[];
+            /** @description What to do. */
+            remedy: string;
+            /**
+             * @description `critical`: something fails now. `recovering`: the fault is expected to end by itself.
+             * @enum {string}
+             */
+            severity: "critical" | "warning" | "recovering";
+            subject: components["schemas"]["Subject"];
+            /** @description What is wrong. */
+            title: string;
+        };
         /**
          * @description The representation of a key or value in JSON.
          * @enum {string}
@@ -1209,6 +1568,24 @@ export interface components {
             offsets: components["schemas"]["GroupOffset"][];
             protocol_type: string;
             state: string;
+        };
+        /** @description A group's statistics with its members, partitions and history. */
+        GroupHistory: {
+            assignor: string;
+            axis: components["schemas"]["TimeAxis"];
+            /** Format: int32 */
+            coordinator: number | null;
+            /** @description The last 16 members that left, newest first. */
+            departed: components["schemas"]["DepartedMember"][];
+            group: components["schemas"]["GroupStats"];
+            lag: components["schemas"]["Points"];
+            members: components["schemas"]["Member"][];
+            /** @description The partitions that have committed offsets or are assigned to a member. */
+            partitions: components["schemas"]["PartitionLag"][];
+            rate_read: components["schemas"]["Points"];
+            rate_written: components["schemas"]["Points"];
+            /** Format: int64 */
+            sampled_at: number;
         };
         /** @description A group's progress in one partition. */
         GroupOffset: {
@@ -1234,6 +1611,62 @@ export interface components {
             partition: number;
             topic: string;
         };
+        /** @description The statistics of a group. Null means unknown. */
+        GroupStats: {
+            /** @description Whether `lag_ms` is a minute or more. */
+            behind: boolean;
+            /**
+             * Format: int64
+             * @description The time until the lag is zero, if the group is catching up.
+             */
+            catch_up_ms: number | null;
+            group: string;
+            /**
+             * Format: int64
+             * @description End offsets minus committed offsets.
+             */
+            lag: number | null;
+            /**
+             * Format: int64
+             * @description An estimate of how long the oldest unread record has waited.
+             */
+            lag_ms: number | null;
+            members: number;
+            /** @description The former number of members, if some left in the last 3 hours and were not replaced. */
+            members_before: number | null;
+            /** Format: int64 */
+            members_left_at: number | null;
+            /**
+             * Format: double
+             * @description Records committed a second.
+             */
+            rate_read: number | null;
+            /**
+             * Format: double
+             * @description Records written to its partitions a second.
+             */
+            rate_written: number | null;
+            /** @description The history of `lag`. */
+            spark: components["schemas"]["Points"];
+            /** @description The group state, or `Unknown` while its coordinator does not answer. */
+            state: string;
+            topic_count: number;
+            /** @description The first 10 topics that it reads. */
+            topics: string[];
+            trend: components["schemas"]["LagTrend"];
+        };
+        /** @description A page of groups with their statistics. */
+        GroupStatsList: {
+            /** @description False if a coordinator did not answer, so that groups may be missing. */
+            complete: boolean;
+            groups: components["schemas"]["GroupStats"][];
+            /** @description The number of groups on all pages. */
+            matched: number;
+            /** Format: int64 */
+            sampled_at: number;
+            spark_axis: components["schemas"]["TimeAxis"];
+            totals: components["schemas"]["GroupTotals"];
+        };
         /** @description Summary of a group. */
         GroupSummary: {
             /** Format: int32 */
@@ -1245,6 +1678,12 @@ export interface components {
             protocol_type: string;
             /** @description The group state, such as `Stable` or `Empty`. */
             state: string;
+        };
+        /** @description Numbers of groups, regardless of `search` and `show`. */
+        GroupTotals: {
+            behind: number;
+            empty: number;
+            groups: number;
         };
         /** @description All groups, sorted by name. */
         Groups: {
@@ -1263,6 +1702,17 @@ export interface components {
             /** @description `live` or `ready`. */
             status: string;
         };
+        /**
+         * @description How far a history goes back. `auto` is the shortest range that holds all that the node has recorded, at most a day.
+         * @enum {string}
+         */
+        HistoryRange: "auto" | "10m" | "1h" | "3h" | "1d" | "7d";
+        /**
+         * @description How a group's lag has developed in the last minutes. A group that is not behind is `keeping_up`. `stalled`: it is
+         *     behind and reads nothing.
+         * @enum {string}
+         */
+        LagTrend: "keeping_up" | "catching_up" | "steady" | "falling_behind" | "stalled" | "unknown";
         /** @description The result of one leader election. */
         LeaderElection: {
             /** @description Null if a leader was elected. Otherwise a Kafka error, such as `PREFERRED_LEADER_NOT_AVAILABLE`. */
@@ -1324,6 +1774,7 @@ export interface components {
              * @description Size in bytes.
              */
             size: number;
+            used_by: components["schemas"]["ModuleUsers"];
             version: string;
             /**
              * @description The plugin kind: `partitioner`, `serde`, `validator`, `window-aggregator`, `keyed-aggregator` or
@@ -1340,6 +1791,11 @@ export interface components {
             required: boolean;
             /** @description Whether the value is omitted from responses. */
             secret: boolean;
+        };
+        /** @description The processors that run a module, and the topics that it is bound to. */
+        ModuleUsers: {
+            processors: string[];
+            topics: string[];
         };
         /** @description All modules, sorted by digest. */
         Modules: {
@@ -1402,6 +1858,91 @@ export interface components {
             /** @description `running`; for a broker also `fenced` or `unreachable`; for a dedicated controller also `lagging`. */
             state: string;
         };
+        /** @description The change in one partition. */
+        OffsetChange: {
+            /** @description Whether the requested offset was outside the log, so that `new` is its start or end. */
+            clamped: boolean;
+            /** Format: int64 */
+            end: number;
+            /** Format: int64 */
+            new: number;
+            /** Format: int64 */
+            new_timestamp: number | null;
+            /**
+             * Format: int64
+             * @description The committed offset before the reset, or null if there was none.
+             */
+            old: number | null;
+            /**
+             * Format: int64
+             * @description The timestamp of the record at `old`, if there is one. A dry run looks up the first 256 timestamps.
+             */
+            old_timestamp: number | null;
+            /** Format: int32 */
+            partition: number;
+            /**
+             * Format: int64
+             * @description The number of offsets that it will read again.
+             */
+            repeated: number;
+            /**
+             * Format: int64
+             * @description The number of offsets that the group will not read.
+             */
+            skipped: number;
+            /**
+             * Format: int64
+             * @description The log start offset.
+             */
+            start: number;
+            topic: string;
+        };
+        /** @description The changes of a reset. */
+        OffsetReset: {
+            applied: boolean;
+            /** @description The number of members. A reset can be applied only without members. */
+            members: number;
+            partitions: components["schemas"]["OffsetChange"][];
+            /** Format: int64 */
+            repeated: number;
+            /** Format: int64 */
+            skipped: number;
+        };
+        /** @description The cluster at a glance. */
+        Overview: {
+            attention: components["schemas"]["Attention"];
+            brokers: components["schemas"]["BrokerStats"][];
+            cluster_id: string;
+            /** @description Worst first. */
+            faults: components["schemas"]["Fault"][];
+            groups: number;
+            offline_partitions: number;
+            /** @description The number of partitions of all topics. */
+            partitions: number;
+            processors: number;
+            /**
+             * Format: double
+             * @description Records written a second, without internal topics.
+             */
+            rate_in: number | null;
+            /**
+             * Format: double
+             * @description Records a second that groups commit and processors read.
+             */
+            rate_out: number | null;
+            /** Format: int64 */
+            sampled_at: number;
+            /**
+             * Format: int64
+             * @description The size of one replica of each partition.
+             */
+            size_bytes: number;
+            /** @description The number of topics that are not internal. */
+            topics: number;
+            under_replicated_partitions: number;
+            /** @description The latest 50 events, newest first. */
+            warnings: components["schemas"]["ClusterEvent"][];
+        };
         /** @description Compaction status of a partition. Present only if the topic is compacted and this node leads the partition. */
         PartitionCompaction: {
             backlog: components["schemas"]["CompactionBacklog"] | null;
@@ -1436,6 +1977,31 @@ export interface components {
              */
             start: number | null;
         };
+        /** @description A group's statistics in one partition. */
+        PartitionLag: {
+            /** Format: int64 */
+            committed: number | null;
+            /** Format: int64 */
+            end: number | null;
+            /** Format: int64 */
+            lag: number | null;
+            /** Format: int64 */
+            lag_ms: number | null;
+            /** @description The id of the member that the partition is assigned to. */
+            member: string | null;
+            /** Format: int32 */
+            partition: number;
+            /** Format: double */
+            rate_read: number | null;
+            /** Format: double */
+            rate_written: number | null;
+            /**
+             * Format: int64
+             * @description The log start offset.
+             */
+            start: number | null;
+            topic: string;
+        };
         /** @description A change of one partition's replicas. */
         PartitionMove: {
             original_replicas: number[];
@@ -1466,6 +2032,21 @@ export interface components {
             /** @description The zero-based index of the record in the request. */
             index: number;
         };
+        /** @description One partition of a plan. Other fields are ignored. */
+        PlannedOffset: {
+            /** Format: int64 */
+            new: number;
+            /**
+             * Format: int64
+             * @description The committed offset that the plan expects, or null for none.
+             */
+            old?: number | null;
+            /** Format: int32 */
+            partition: number;
+            topic: string;
+        };
+        /** @description The mean of each step of a time axis, to three significant digits. Null where nothing was recorded. */
+        Points: (number | null)[];
         /** @description A stored record and its topic. */
         PolledRecord: components["schemas"]["ReadRecord"] & {
             topic: string;
@@ -1601,6 +2182,51 @@ export interface components {
          * @enum {string}
          */
         ProcessorState: "running" | "paused" | "failed" | "rejecting";
+        /** @description A processor with the totals of its tasks. Null means unknown. */
+        ProcessorStats: {
+            /**
+             * Format: int64
+             * @description When it was last deployed, paused or resumed.
+             */
+            changed_at: number;
+            /** Format: int64 */
+            lag: number | null;
+            /** Format: int64 */
+            late: number;
+            /**
+             * Format: int64
+             * @description The part of `late` in the last 24 hours, to the hour.
+             */
+            late_day: number;
+            /** Format: int64 */
+            processed: number;
+            processor: components["schemas"]["Processor"];
+            /**
+             * Format: double
+             * @description Input records processed a second.
+             */
+            rate_in: number | null;
+            /**
+             * Format: double
+             * @description Records written to its output topic a second.
+             */
+            rate_out: number | null;
+            /** Format: int64 */
+            rejected: number;
+            /**
+             * Format: int64
+             * @description The part of `rejected` in the last 24 hours, to the hour.
+             */
+            rejected_day: number;
+            /** @description The history of `rate_in`. */
+            spark: components["schemas"]["Points"];
+            status: components["schemas"]["ProcessorStatus"];
+        };
+        /** @description All processors with their statistics, sorted by name. */
+        ProcessorStatsList: {
+            processors: components["schemas"]["ProcessorStats"][];
+            spark_axis: components["schemas"]["TimeAxis"];
+        };
         /** @description The status of a processor. */
         ProcessorStatus: {
             /**
@@ -1819,6 +2445,54 @@ export interface components {
             next: string;
             records: components["schemas"]["ReadRecord"][];
         };
+        /** @description A request to redrive dead letters. */
+        Redrive: {
+            /** @description Report the numbers without sending anything. */
+            dry_run?: boolean;
+            /** @description Maximum number of dead letters to handle. Defaults to 10,000. */
+            limit?: number | null;
+        };
+        /** @description The result of a redrive, in numbers of dead letters. */
+        Redriven: {
+            /**
+             * Format: int64
+             * @description Left until the processor has a new version, because this version has rejected a copy again.
+             */
+            held: number;
+            /**
+             * Format: int64
+             * @description Left for the next request.
+             */
+            remaining: number;
+            /** @description Copied to the input topic. */
+            sent: number;
+            /** @description Passed over: results, duplicates and records whose content was omitted. */
+            skipped: number;
+        };
+        /** @description Dead letters whose reasons differ only in numbers. */
+        RejectionReason: {
+            count: number;
+            example: components["schemas"]["DeadLetter"];
+            /** @description The reason of the example. */
+            reason: string;
+        };
+        /** @description The records that a processor left out. */
+        Rejections: {
+            dead_letter_topic: string;
+            late: components["schemas"]["SkippedRows"];
+            /** @description The last 20 dead letters. */
+            latest: components["schemas"]["DeadLetter"][];
+            null_keys: components["schemas"]["SkippedRows"];
+            /**
+             * Format: int64
+             * @description The number of dead letters that have not been redriven.
+             */
+            pending: number;
+            /** @description The 50 most frequent reasons, most frequent first. */
+            reasons: components["schemas"]["RejectionReason"][];
+            /** @description How many of them were grouped: the newest 10,000, and at most 32 MiB. */
+            scanned: number;
+        };
         /** @description One replica. Its lag and size are null if its broker does not report them. */
         ReplicaStatus: {
             /** Format: int32 */
@@ -1837,6 +2511,50 @@ export interface components {
          * @enum {string}
          */
         Reports: "all" | "errors";
+        /** @description Where a group is to continue. */
+        ResetOffsets: {
+            /** @description Report the changes without applying them. */
+            dry_run?: boolean;
+            /**
+             * Format: int64
+             * @description The same offset for each partition.
+             */
+            offset?: number | null;
+            /** @description Reset only these partitions of `topic`. */
+            partitions?: number[] | null;
+            /** @description The `partitions` of a dry run. */
+            plan?: components["schemas"]["PlannedOffset"][] | null;
+            /**
+             * Format: int64
+             * @description The number of offsets to move by. A negative number moves back.
+             */
+            shift?: number | null;
+            /**
+             * Format: int64
+             * @description Continue with the first record at or after this time: milliseconds since 1970, or an RFC 3339 time.
+             */
+            time?: number | string | null;
+            /**
+             * @description `time`, `offset`, `shift` and `plan` need the field of that name.
+             * @enum {string}
+             */
+            to: "earliest" | "latest" | "time" | "offset" | "shift" | "plan";
+            /** @description Reset this topic, also if the group has no offsets in it. Defaults to all partitions with a committed offset. */
+            topic?: string | null;
+        };
+        /** @description A record with the first KiB of its key and value as text. Invalid UTF-8 is replaced. */
+        RowPreview: {
+            key: string | null;
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            /** Format: int64 */
+            timestamp: number;
+            topic: string;
+            truncated: boolean;
+            value: string | null;
+        };
         /**
          * @description Which records come first.
          * @enum {string}
@@ -1877,6 +2595,32 @@ export interface components {
             /** Format: int64 */
             records_read: number;
         };
+        /** @description Input records that are counted but do not become dead letters. */
+        SkippedRows: {
+            /**
+             * Format: int64
+             * @description The total, as in the processor's status.
+             */
+            count: number;
+            /** @description The latest such record of up to 10 tasks, since they started. */
+            examples: components["schemas"]["RowPreview"][];
+            reason: string;
+        };
+        /** @description The input record that caused a dead letter. */
+        SourceRow: {
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            topic: string;
+        };
+        /** @description What an event or a fault is about. */
+        Subject: {
+            /** @enum {string} */
+            kind: "cluster" | "broker" | "topic" | "group" | "processor";
+            /** @description The name, or a broker's id. Empty for the cluster. */
+            name: string;
+        };
         /**
          * @description The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
          *     or resumed. `rejecting`: it is running, but its last 5 records or results (all records, if fewer) were rejected or
@@ -1884,6 +2628,19 @@ export interface components {
          * @enum {string}
          */
         TaskState: "restoring" | "running" | "paused" | "backing_off" | "stopped" | "rejecting";
+        /** @description The times of a history's points. The last point contains the latest sample. */
+        TimeAxis: {
+            /** Format: int64 */
+            points: number;
+            range: components["schemas"]["HistoryRange"];
+            /**
+             * Format: int64
+             * @description When the first point begins.
+             */
+            start: number;
+            /** Format: int64 */
+            step_ms: number;
+        };
         /** @description A period, divided into buckets of equal length. */
         Timeline: {
             /** @description Empty if the topic has no records. */
@@ -1920,6 +2677,23 @@ export interface components {
             name: string;
             partitions: components["schemas"]["PartitionDetail"][];
         };
+        /** @description A topic's statistics with their history. */
+        TopicHistory: {
+            axis: components["schemas"]["TimeAxis"];
+            rate_in: components["schemas"]["Points"];
+            rate_out: components["schemas"]["Points"];
+            /** Format: int64 */
+            sampled_at: number;
+            size_bytes: components["schemas"]["Points"];
+            topic: components["schemas"]["TopicStats"];
+        };
+        /** @description A plugin that is bound to the topic. */
+        TopicPluginUse: {
+            /** @description The SHA-256 of its module. */
+            module: string;
+            /** @enum {string} */
+            role: "key_serde" | "value_serde" | "partitioner";
+        };
         /** @description The plugins bound to a topic. A serde or partitioner that is not set is omitted. */
         TopicPlugins: {
             /** @description The configuration, without secret parameters. */
@@ -1930,10 +2704,94 @@ export interface components {
             partitioner?: string | null;
             value_serde?: string | null;
         };
+        /** @description A processor that reads or writes the topic. */
+        TopicProcessor: {
+            name: string;
+            /** @enum {string} */
+            role: "input" | "output" | "dead_letter" | "changelog";
+        };
+        /** @description A group with committed offsets or assignments in the topic. */
+        TopicReader: {
+            group: string;
+            /**
+             * Format: int64
+             * @description Its lag in this topic, or null if unknown.
+             */
+            lag: number | null;
+            members: number;
+            state: string;
+        };
         /** @description The replicas of a topic's partitions. */
         TopicReplicas: {
             name: string;
             partitions: components["schemas"]["PartitionReplicas"][];
+        };
+        /** @description The statistics of a topic. Null means unknown. */
+        TopicStats: {
+            cleanup_policy: string | null;
+            /**
+             * Format: int64
+             * @description The size of all replicas on running brokers.
+             */
+            disk_bytes: number | null;
+            /** @description The number of groups that read it. */
+            groups: number;
+            id: string;
+            internal: boolean;
+            /**
+             * Format: int64
+             * @description When the node last saw the topic grow. For earlier writes, the largest record timestamp.
+             */
+            last_write: number | null;
+            /**
+             * Format: int64
+             * @description End offsets minus log start offsets. A compacted topic may hold fewer records.
+             */
+            messages: number | null;
+            name: string;
+            offline_partitions: number;
+            partitions: number;
+            /** @description The number of processors that read it. */
+            processors: number;
+            /**
+             * Format: double
+             * @description Records written a second.
+             */
+            rate_in: number | null;
+            /**
+             * Format: double
+             * @description Records a second that groups commit and processors read.
+             */
+            rate_out: number | null;
+            replication_factor: number;
+            /**
+             * Format: int64
+             * @description For each partition. -1 for no limit.
+             */
+            retention_bytes: number | null;
+            /**
+             * Format: int64
+             * @description -1 for no limit.
+             */
+            retention_ms: number | null;
+            /**
+             * Format: int64
+             * @description The size of one replica of each partition.
+             */
+            size_bytes: number | null;
+            /** @description The history of `rate_in`. */
+            spark: components["schemas"]["Points"];
+            under_replicated_partitions: number;
+        };
+        /** @description A page of topics with their statistics. */
+        TopicStatsList: {
+            /** @description The number of topics on all pages. */
+            matched: number;
+            /** Format: int64 */
+            sampled_at: number;
+            spark_axis: components["schemas"]["TimeAxis"];
+            topics: components["schemas"]["TopicStats"][];
+            totals: components["schemas"]["TopicTotals"];
         };
         /** @description Summary of a topic. */
         TopicSummary: {
@@ -1944,6 +2802,31 @@ export interface components {
             name: string;
             partitions: number;
             replication_factor: number;
+        };
+        /** @description Totals regardless of `search` and `show`. Sums leave out unknown values. */
+        TopicTotals: {
+            /** @description The number of internal topics, also if they are not included. */
+            internal: number;
+            /** @description The name of the largest topic. */
+            largest: string | null;
+            /** Format: int64 */
+            largest_size_bytes: number;
+            /** Format: int64 */
+            messages: number;
+            partitions: number;
+            /** Format: int64 */
+            size_bytes: number;
+            topics: number;
+            unread: number;
+            written: number;
+        };
+        /** @description The groups, processors and plugins that use a topic. */
+        TopicUsage: {
+            /** @description False if a coordinator did not answer, so that groups may be missing. */
+            complete: boolean;
+            groups: components["schemas"]["TopicReader"][];
+            plugins: components["schemas"]["TopicPluginUse"][];
+            processors: components["schemas"]["TopicProcessor"][];
         };
         /** @description A page of topics, sorted by name. */
         Topics: {
@@ -2395,7 +3278,12 @@ export interface operations {
             };
             cookie?: never;
         };
-        requestBody?: never;
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
         responses: {
             /** @description The new quorum */
             200: {
@@ -2667,6 +3555,42 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PolledRecords"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    reset_group_offsets: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name */
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ResetOffsets"];
+            };
+        };
+        responses: {
+            /** @description The changes */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OffsetReset"];
                 };
             };
             /** @description The request failed */
@@ -3070,6 +3994,74 @@ export interface operations {
             };
         };
     };
+    redrive_dead_letters: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Redrive"];
+            };
+        };
+        responses: {
+            /** @description What was sent and what is left */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Redriven"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_rejections: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The reasons with examples */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Rejections"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     resume_processor: {
         parameters: {
             query?: never;
@@ -3126,6 +4118,262 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ProcessorStatus"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_group_stats: {
+        parameters: {
+            query?: {
+                /** @description List only groups whose names or topics contain this text, in any case. */
+                search?: string;
+                /** @description `behind`: only groups that are a minute or more behind. `empty`: only groups without members. */
+                show?: "all" | "behind" | "empty";
+                /** @description The column to sort by. Defaults to `name`. */
+                sort?: "name" | "lag" | "lag_ms" | "members" | "state";
+                /** @description Defaults to `asc` for text and `desc` for numbers. Unknown values come last. */
+                order?: "asc" | "desc";
+                /** @description The number of rows to skip. */
+                offset?: number;
+                /** @description Maximum number of rows to return. */
+                limit?: number;
+                /** @description Wait for a new sample, also in a large cluster. */
+                fresh?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of groups */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GroupStatsList"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_group_stats: {
+        parameters: {
+            query?: {
+                /** @description How far the history goes back. Defaults to `auto`. */
+                range?: components["schemas"]["HistoryRange"];
+                /** @description Wait for a new sample, also in a large cluster. */
+                fresh?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The group's name */
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The statistics and their history */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GroupHistory"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_cluster_history: {
+        parameters: {
+            query?: {
+                /** @description How far the history goes back. Defaults to `auto`. */
+                range?: components["schemas"]["HistoryRange"];
+                /** @description Wait for a new sample, also in a large cluster. */
+                fresh?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The history */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterHistory"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_overview: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The overview */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Overview"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_processor_stats: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description All processors */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProcessorStatsList"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_topic_stats: {
+        parameters: {
+            query?: {
+                /** @description List only topics whose names contain this text, in any case. */
+                search?: string;
+                /** @description `written`: only topics written in the last 24 hours. `unread`: only topics that no group or processor reads. */
+                show?: "all" | "written" | "unread";
+                /** @description Include topics whose names start with `__`, and the changelog and dead-letter topics of processors. */
+                internal?: boolean;
+                /** @description The column to sort by. Defaults to `name`. */
+                sort?: "name" | "partitions" | "messages" | "size" | "rate_in" | "rate_out" | "retention" | "last_write" | "readers";
+                /** @description Defaults to `asc` for text and `desc` for numbers. Unknown values come last. */
+                order?: "asc" | "desc";
+                /** @description The number of rows to skip. */
+                offset?: number;
+                /** @description Maximum number of rows to return. */
+                limit?: number;
+                /** @description Wait for a new sample, also in a large cluster. */
+                fresh?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of topics */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TopicStatsList"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_topic_stats: {
+        parameters: {
+            query?: {
+                /** @description How far the history goes back. Defaults to `auto`. */
+                range?: components["schemas"]["HistoryRange"];
+                /** @description Wait for a new sample, also in a large cluster. */
+                fresh?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The statistics and their history */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TopicHistory"];
                 };
             };
             /** @description The request failed */
@@ -3307,7 +4555,10 @@ export interface operations {
     };
     alter_topic_configs: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description Validate the request without applying it. */
+                validate_only?: boolean;
+            };
             header?: never;
             path: {
                 /** @description The topic's name */
@@ -3321,7 +4572,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The changes were applied */
+            /** @description The changes were applied or, with `validate_only`, the request is valid */
             204: {
                 headers: {
                     [name: string]: unknown;
@@ -3889,6 +5140,38 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Timeline"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_topic_usage: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The current users */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TopicUsage"];
                 };
             };
             /** @description The request failed */

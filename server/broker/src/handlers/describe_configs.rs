@@ -1,10 +1,12 @@
 //! DescribeConfigs, versions 1–4: returns the configuration of topics, this broker, groups and client metrics. Each key
 //! has its effective value, source and synonyms (KIP-133, KIP-226, KIP-569).
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use metadata::config_keys::{ConfigEntry, Configs, Described, describe};
+use client::admin::ConfigHints;
+use metadata::config_keys::{Check, ConfigEntry, Configs, Described, Scope, describe, lookup};
 use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{ErrorCode, TopicName};
 use network::Answer;
@@ -22,9 +24,19 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=4;
 
 pub(crate) fn handle(broker: &Arc<Broker>, request: &DescribeConfigsRequest) -> Answer {
     let view = broker.view();
+    // Resolving the defaults is slow, and most topics of a large request have the same overrides.
+    let mut rendered = BTreeMap::new();
     let results = request.resources.iter().map(|resource| {
-        let (code, message, entries) = match entries(broker, &view, resource) {
-            Ok(entries) => (ErrorCode::None, None, entries),
+        let describe = || configs(broker, &view, request, resource);
+        let described = match topic_overrides(&view, resource) {
+            Some(overrides) => rendered
+                .entry((overrides, &resource.configuration_keys))
+                .or_insert_with(describe)
+                .clone(),
+            None => describe(),
+        };
+        let (code, message, configs) = match described {
+            Ok(configs) => (ErrorCode::None, None, configs),
             Err(refusal) => (refusal.code, refusal.message, Vec::new()),
         };
         DescribeConfigsResult {
@@ -32,7 +44,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &DescribeConfigsRequest) -> 
             error_message: message.map(Text::from),
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.clone(),
-            configs: entries.into_iter().map(|entry| render(entry, request)).collect(),
+            configs,
             ..Default::default()
         }
     });
@@ -40,6 +52,56 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &DescribeConfigsRequest) -> 
         results: results.collect(),
         ..Default::default()
     })
+}
+
+/// The overrides of the resource, if it is an existing topic.
+fn topic_overrides<'a>(view: &'a View, resource: &DescribeConfigsResource) -> Option<&'a BTreeMap<Text, Text>> {
+    let (kind, name) = (
+        ConfigResourceType::from_wire(resource.resource_type)?,
+        resource.resource_name.clone(),
+    );
+    let exists = kind == ConfigResourceType::Topic && view.image.topics.by_name(&name).is_some();
+    exists.then(|| view.image.configs.of(&ConfigResource { kind, name }))
+}
+
+fn configs(
+    broker: &Arc<Broker>,
+    view: &View,
+    request: &DescribeConfigsRequest,
+    resource: &DescribeConfigsResource,
+) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
+    let entries = entries(broker, view, resource)?.into_iter();
+    let mut configs: Vec<_> = entries.map(|entry| render(entry, request)).collect();
+    if request.unknown_tagged_fields.get(ConfigHints::TAG).is_some() && topic_overrides(view, resource).is_some() {
+        for default in describe(Described::Topic(&Configs::new()), &broker.configs(view), None) {
+            if let Some(config) = configs.iter_mut().find(|it| *it.name == *default.name) {
+                hints(default).write(&mut config.unknown_tagged_fields);
+            }
+        }
+    }
+    Ok(configs)
+}
+
+fn hints(default: ConfigEntry) -> ConfigHints {
+    let mut hints = ConfigHints {
+        default: default.value,
+        ..ConfigHints::default()
+    };
+    let range = |least: &dyn ToString, most: &dyn ToString| (Some(least.to_string()), Some(most.to_string()));
+    match lookup(Scope::Topic, &default.name).map_or(&Check::Any, |key| &key.check) {
+        Check::AtLeast(least) => hints.minimum = Some(least.to_string()),
+        Check::Between(least, most) => (hints.minimum, hints.maximum) = range(least, most),
+        Check::BetweenOr(least, most, other) => {
+            (hints.minimum, hints.maximum) = range(least.min(other), most.max(other))
+        }
+        Check::DoubleBetween(least, most) => (hints.minimum, hints.maximum) = range(least, most),
+        Check::OneOf(values)
+        | Check::OneOfIgnoringCase(values)
+        | Check::EntriesOf(values)
+        | Check::SomeEntriesOf(values) => hints.allowed_values = Some(values.join(",")),
+        _ => {}
+    }
+    hints
 }
 
 fn entries(broker: &Arc<Broker>, view: &View, resource: &DescribeConfigsResource) -> Result<Vec<ConfigEntry>, Refusal> {

@@ -3,13 +3,16 @@
 //!
 //! An offline directory is listed with KAFKA_STORAGE_ERROR and no partitions. A read-only directory is not offline,
 //! because it still serves reads. A partition that is moving is listed in both directories.
+//!
+//! On request, a tagged field of the response holds the [`NodeReport`].
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use client::admin::NodeReport;
 use model::{ErrorCode, TopicPartition};
-use network::Answer;
+use network::{Answer, RequestContext};
 use protocol::Text;
 use protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use protocol::messages::describe_log_dirs_response::{
@@ -22,9 +25,22 @@ use crate::partitions::{DirectoryState, FutureState, Partition, shown};
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=5;
 
 /// Runs on the blocking pool because it queries the file systems.
-pub(crate) async fn handle(broker: &Arc<Broker>, request: DescribeLogDirsRequest) -> Answer {
+pub(crate) async fn handle(
+    broker: &Arc<Broker>,
+    report: &Mutex<NodeReport>,
+    context: &RequestContext,
+    request: DescribeLogDirsRequest,
+) -> Answer {
+    let wants_report = request.unknown_tagged_fields.get(NodeReport::TAG).is_some();
     let broker = broker.clone();
-    let done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
+    let mut done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
+    if wants_report
+        && network::authorize_cluster_action(context).is_ok()
+        && let Ok(response) = &mut done
+    {
+        let report = report.lock().unwrap_or_else(PoisonError::into_inner).encode();
+        response.unknown_tagged_fields.push(NodeReport::TAG, report);
+    }
     // The node is shutting down.
     done.map_or(Answer::Close, Answer::now)
 }

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use model::record_batch::Record;
 use model::{Offset, TopicName};
+use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{
     DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins, decode_value,
 };
-use plugin::running::Deployed;
+use plugin::running::{Deployed, ModuleUser};
 use plugin::{Digest, Logs, Measurements};
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -41,6 +42,7 @@ pub(crate) struct Processor {
 struct State {
     processors: BTreeMap<ProcessorName, Processor>,
     topics: BTreeMap<TopicName, Arc<TopicPlugins>>,
+    redrives: BTreeMap<ProcessorName, RedriveProgress>,
     /// The topic has been read to its end, so the state is complete.
     complete: bool,
 }
@@ -100,12 +102,21 @@ impl Deployments {
         state.topics.get(topic).cloned()
     }
 
-    /// Describes each use of a module. Topic plugins are included only if `is_bound` returns true.
-    pub(super) fn users(&self, digest: &Digest, is_bound: impl Fn(&TopicName, &TopicPlugins) -> bool) -> Vec<String> {
+    pub(super) fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.redrives.get(name).cloned()
+    }
+
+    /// Lists each use of a module. Topic plugins are included only if `is_bound` returns true.
+    pub(super) fn users(
+        &self,
+        digest: &Digest,
+        is_bound: impl Fn(&TopicName, &TopicPlugins) -> bool,
+    ) -> Vec<ModuleUser> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let processors = state.processors.values().filter_map(|processor| {
             let Deployed { name, deployment, .. } = &processor.deployed;
-            (deployment.module == *digest).then(|| format!("processor {name}"))
+            (deployment.module == *digest).then(|| ModuleUser::Processor(name.clone()))
         });
         let bound = state.topics.iter().filter(|(topic, plugins)| is_bound(topic, plugins));
         let topics = bound.flat_map(|(topic, plugins)| {
@@ -115,7 +126,10 @@ impl Deployments {
                 ("partitioner", plugins.partitioner),
             ];
             let used = roles.into_iter().filter(|(_, module)| *module == Some(*digest));
-            used.map(move |(role, _)| format!("{role} of topic {topic}"))
+            used.map(move |(role, _)| ModuleUser::Topic {
+                name: topic.clone(),
+                role,
+            })
         });
         processors.chain(topics).collect()
     }
@@ -151,6 +165,12 @@ impl State {
                         });
                     }
                 }
+            }
+            (DeploymentsKey::Redrive(name), None) => {
+                self.redrives.remove(&name);
+            }
+            (DeploymentsKey::Redrive(name), Some(value)) => {
+                self.redrives.insert(name, decode_value(value)?);
             }
             (DeploymentsKey::Topic(topic), None) => {
                 self.topics.remove(&topic);

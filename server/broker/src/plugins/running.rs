@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use model::{PartitionIndex, TopicName};
+use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::descriptor::Task;
-use plugin::running::{Deployed, DeploymentError, Followed, NextChange, ProcessorStatus};
+use plugin::running::{Deployed, DeploymentError, Followed, ModuleUser, NextChange, ProcessorStatus};
 use plugin::{
     Digest, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleError, ModuleInfo, RunningPlugins,
 };
@@ -141,6 +142,10 @@ impl RunningPlugins for NodePlugins {
         Some(ProcessorStatus { deployed, tasks })
     }
 
+    fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
+        self.deployments.redrive_progress(name)
+    }
+
     fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>> {
         self.deployments.processor(name).map(|processor| processor.logs)
     }
@@ -159,7 +164,7 @@ impl RunningPlugins for NodePlugins {
         ChangelogKey::decode(Bytes::copy_from_slice(key)).is_ok()
     }
 
-    fn users(&self, digest: &Digest) -> Vec<String> {
+    fn users(&self, digest: &Digest) -> Vec<ModuleUser> {
         self.deployments
             .users(digest, |topic, plugins| self.is_bound_still(topic, plugins))
     }

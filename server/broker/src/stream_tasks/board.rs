@@ -7,7 +7,7 @@ use model::{BrokerId, Offset, PartitionIndex};
 use plugin::ProcessorName;
 use plugin::report::{ReportKey, TaskAssignment, TaskReport};
 use plugin::running::{TaskPhase, TaskStatus};
-use streams::{Rejections, Task};
+use streams::{Refusal, Refused, Rejections, Task};
 use tokio::sync::watch;
 
 /// The status entry of one task.
@@ -52,6 +52,16 @@ impl TaskEntry {
 
     pub(super) fn set_end(&self, end: Offset) {
         self.lock().end_offset = Some(end);
+    }
+
+    pub(super) fn note_skipped(&self, rows: &[Refusal]) {
+        let mut status = self.lock();
+        for row in rows {
+            match row.why {
+                Refused::NullKey => status.last_null_key = Some(row.offset),
+                Refused::Late { .. } => status.last_late = Some(row.offset),
+            }
+        }
     }
 
     /// Publishes the task's current status. `refused` is the number of results that the output topic has rejected since

@@ -55,6 +55,7 @@ impl Job {
         self.deliver_letters(letters).await?;
         let end = self.append(&changelog).await?;
         self.log_refusals(&refusals);
+        self.place.note_skipped(&refusals);
         Ok(Committed {
             end,
             refused: refused as u64,

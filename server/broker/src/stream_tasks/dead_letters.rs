@@ -5,24 +5,13 @@ use bytes::Bytes;
 use client::ProduceRecord;
 use model::record_batch::RecordHeader;
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
+use plugin::dead_letter::{
+    MODULE, OFFSET, OMITTED, OUTPUT, PARTITION, PREFIX, PROCESSOR, REASON, TIMESTAMP, TOPIC, VERSION, WINDOW_END,
+    WINDOW_START,
+};
 use plugin::{Digest, Header, ProcessorName};
 use streams::{DeadLetter, DeadLetterSource, ResultRow};
 
-const PREFIX: &[u8] = b"dead-letter.";
-const TOPIC: &str = "dead-letter.topic";
-const PARTITION: &str = "dead-letter.partition";
-const OFFSET: &str = "dead-letter.offset";
-const WINDOW_START: &str = "dead-letter.window.start";
-const WINDOW_END: &str = "dead-letter.window.end";
-const OUTPUT: &str = "dead-letter.output";
-const MODULE: &str = "dead-letter.module";
-const PROCESSOR: &str = "dead-letter.processor";
-const VERSION: &str = "dead-letter.version";
-const REASON: &str = "dead-letter.reason";
-/// Holds the original timestamp if the dead-letter topic rejected the record.
-const TIMESTAMP: &str = "dead-letter.timestamp";
-/// Names the parts of the original that were omitted because the dead-letter topic rejected them.
-const OMITTED: &str = "dead-letter.omitted";
 /// The maximum key size kept when the value is omitted.
 const KEY_BYTES_MAX: usize = 16 << 10;
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
 use model::{Offset, PartitionIndex, TopicPartition};
+use plugin::dead_letter::RedriveTarget;
 use plugin::logs::Level;
 use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
@@ -200,7 +201,9 @@ impl Job {
                 }
             };
             self.place.set_end(fetched.end);
-            let Fetched { records, next, .. } = fetched;
+            let Fetched { mut records, next, .. } = fetched;
+            let Ids { input, changelog } = self.ids;
+            records.retain(|record| !RedriveTarget { input, changelog }.ignores(record));
             let cut = steps(self.partition(), position, records, next, rows_max);
             task = self.fold(task, cut, &mut refused).await?;
             back_off.reset();

@@ -9,6 +9,7 @@ use protocol::messages::incremental_alter_configs_request::{
 use protocol::{ApiKey, Text};
 
 use super::answer_of;
+use super::config_hints::ConfigHints;
 use crate::{CallContext, Client, Error, Target};
 
 /// A resource that has a configuration.
@@ -144,6 +145,7 @@ pub struct ConfigEntry {
     /// The candidate values in order of precedence.
     pub synonyms: Vec<ConfigSynonym>,
     pub documentation: Option<String>,
+    pub hints: ConfigHints,
 }
 
 /// A value that applies unless one with higher precedence is set.
@@ -201,12 +203,15 @@ impl Client {
             configuration_keys: keys.map(|keys| keys.iter().map(Text::from).collect()),
             ..Default::default()
         };
-        let request = DescribeConfigsRequest {
+        let mut request = DescribeConfigsRequest {
             resources: vec![wanted],
             include_synonyms: true,
             include_documentation: true,
             ..Default::default()
         };
+        request
+            .unknown_tagged_fields
+            .push(ConfigHints::TAG, bytes::Bytes::new());
         self.administer(context, resource.described_by(), request, |response| {
             let response = answer_of!(response, DescribeConfigs);
             let row = response
@@ -302,5 +307,6 @@ fn entry(row: &DescribeConfigsResourceResult) -> ConfigEntry {
             })
             .collect(),
         documentation: owned(&row.documentation),
+        hints: ConfigHints::read(&row.unknown_tagged_fields),
     }
 }

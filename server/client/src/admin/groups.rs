@@ -356,7 +356,10 @@ fn offset_fetch_topics(partitions: &BTreeSet<TopicPartition>) -> Vec<OffsetFetch
         .collect()
 }
 
-fn committed(id: &GroupId, row: &OffsetFetchResponseGroup) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+pub(super) fn committed(
+    id: &GroupId,
+    row: &OffsetFetchResponseGroup,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
     let mut offsets = BTreeMap::new();
     for topic in &row.topics {
         let Ok(name) = TopicName::new(&topic.name) else {
@@ -387,7 +390,7 @@ fn committed(id: &GroupId, row: &OffsetFetchResponseGroup) -> Result<BTreeMap<To
     Ok(offsets)
 }
 
-fn classic_group(id: &GroupId, row: &DescribedGroup) -> GroupDescription {
+pub(super) fn classic_group(id: &GroupId, row: &DescribedGroup) -> GroupDescription {
     GroupDescription {
         id: id.clone(),
         state: row.group_state.to_string(),
@@ -409,7 +412,7 @@ fn classic_member(row: &DescribedGroupMember) -> GroupMemberDescription {
     }
 }
 
-fn consumer_group(id: &GroupId, row: &ConsumerGroup) -> GroupDescription {
+pub(super) fn consumer_group(id: &GroupId, row: &ConsumerGroup) -> GroupDescription {
     let members = row.members.iter().map(|member| GroupMemberDescription {
         id: member.member_id.to_string(),
         instance_id: member.instance_id.as_ref().map(ToString::to_string),

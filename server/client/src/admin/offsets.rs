@@ -276,7 +276,7 @@ fn lacking(api_key: ApiKey, partition: &TopicPartition) -> Error {
     }
 }
 
-fn request(specs: &[(TopicPartition, OffsetSpec)], isolation: Isolation) -> ListOffsetsRequest {
+pub(super) fn request(specs: &[(TopicPartition, OffsetSpec)], isolation: Isolation) -> ListOffsetsRequest {
     let mut topics: BTreeMap<&TopicName, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for (partition, spec) in specs {
         topics.entry(&partition.topic).or_default().push(ListOffsetsPartition {

@@ -14,7 +14,7 @@ use protocol::{Request, Response, Text};
 use tokio::time::timeout;
 
 use super::configs::ConfigResource;
-use crate::call::Route;
+use crate::call::{Route, version_max};
 use crate::{CallContext, Client, Node};
 
 const PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -25,15 +25,7 @@ pub(super) type Values = BTreeMap<String, String>;
 impl Client {
     /// Returns `None` if the node does not answer in time.
     pub(super) async fn probe(&self, context: &CallContext, route: &Route, request: Request) -> Option<Response> {
-        let Route::Remote(address) = route else {
-            return self.exchange(context, route, request, PROBE_WAIT_MAX).await.ok();
-        };
-        let call = async {
-            let peer = Peer::connect(address, &self.options().client_id).await?;
-            peer.call(request, PROBE_WAIT_MAX).await
-        };
-        let answer = timeout(PROBE_WAIT_MAX, call).await.ok()?;
-        answer.inspect_err(|error| tracing::debug!(%error, "probe failed")).ok()
+        Session::new(self, context, route.clone()).ask(request).await
     }
 
     pub(super) fn route_to(&self, broker: &Node) -> Route {
@@ -42,6 +34,58 @@ impl Client {
         } else {
             Route::Remote(broker.address())
         }
+    }
+}
+
+/// Consecutive probes of one node on one connection. After a failure, the others fail at once.
+pub(super) struct Session {
+    client: Client,
+    context: CallContext,
+    route: Route,
+    peer: Option<Peer>,
+    has_failed: bool,
+}
+
+impl Session {
+    pub(super) fn new(client: &Client, context: &CallContext, route: Route) -> Self {
+        Session {
+            client: client.clone(),
+            context: context.clone(),
+            route,
+            peer: None,
+            has_failed: false,
+        }
+    }
+
+    pub(super) async fn ask(&mut self, request: Request) -> Option<Response> {
+        if self.has_failed {
+            return None;
+        }
+        let answer = self.exchange(request).await;
+        self.has_failed = answer.is_none();
+        answer
+    }
+
+    async fn exchange(&mut self, request: Request) -> Option<Response> {
+        let Route::Remote(address) = &self.route else {
+            // An in-process request may never wait, and a series of them must not hold the thread.
+            tokio::task::yield_now().await;
+            return self
+                .client
+                .exchange(&self.context, &self.route, request, PROBE_WAIT_MAX)
+                .await
+                .ok();
+        };
+        let call = async {
+            let peer = match &mut self.peer {
+                Some(peer) => peer,
+                none => none.insert(Peer::connect(address, &self.client.options().client_id).await?),
+            };
+            let version = peer.version(request.api_key(), version_max(request.api_key()))?;
+            peer.call_version(request, version, PROBE_WAIT_MAX).await
+        };
+        let answer = timeout(PROBE_WAIT_MAX, call).await.ok()?;
+        answer.inspect_err(|error| tracing::debug!(%error, "probe failed")).ok()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use crate::{Error, Node};
 
@@ -20,6 +20,7 @@ pub struct ClusterState {
     pub quorum: Option<Quorum>,
     /// The configuration of each node that answered.
     pub settings: BTreeMap<BrokerId, NodeSettings>,
+    pub topic_ids: BTreeMap<TopicName, TopicId>,
     pub partitions: BTreeMap<TopicPartition, PartitionState>,
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, TopicName, TopicPartition};
+use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use network::CallError;
 use protocol::Response;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -118,6 +118,10 @@ impl Client {
             Ok(answer_of!(it, Metadata).topics)
         });
         for topic in topics.await? {
+            let Some(name) = topic.name.as_deref().and_then(|name| TopicName::new(name).ok()) else {
+                continue;
+            };
+            state.topic_ids.insert(name.clone(), topic.topic_id);
             state.partitions.extend(topic.partitions.iter().filter_map(|row| {
                 let partition = PartitionState {
                     leader: BrokerId::from_wire(row.leader_id),
@@ -125,7 +129,11 @@ impl Client {
                     in_sync: ids_from(&row.isr_nodes),
                     ..PartitionState::default()
                 };
-                Some((partition_from(topic.name.as_deref()?, row.partition_index)?, partition))
+                let name = TopicPartition {
+                    topic: name.clone(),
+                    partition: PartitionIndex::from_wire(row.partition_index)?,
+                };
+                Some((name, partition))
             }));
         }
         Ok(state)

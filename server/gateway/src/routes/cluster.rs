@@ -145,6 +145,7 @@ pub(crate) async fn voters(
     tag = "cluster",
     operation_id = "add_voter",
     params(("node" = i32, Path, description = "The node's id")),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses(
         (status = 200, description = "The new quorum", body = QuorumStatus),
         (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),

@@ -8,9 +8,9 @@ use axum::http::StatusCode;
 use client::admin::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ConfigType};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
-use super::parameters::{Caller, NamedTopic};
+use super::parameters::{Caller, NamedTopic, Parameters};
 use crate::bodies::SmallBody;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -31,6 +31,16 @@ pub(crate) struct Config {
     sensitive: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     documentation: Option<String>,
+    /// The value that applies without the topic's override.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    default: Option<String>,
+    /// The valid values, or the valid entries of a list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    allowed_values: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    minimum: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maximum: Option<f64>,
 }
 
 /// A topic's configuration.
@@ -47,6 +57,15 @@ pub(crate) struct AlterConfigs<'a> {
     #[serde(borrow)]
     #[schema(value_type = BTreeMap<String, serde_json::Value>)]
     configs: BTreeMap<String, &'a RawValue>,
+}
+
+// Unknown parameters are ignored, as they were before this route had any.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct AlterParameters {
+    /// Validate the request without applying it.
+    #[serde(default)]
+    validate_only: bool,
 }
 
 /// Get a topic's configuration
@@ -70,8 +89,15 @@ pub(crate) async fn describe(
     let entries = gateway.client.describe_configs(&context, &resource, None).await?;
     let documented = entries.into_iter().map(|mut entry| {
         let documentation = entry.documentation.take();
+        let hints = std::mem::take(&mut entry.hints);
         Config {
             documentation,
+            default: hints.default,
+            allowed_values: hints
+                .allowed_values
+                .map(|list| list.split(',').map(str::to_owned).collect()),
+            minimum: hints.minimum.and_then(|text| text.parse().ok()),
+            maximum: hints.maximum.and_then(|text| text.parse().ok()),
             ..shown(entry)
         }
     });
@@ -86,10 +112,10 @@ pub(crate) async fn describe(
     path = "/api/v1/topics/{topic}/configs",
     tag = "topics",
     operation_id = "alter_topic_configs",
-    params(("topic" = String, Path, description = "The topic's name")),
+    params(("topic" = String, Path, description = "The topic's name"), AlterParameters),
     request_body = AlterConfigs<'_>,
     responses(
-        (status = 204, description = "The changes were applied"),
+        (status = 204, description = "The changes were applied or, with `validate_only`, the request is valid"),
         (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
@@ -97,6 +123,7 @@ pub(crate) async fn alter(
     State(gateway): State<Gateway>,
     Caller(context): Caller,
     NamedTopic(name): NamedTopic,
+    Parameters(how): Parameters<AlterParameters>,
     body: SmallBody,
 ) -> Result<StatusCode, Problem> {
     let wanted: AlterConfigs<'_> = body.parse()?;
@@ -110,7 +137,7 @@ pub(crate) async fn alter(
     let resource = ConfigResource::Topic(name);
     gateway
         .client
-        .alter_configs(&context, &resource, &changes, false)
+        .alter_configs(&context, &resource, &changes, how.validate_only)
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -125,6 +152,10 @@ pub(super) fn shown(entry: ConfigEntry) -> Config {
         read_only: entry.read_only,
         sensitive: entry.sensitive,
         documentation: None,
+        default: None,
+        allowed_values: None,
+        minimum: None,
+        maximum: None,
     }
 }
 

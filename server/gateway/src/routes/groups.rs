@@ -177,7 +177,7 @@ pub(crate) async fn describe(
 }
 
 /// Maps each assigned partition to its member.
-fn readers(group: &GroupDescription) -> BTreeMap<&TopicPartition, &str> {
+pub(super) fn readers(group: &GroupDescription) -> BTreeMap<&TopicPartition, &str> {
     let members = group.members.iter();
     members
         .flat_map(|member| {
@@ -189,7 +189,7 @@ fn readers(group: &GroupDescription) -> BTreeMap<&TopicPartition, &str> {
         .collect()
 }
 
-fn members(group: &GroupDescription) -> Vec<Member> {
+pub(super) fn members(group: &GroupDescription) -> Vec<Member> {
     let members = group.members.iter().map(|member| {
         let mut topics: BTreeMap<&TopicName, Vec<i32>> = BTreeMap::new();
         for partition in &member.assignment {

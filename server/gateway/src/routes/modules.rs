@@ -9,6 +9,7 @@ use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
 use bytes::Bytes;
 use plugin::deployment::{ModuleRecord, PIECE_BYTES_MAX, PluginsKey, encode_value};
+use plugin::running::ModuleUser;
 use plugin::{Digest, ModuleInfo, Parameter};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -36,6 +37,14 @@ pub(crate) struct Module {
     doc: String,
     /// The parameters that can be set in `config`.
     parameters: Vec<ModuleParameter>,
+    used_by: ModuleUsers,
+}
+
+/// The processors that run a module, and the topics that it is bound to.
+#[derive(Default, Serialize, ToSchema)]
+pub(crate) struct ModuleUsers {
+    processors: Vec<String>,
+    topics: Vec<String>,
 }
 
 /// A configuration parameter of a module.
@@ -58,7 +67,15 @@ pub(crate) struct Modules {
 }
 
 impl Module {
-    fn show(info: &ModuleInfo) -> Self {
+    fn show(gateway: &Gateway, info: &ModuleInfo) -> Self {
+        let mut used_by = ModuleUsers::default();
+        for user in gateway.plugins.users(&info.digest) {
+            match user {
+                ModuleUser::Processor(name) => used_by.processors.push(name.to_string()),
+                ModuleUser::Topic { name, .. } => used_by.topics.push(name.to_string()),
+            }
+        }
+        used_by.topics.dedup();
         Module {
             sha256: info.digest.to_string(),
             size: info.size_bytes,
@@ -67,6 +84,7 @@ impl Module {
             version: info.descriptor.version.clone(),
             doc: info.descriptor.doc.clone(),
             parameters: info.descriptor.parameters.iter().map(ModuleParameter::show).collect(),
+            used_by,
         }
     }
 }
@@ -118,7 +136,7 @@ pub(crate) async fn upload(
         StatusCode::CREATED
     };
     let location = format!("/api/v1/modules/{}", info.digest);
-    Ok((status, [(LOCATION, location)], Json(Module::show(info))))
+    Ok((status, [(LOCATION, location)], Json(Module::show(&gateway, info))))
 }
 
 async fn write_module(writer: &mut Writer<'_>, digest: Digest, module: &Bytes) -> Result<(), Problem> {
@@ -152,7 +170,7 @@ async fn write_module(writer: &mut Writer<'_>, digest: Digest, module: &Bytes) -
 pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Modules> {
     let modules = gateway.plugins.modules();
     Json(Modules {
-        modules: modules.iter().map(Module::show).collect(),
+        modules: modules.iter().map(|info| Module::show(&gateway, info)).collect(),
     })
 }
 
@@ -173,7 +191,7 @@ pub(crate) async fn describe(
     NamedModule(digest): NamedModule,
 ) -> Result<Json<Module>, Problem> {
     let info = gateway.plugins.module(&digest).ok_or_else(|| unknown(&digest))?;
-    Ok(Json(Module::show(&info)))
+    Ok(Json(Module::show(&gateway, &info)))
 }
 
 /// Delete a module
@@ -199,7 +217,7 @@ pub(crate) async fn delete(
 ) -> Result<StatusCode, Problem> {
     let mut writer = Writer::begin(&gateway, &context).await?;
     let info = gateway.plugins.module(&digest).ok_or_else(|| unknown(&digest))?;
-    let users = gateway.plugins.users(&digest);
+    let users: Vec<String> = gateway.plugins.users(&digest).iter().map(ToString::to_string).collect();
     if !users.is_empty() {
         let detail = format!("module {digest} is used by {}", users.join(", "));
         return Err(Problem::new(StatusCode::CONFLICT, "module_in_use", detail));

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use plugin::Deployment;
-use plugin::running::{TaskPhase, TaskStatus};
+use plugin::running::{self, TaskPhase, TaskStatus};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -25,6 +25,18 @@ pub(crate) struct ProcessorStatus {
     last_rejection: Option<String>,
     /// The tasks, sorted by input partition.
     tasks: Vec<ProcessorTask>,
+}
+
+impl ProcessorStatus {
+    pub(super) fn show(status: &running::ProcessorStatus) -> Self {
+        ProcessorStatus {
+            state: ProcessorState::of(&status.deployed.deployment, &status.tasks),
+            version: status.deployed.deployment.version,
+            future_rows: future_rows(&status.tasks),
+            last_rejection: last_rejection(&status.tasks),
+            tasks: status.tasks.iter().map(ProcessorTask::show).collect(),
+        }
+    }
 }
 
 /// The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent
@@ -192,12 +204,5 @@ pub(crate) async fn status(
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<ProcessorStatus>, Problem> {
     let status = gateway.plugins.status(&name).ok_or_else(|| unknown(&name))?;
-    let tasks: Vec<ProcessorTask> = status.tasks.iter().map(ProcessorTask::show).collect();
-    Ok(Json(ProcessorStatus {
-        state: ProcessorState::of(&status.deployed.deployment, &status.tasks),
-        version: status.deployed.deployment.version,
-        future_rows: future_rows(&status.tasks),
-        last_rejection: last_rejection(&status.tasks),
-        tasks,
-    }))
+    Ok(Json(ProcessorStatus::show(&status)))
 }

@@ -18,6 +18,7 @@ use super::parameters::{Caller, NamedProcessor, Parameters};
 use super::processor_spec::{Emit, ProcessorSpec, ProcessorWindow};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
+use crate::dead_letters::redrive::dismiss_inherited;
 use crate::deployments::{Writer, blocking, delete_changelog, prepare_topics};
 use crate::fields::{check_parameters, shown_config};
 use crate::gateway::Gateway;
@@ -78,7 +79,7 @@ pub(crate) struct DeleteParameters {
 struct Nothing {}
 
 impl Processor {
-    fn show(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Self {
+    pub(super) fn show(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Self {
         let module = gateway.plugins.module(&deployment.module);
         let tasks = gateway
             .plugins
@@ -154,6 +155,9 @@ pub(crate) async fn deploy(
     let is_new = current.is_none_or(|current| *current.deployment != deployment);
     if is_new {
         check(&gateway, &name, &deployment).await?;
+    }
+    if is_first {
+        dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
     }
     prepare_topics(&writer, &name, &deployment, is_first).await?;
     if is_new {

@@ -69,6 +69,7 @@ impl TestServer {
                 }]
             }),
             compaction: std::sync::Arc::new(compaction_of),
+            history_file: None,
             build: Build {
                 version: "1".into(),
                 commit: "c".into(),

@@ -21,12 +21,14 @@ use crate::config::NodeConfig;
 use crate::controller_channel::QuorumChannel;
 use crate::listeners::{AdvertisedEndpoints, Listeners, allowed_hosts};
 use crate::plugin_host::LazyHost;
-use crate::{connection_quotas, figures};
+use crate::{connection_quotas, figures, telemetry};
 
 /// The maximum number of metadata updates queued for the broker. The quorum merges further updates into one.
 const METADATA_UPDATES_MAX: usize = 1;
 /// The subdirectory of the data directory for the compiled code of modules.
 const COMPILED_FOLDER: &str = "compiled";
+/// The file in the data directory for the history of rates, sizes and lag.
+const HISTORY_FILE: &str = "history.json.gz";
 /// The source commit, if it was set at build time.
 const COMMIT: Option<&str> = option_env!("MILLSTREAM_COMMIT");
 
@@ -110,7 +112,7 @@ impl BrokerRole {
             ..Limits::default()
         };
         let mut open = RunningListeners::new();
-        let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone()));
+        let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone(), telemetry::report()));
         open.serve(listeners.broker, &broker_dispatch);
         let listener = settings.listeners.inter_broker_name.as_str().into();
         let client = Client::in_process(
@@ -122,6 +124,7 @@ impl BrokerRole {
             },
         );
         let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER)));
+        let history_file = Some(data_directory.join(HISTORY_FILE));
         let plugins = Plugins::start(
             broker.broker(),
             PluginsParts {
@@ -144,6 +147,7 @@ impl BrokerRole {
                 },
                 readiness: open.readiness.subscribe(),
                 limits,
+                history_file,
                 allowed_hosts,
                 access_log,
             },

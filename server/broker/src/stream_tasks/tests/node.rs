@@ -224,7 +224,7 @@ impl TestNode {
             directories: Arc::new(LogDirectories::new(vec![opened], DELETE_DELAY).unwrap()),
         });
         let workers = crate::Workers::new(broker.clone());
-        let broker_dispatch = Arc::new(BrokerDispatch::new(workers.clone()));
+        let broker_dispatch = Arc::new(BrokerDispatch::new(workers.clone(), Arc::default()));
         let client = Client::in_process(broker_dispatch, broker.id(), client::Options::default());
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(crate::housekeeping::flush(broker.clone()));

@@ -1,0 +1,232 @@
+//! Collects a [`ClusterSample`]: the offsets and retention of all topics, and the members and offsets of all groups.
+//!
+//! Each broker gets a few bulk requests, never one for each topic or group. None of them reads a log. Nothing is retried:
+//! what a broker does not answer is left out, and the next sample asks again.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use model::{BrokerId, GroupId, Offset, TopicName, TopicPartition};
+use protocol::Response;
+use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use protocol::messages::list_groups_request::ListGroupsRequest;
+use protocol::messages::list_groups_response::ListedGroup;
+use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use tokio::task::JoinSet;
+
+use super::configs::ConfigResource;
+use super::groups::{GroupDescription, classic_group, committed, consumer_group};
+use super::node_report::NodeReport;
+use super::offsets::{self, OffsetSpec};
+use super::probe::{Session, partition_from, values_from, values_request};
+use super::state::ClusterState;
+use crate::{CallContext, Client, Error, Isolation};
+
+/// The most topics or groups in one request. It bounds the size of a response and the time that a broker spends on it.
+const NAMES_PER_REQUEST_MAX: usize = 2000;
+const RETENTION_KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// What [`Client::sample_cluster`] found.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterSample {
+    pub state: ClusterState,
+    pub retention: BTreeMap<TopicName, Retention>,
+    pub starts: BTreeMap<TopicPartition, Offset>,
+    pub ends: BTreeMap<TopicPartition, Offset>,
+    pub groups: BTreeMap<GroupId, GroupSample>,
+    /// Whether every coordinator answered. Only then is a missing group a deleted one.
+    pub has_all_groups: bool,
+    pub reports: BTreeMap<BrokerId, NodeReport>,
+}
+
+/// How long a topic keeps its records. A limit of -1 means none.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Retention {
+    pub cleanup_policy: Option<String>,
+    pub ms: Option<i64>,
+    pub bytes: Option<i64>,
+}
+
+/// A group with its committed offsets, sorted by partition.
+#[derive(Clone, Debug)]
+pub struct GroupSample {
+    pub description: GroupDescription,
+    pub committed: Vec<(TopicPartition, Offset)>,
+}
+
+impl Client {
+    /// Samples all topics and groups. Works while brokers are down.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub async fn sample_cluster(&self, context: &CallContext) -> Result<ClusterSample, Error> {
+        let state = self.cluster_state(context).await?;
+        let mut asked = JoinSet::new();
+        for (&id, broker) in state.brokers.iter().filter(|(id, _)| state.is_running(**id)) {
+            let led = state.partitions.iter().filter(|(_, it)| it.leader == Some(id));
+            let session = Session::new(self, context, self.route_to(&broker.node));
+            asked.spawn(sample_broker(session, id, led.map(|(name, _)| name.clone()).collect()));
+        }
+        let mut coordinators = state
+            .partitions
+            .iter()
+            .filter(|(name, _)| name.topic.as_str() == OFFSETS_TOPIC);
+        let entry = Session::new(self, context, self.any_broker(None).await?);
+        let mut sample = ClusterSample {
+            has_all_groups: coordinators.all(|(_, it)| it.leader.is_some_and(|id| state.is_running(id))),
+            retention: retention(entry, state.topic_ids.keys().cloned().collect()).await,
+            state,
+            ..ClusterSample::default()
+        };
+        while let Some(part) = asked.join_next().await {
+            let mut part = part.unwrap_or_default();
+            sample.has_all_groups &= part.has_all_groups;
+            sample.starts.append(&mut part.starts);
+            sample.ends.append(&mut part.ends);
+            sample.groups.append(&mut part.groups);
+            sample.reports.append(&mut part.reports);
+        }
+        Ok(sample)
+    }
+}
+
+/// The groups come last, because a coordinator's answer may wait for replication.
+async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartition>) -> ClusterSample {
+    let mut part = ClusterSample {
+        reports: report(&mut session).await.map(|it| (id, it)).into_iter().collect(),
+        starts: bounds(&mut session, &led, OffsetSpec::Earliest).await,
+        ends: bounds(&mut session, &led, OffsetSpec::Latest).await,
+        ..ClusterSample::default()
+    };
+    if let Some(Response::ListGroups(mut listed)) = session.ask(ListGroupsRequest::default().into()).await {
+        // Share groups and streams groups have other requests.
+        listed
+            .groups
+            .retain(|it| !it.group_id.is_empty() && (is_classic(it) || is_consumer(it)));
+        for chunk in listed.groups.chunks(NAMES_PER_REQUEST_MAX) {
+            part.groups.extend(groups(&mut session, id, chunk).await);
+        }
+        part.has_all_groups = listed.error_code == 0 && part.groups.len() == listed.groups.len();
+    }
+    part
+}
+
+async fn report(session: &mut Session) -> Option<NodeReport> {
+    let mut request = DescribeLogDirsRequest {
+        topics: Some(Vec::new()),
+        ..Default::default()
+    };
+    request.unknown_tagged_fields.push(NodeReport::TAG, Bytes::new());
+    let Response::DescribeLogDirs(response) = session.ask(request.into()).await? else {
+        return None;
+    };
+    NodeReport::decode(response.unknown_tagged_fields.get(NodeReport::TAG)?)
+}
+
+async fn bounds(session: &mut Session, led: &[TopicPartition], spec: OffsetSpec) -> BTreeMap<TopicPartition, Offset> {
+    let specs: Vec<_> = led.iter().map(|name| (name.clone(), spec)).collect();
+    let Some(Response::ListOffsets(response)) =
+        session.ask(offsets::request(&specs, Isolation::default()).into()).await
+    else {
+        return BTreeMap::new();
+    };
+    let found = response.topics.iter().flat_map(|topic| {
+        let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
+        rows.filter_map(|row| partition_from(&topic.name, row.partition_index).zip(Offset::from_wire(row.offset)))
+    });
+    found.collect()
+}
+
+async fn retention(mut session: Session, topics: Vec<TopicName>) -> BTreeMap<TopicName, Retention> {
+    let mut found = BTreeMap::new();
+    for chunk in topics.chunks(NAMES_PER_REQUEST_MAX) {
+        let request = values_request(chunk.iter().cloned().map(ConfigResource::Topic), &RETENTION_KEYS);
+        let mut described = session.ask(request).await.map(values_from).unwrap_or_default();
+        found.extend(chunk.iter().filter_map(|name| {
+            let values = described.get_mut(name.as_str())?;
+            let [cleanup_policy, ms, bytes] = RETENTION_KEYS.map(|key| values.remove(key));
+            let [ms, bytes] = [ms, bytes].map(|text| text?.parse().ok());
+            Some((
+                name.clone(),
+                Retention {
+                    cleanup_policy,
+                    ms,
+                    bytes,
+                },
+            ))
+        }));
+    }
+    found
+}
+
+async fn groups(session: &mut Session, coordinator: BrokerId, listed: &[ListedGroup]) -> Vec<(GroupId, GroupSample)> {
+    let mut described = descriptions(session, listed).await;
+    let groups = listed.iter().map(|it| OffsetFetchRequestGroup {
+        group_id: it.group_id.clone(),
+        topics: None,
+        ..Default::default()
+    });
+    let request = OffsetFetchRequest {
+        groups: groups.collect(),
+        ..Default::default()
+    };
+    let Some(Response::OffsetFetch(response)) = session.ask(request.into()).await else {
+        return Vec::new();
+    };
+    let found = response
+        .groups
+        .iter()
+        .filter(|row| row.error_code == 0)
+        .filter_map(|row| {
+            let (id, mut description) = described.remove_entry(&*row.group_id)?;
+            description.coordinator = Some(coordinator);
+            let committed = committed(&id, row)
+                .ok()?
+                .into_iter()
+                .map(|(name, it)| (name, it.offset))
+                .collect();
+            Some((id, GroupSample { description, committed }))
+        });
+    found.collect()
+}
+
+async fn descriptions(session: &mut Session, listed: &[ListedGroup]) -> BTreeMap<GroupId, GroupDescription> {
+    let [groups, group_ids] = [is_classic, is_consumer].map(|is_wanted| {
+        listed
+            .iter()
+            .filter(|it| is_wanted(it))
+            .map(|it| it.group_id.clone())
+            .collect::<Vec<_>>()
+    });
+    let classic = DescribeGroupsRequest {
+        groups,
+        ..Default::default()
+    };
+    let consumer = ConsumerGroupDescribeRequest {
+        group_ids,
+        ..Default::default()
+    };
+    let mut found = Vec::new();
+    if let Some(Response::DescribeGroups(response)) = session.ask(classic.into()).await {
+        let rows = response.groups.iter().filter(|row| row.error_code == 0);
+        found.extend(rows.filter_map(|row| Some(classic_group(&GroupId::new(&row.group_id)?, row))));
+    }
+    if !consumer.group_ids.is_empty()
+        && let Some(Response::ConsumerGroupDescribe(response)) = session.ask(consumer.into()).await
+    {
+        let rows = response.groups.iter().filter(|row| row.error_code == 0);
+        found.extend(rows.filter_map(|row| Some(consumer_group(&GroupId::new(&row.group_id)?, row))));
+    }
+    found.into_iter().map(|it| (it.id.clone(), it)).collect()
+}
+
+fn is_classic(group: &ListedGroup) -> bool {
+    group.group_type.is_empty() || group.group_type.eq_ignore_ascii_case("classic")
+}
+
+fn is_consumer(group: &ListedGroup) -> bool {
+    group.group_type.eq_ignore_ascii_case("consumer")
+}

@@ -1,0 +1,121 @@
+//! Finds and reads the dead letters that have not been redriven.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use client::{CallContext, Client, FetchLimits, Start};
+use model::record_batch::Record;
+use model::{Offset, TopicPartition};
+use plugin::ProcessorName;
+use plugin::dead_letter::RedriveProgress;
+
+use crate::gateway::Shared;
+use crate::log_bounds::{Bounds, bounds, partitions_of};
+use crate::problem::Problem;
+
+/// How long a new leader may take to show records that are known to exist.
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The dead letters after a processor's last redrive.
+#[derive(Default)]
+pub(crate) struct Backlog {
+    /// Only the partitions that have some.
+    pub(crate) pending: Bounds,
+    pub(super) progress: RedriveProgress,
+}
+
+impl Backlog {
+    pub(crate) async fn find(gateway: &Shared, context: &CallContext, name: &ProcessorName) -> Result<Self, Problem> {
+        let topic = match gateway.client.describe_topic(context, &name.dead_letter_topic()).await {
+            Err(error) if error.code() == model::ErrorCode::UnknownTopicOrPartition => return Ok(Backlog::default()),
+            found => found?,
+        };
+        let topic_id = topic.id.to_string();
+        let progress = gateway
+            .plugins
+            .redrive_progress(name)
+            .filter(|it| it.topic_id == topic_id);
+        let progress = progress.unwrap_or_else(|| RedriveProgress {
+            topic_id,
+            ..RedriveProgress::default()
+        });
+        let mut pending = bounds(&gateway.client, context, &partitions_of(&topic)).await?;
+        pending.retain(|name, offsets| {
+            offsets.start = offsets
+                .start
+                .max(progress.next.get(&name.partition.get()).copied().unwrap_or(0));
+            !offsets.is_empty()
+        });
+        Ok(Backlog { pending, progress })
+    }
+
+    pub(crate) fn count(&self) -> i64 {
+        self.pending
+            .values()
+            .map(|it| it.end - it.start)
+            .fold(0, i64::saturating_add)
+    }
+}
+
+/// Reads a range of one partition, record by record.
+pub(crate) struct Scan<'a> {
+    client: &'a Client,
+    context: &'a CallContext,
+    partition: &'a TopicPartition,
+    unfetched: Range<i64>,
+    fetched: std::vec::IntoIter<Record>,
+    /// The size of the records returned so far.
+    pub(crate) size_bytes: usize,
+}
+
+impl<'a> Scan<'a> {
+    /// The range must lie within the log.
+    pub(crate) fn new(
+        client: &'a Client,
+        context: &'a CallContext,
+        partition: &'a TopicPartition,
+        offsets: Range<i64>,
+    ) -> Self {
+        Scan {
+            client,
+            context,
+            partition,
+            unfetched: offsets,
+            fetched: Vec::new().into_iter(),
+            size_bytes: 0,
+        }
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<Record>, Problem> {
+        while self.fetched.len() == 0 && !self.unfetched.is_empty() {
+            let position = Offset::new(self.unfetched.start);
+            let limits = FetchLimits {
+                wait: FETCH_WAIT_MAX,
+                ..FetchLimits::default()
+            };
+            let fetched = self
+                .client
+                .fetch(self.context, self.partition, Start::Offset(position), &limits)
+                .await?;
+            if fetched.next <= position {
+                let detail = format!("cannot read offset {position} of {}", self.partition);
+                return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "offset_not_available", detail).retryable());
+            }
+            (self.unfetched.start, self.fetched) = (fetched.next.get(), fetched.records.into_iter());
+            tokio::task::yield_now().await;
+        }
+        let record = self.fetched.next().filter(|it| it.offset.get() < self.unfetched.end);
+        self.size_bytes += record.as_ref().map_or(0, size_bytes);
+        Ok(record)
+    }
+}
+
+fn size_bytes(record: &Record) -> usize {
+    let headers = record.headers.iter().flat_map(|it| it.value.iter().chain([&it.key]));
+    headers
+        .chain(&record.key)
+        .chain(&record.value)
+        .map(|bytes| bytes.len())
+        .sum()
+}

@@ -1,0 +1,261 @@
+//! Copies rejected records from the dead-letter topic to the end of the processor's input, each once.
+//!
+//! A redrive holds the deployment lock and has three steps:
+//!
+//! 1. It records which dead letters it covers and where the input ends.
+//! 2. It writes the copies.
+//! 3. It records that these dead letters are done.
+//!
+//! If step 3 is missing, the next redrive covers the same dead letters and leaves out the copies that it finds in the input.
+//!
+//! A copy that is rejected again becomes a new dead letter. A redrive stops there until the processor has a new version,
+//! so repeated requests cannot form a loop.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use axum::http::StatusCode;
+use client::admin::ConfigResource;
+use client::{CallContext, Client, ProduceRecord};
+use model::{ErrorCode, TopicName, TopicPartition};
+use plugin::ProcessorName;
+use plugin::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
+use plugin::running::Deployed;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::backlog::{Backlog, Scan};
+use super::letter::{Letter, copied_offset};
+use crate::deployments::Writer;
+use crate::gateway::Shared;
+use crate::log_bounds::{Bounds, bounds, partitions_of};
+use crate::problem::{Problem, RecordProblem};
+
+/// The most dead letters of one request, and their size.
+pub(crate) const LETTERS_MAX: usize = 10_000;
+const LETTER_BYTES_MAX: usize = 16 << 20;
+/// How far after the start of an unconfirmed attempt its copies are looked for, in each partition.
+const SEARCHED_OFFSETS_MAX: i64 = 1_000_000;
+/// The most unconfirmed attempts that are remembered. Attempts without a copy in the input are forgotten.
+const ATTEMPTS_MAX: usize = 16;
+
+/// The result of a redrive, in numbers of dead letters.
+#[derive(Default, Serialize, ToSchema)]
+pub(crate) struct Redriven {
+    /// Copied to the input topic.
+    sent: usize,
+    /// Passed over: results, duplicates and records whose content was omitted.
+    skipped: usize,
+    /// Left for the next request.
+    remaining: i64,
+    /// Left until the processor has a new version, because this version has rejected a copy again.
+    held: i64,
+}
+
+/// The work of one request.
+pub(crate) struct Redrive<'a> {
+    gateway: &'a Shared,
+    context: &'a CallContext,
+    deployed: &'a Deployed,
+    target: RedriveTarget,
+    input: Bounds,
+    progress: RedriveProgress,
+    intent: UnconfirmedRedrive,
+    /// The partitions and offsets of the rejected records that have a copy.
+    copied: BTreeSet<(i32, i64)>,
+    copies: Vec<ProduceRecord>,
+    size_bytes: usize,
+    pub(crate) outcome: Redriven,
+}
+
+impl<'a> Redrive<'a> {
+    /// Selects up to `limit` dead letters. Changes nothing.
+    pub(crate) async fn plan(
+        gateway: &'a Shared,
+        context: &'a CallContext,
+        deployed: &'a Deployed,
+        limit: usize,
+    ) -> Result<Self, Problem> {
+        let client = &gateway.client;
+        let input = client.describe_topic(context, &deployed.deployment.input).await?;
+        check_input(client, context, &input.name).await?;
+        let changelog = client.describe_topic(context, &deployed.name.changelog_topic()).await?;
+        let Backlog { pending, mut progress } = Backlog::find(gateway, context, &deployed.name).await?;
+        let earlier = progress.unconfirmed.take();
+        let mut redrive = Redrive {
+            gateway,
+            context,
+            deployed,
+            target: RedriveTarget {
+                input: input.id,
+                changelog: changelog.id,
+            },
+            input: bounds(client, context, &partitions_of(&input)).await?,
+            progress,
+            intent: UnconfirmedRedrive::default(),
+            copied: BTreeSet::new(),
+            copies: Vec::new(),
+            size_bytes: 0,
+            outcome: Redriven::default(),
+        };
+        if let Some(earlier) = &earlier {
+            for attempt in &earlier.attempts {
+                redrive.find_copies(attempt).await?;
+            }
+        }
+        for (partition, offsets) in pending {
+            let index = partition.partition.get();
+            let (end, limit) = match &earlier {
+                Some(earlier) => (earlier.until.get(&index).copied().unwrap_or(0), LETTERS_MAX),
+                None => (offsets.end, limit),
+            };
+            let (next, is_held) = redrive
+                .select(&partition, offsets.start..end.clamp(offsets.start, offsets.end), limit)
+                .await?;
+            let left = if is_held {
+                &mut redrive.outcome.held
+            } else {
+                &mut redrive.outcome.remaining
+            };
+            *left += offsets.end - next;
+            redrive
+                .intent
+                .until
+                .extend((next > offsets.start).then_some((index, next)));
+        }
+        redrive.progress.unconfirmed = earlier;
+        Ok(redrive)
+    }
+
+    /// Writes the copies. The plan must have been made during the turn of `writer`.
+    pub(crate) async fn apply(mut self, writer: &mut Writer<'_>) -> Result<Redriven, Problem> {
+        let Deployed { name, deployment, .. } = self.deployed;
+        if !self.copies.is_empty() {
+            let written: BTreeSet<_> = self.copies.iter().filter_map(|it| it.partition).collect();
+            self.input.retain(|name, _| written.contains(&name.partition));
+            self.intent.attempts.truncate(ATTEMPTS_MAX - 1);
+            self.intent.attempts.push(ends(&self.input));
+            self.progress.unconfirmed = Some(self.intent.clone());
+            writer.write_redrive(name, &self.progress).await?;
+            let outcomes = self.gateway.producer.send(&deployment.input, self.copies).await?;
+            if let Some(error) = outcomes.into_iter().find_map(Result::err) {
+                let RecordProblem {
+                    status,
+                    detail,
+                    retryable,
+                    ..
+                } = error.into();
+                let detail = format!(
+                    "cannot write to {}: {detail}; the next redrive sends the missing records",
+                    deployment.input
+                );
+                let problem = Problem::new(status, "redrive_incomplete", detail);
+                return Err(if retryable { problem.retryable() } else { problem });
+            }
+        }
+        if self.progress.unconfirmed.take().is_some() || !self.intent.until.is_empty() {
+            self.progress.next.append(&mut self.intent.until);
+            writer.write_redrive(name, &self.progress).await?;
+        }
+        Ok(self.outcome)
+    }
+
+    async fn find_copies(&mut self, attempt: &Offsets) -> Result<(), Problem> {
+        let known = self.copied.len();
+        for (partition, log) in &self.input {
+            let index = partition.partition.get();
+            let Some(&from) = attempt.get(&index) else { continue };
+            let offsets = from.max(log.start)..from.saturating_add(SEARCHED_OFFSETS_MAX).min(log.end);
+            let mut scan = Scan::new(&self.gateway.client, self.context, partition, offsets);
+            while let Some(record) = scan.next().await? {
+                self.copied
+                    .extend(copied_offset(&record, self.target).map(|offset| (index, offset)));
+            }
+        }
+        if self.copied.len() > known {
+            self.intent.attempts.push(attempt.clone());
+        }
+        Ok(())
+    }
+
+    /// Returns the first offset that was not selected, and whether it waits for a new version.
+    async fn select(
+        &mut self,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        limit: usize,
+    ) -> Result<(i64, bool), Problem> {
+        let (mut next, earlier_bytes) = (offsets.start, self.size_bytes);
+        let mut scan = Scan::new(&self.gateway.client, self.context, partition, offsets.clone());
+        while self.outcome.sent + self.outcome.skipped < limit && self.size_bytes < LETTER_BYTES_MAX {
+            let Some(record) = scan.next().await? else {
+                return Ok((offsets.end, false));
+            };
+            let letter = Letter::new(&record);
+            if RedriveTarget::of(&record) == Some(self.target)
+                && letter.version() == Some(self.deployed.deployment.version)
+            {
+                return Ok((next, true));
+            }
+            match self.copy(&letter) {
+                Some(copy) => self.copies.push(copy),
+                None => self.outcome.skipped += 1,
+            }
+            self.outcome.sent = self.copies.len();
+            (next, self.size_bytes) = (record.offset.get() + 1, earlier_bytes + scan.size_bytes);
+        }
+        Ok((next, false))
+    }
+
+    /// A task may write a dead letter again after a crash. Only the first is copied.
+    fn copy(&mut self, letter: &Letter<'_>) -> Option<ProduceRecord> {
+        let (copy, (topic, partition, offset)) = letter.copy(self.target).zip(letter.source())?;
+        let is_of_input = topic == self.deployed.deployment.input.as_str() && (partition as usize) < self.input.len();
+        (is_of_input && self.copied.insert((partition, offset))).then_some(copy)
+    }
+}
+
+/// Marks the dead letters of a deleted processor as done before one of the same name starts with an empty state. The new one
+/// may read the originals.
+pub(crate) async fn dismiss_inherited(
+    gateway: &Shared,
+    context: &CallContext,
+    writer: &mut Writer<'_>,
+    name: &ProcessorName,
+) -> Result<(), Problem> {
+    match gateway.client.describe_topic(context, &name.changelog_topic()).await {
+        Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
+        found => return Ok(found.map(drop)?),
+    }
+    let Backlog { pending, mut progress } = Backlog::find(gateway, context, name).await?;
+    if pending.is_empty() {
+        return Ok(());
+    }
+    progress.next.extend(ends(&pending));
+    progress.unconfirmed = None;
+    writer.write_redrive(name, &progress).await
+}
+
+/// In a compacted topic, the copy of an old record would replace the newest record of its key.
+async fn check_input(client: &Client, context: &CallContext, input: &TopicName) -> Result<(), Problem> {
+    let keys = ["cleanup.policy".to_owned()];
+    let entries = client
+        .describe_configs(context, &ConfigResource::Topic(input.clone()), Some(&keys))
+        .await?;
+    if entries
+        .iter()
+        .filter_map(|it| it.value.as_ref())
+        .any(|policy| policy.contains("compact"))
+    {
+        let detail = format!("topic {input} is compacted, so copies of old records would replace newer ones");
+        return Err(Problem::new(StatusCode::CONFLICT, "compacted_input", detail));
+    }
+    Ok(())
+}
+
+fn ends(bounds: &Bounds) -> Offsets {
+    bounds
+        .iter()
+        .map(|(name, offsets)| (name.partition.get(), offsets.end))
+        .collect()
+}

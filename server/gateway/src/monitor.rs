@@ -1,0 +1,173 @@
+//! Samples the cluster in the background, and keeps the [`Stats`] in memory and in a file.
+//!
+//! One task takes all samples, so their cost does not grow with the number of requests. In a small cluster a request waits
+//! for a new sample. In a large one it gets the last sample at once and brings the next one forward.
+
+mod file;
+pub(crate) mod lookups;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use axum::http::StatusCode;
+use client::{CallContext, Client};
+use model::Monotonic;
+use plugin::RunningPlugins;
+use plugin::running::ProcessorStatus;
+use tokio::sync::{Notify, RwLock, RwLockReadGuard, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::problem::Problem;
+use crate::stats::Stats;
+use file::HistoryFile;
+
+/// The most partitions, groups and committed offsets of a small cluster.
+const SMALL_SIZE_MAX: usize = 2000;
+/// Keeps the monitor out of the node's start.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const IDLE_PAUSE_MIN: Duration = Duration::from_secs(15);
+const IDLE_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The pause as a multiple of a sample's duration, without and with requests.
+const IDLE_PAUSE_FACTOR: u32 = 50;
+const WATCHED_PAUSE_FACTOR: u32 = 10;
+const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(30);
+
+pub(crate) struct Monitor {
+    client: Client,
+    plugins: Arc<dyn RunningPlugins>,
+    history_file: Option<PathBuf>,
+    started: Instant,
+    stats: Arc<RwLock<Stats>>,
+    /// Counts the requests that wait for a new sample.
+    tickets: watch::Sender<u64>,
+    /// Notified by requests that do not wait.
+    watched: Notify,
+    outcome: watch::Sender<Outcome>,
+}
+
+/// The result of the last attempt to sample.
+struct Outcome {
+    /// It began after this ticket was drawn.
+    ticket: u64,
+    /// The number of partitions, groups and committed offsets.
+    size: Result<usize, Problem>,
+}
+
+impl Monitor {
+    pub(crate) fn new(client: Client, plugins: Arc<dyn RunningPlugins>, history_file: Option<PathBuf>) -> Self {
+        Monitor {
+            client,
+            plugins,
+            history_file,
+            started: Instant::now(),
+            stats: Arc::default(),
+            tickets: watch::Sender::new(0),
+            watched: Notify::new(),
+            outcome: watch::Sender::new(Outcome { ticket: 0, size: Ok(0) }),
+        }
+    }
+
+    /// The statistics. With `fresh`, they show every change made before the call.
+    pub(crate) async fn stats(&self, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Problem> {
+        let is_large = matches!(self.outcome.borrow().size, Ok(size) if size > SMALL_SIZE_MAX);
+        if is_large && !fresh {
+            self.watched.notify_one();
+        } else {
+            self.tickets.send_modify(|count| *count += 1);
+            let (ticket, mut outcomes) = (*self.tickets.borrow(), self.outcome.subscribe());
+            match timeout(SAMPLE_WAIT_MAX, outcomes.wait_for(|it| it.ticket >= ticket)).await {
+                Ok(Ok(outcome)) => outcome.size.clone()?,
+                _ => return Err(unavailable("the cluster did not answer in time")),
+            };
+        }
+        Ok(self.stats.read().await)
+    }
+
+    /// Like [`Monitor::stats`], and looks up the lag in time of this group before that of others.
+    pub(crate) async fn stats_of_group(&self, name: &str, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Problem> {
+        drop(self.stats(fresh).await?);
+        lookups::date_positions(&self.client, &self.stats, Some(name)).await;
+        Ok(self.stats.read().await)
+    }
+
+    /// Samples until `stop` resolves, then saves the history.
+    pub(crate) async fn run(&self, stop: impl Future<Output = ()>) {
+        let mut file = HistoryFile::new(self.history_file.clone(), self.stats.clone(), self.client.local_id());
+        tokio::select! {
+            () = stop => {}
+            () = self.keep_sampling(&mut file) => {}
+        }
+        self.outcome.send_replace(Outcome {
+            ticket: u64::MAX,
+            size: Err(unavailable("the node is stopping")),
+        });
+        file.close().await;
+    }
+
+    async fn keep_sampling(&self, file: &mut HistoryFile) {
+        let mut tickets = self.tickets.subscribe();
+        let _ = timeout(FIRST_PAUSE, tickets.wait_for(|count| *count > 0)).await;
+        file.load().await;
+        let mut is_watched = false;
+        loop {
+            let (start, ticket) = (Instant::now(), *tickets.borrow_and_update());
+            is_watched |= ticket > self.outcome.borrow().ticket;
+            let size = self.sample().await;
+            if size.is_ok() {
+                // These read logs, which an unwatched node should leave alone.
+                if is_watched {
+                    tokio::join!(
+                        lookups::date_topics(&self.client, &self.stats),
+                        lookups::date_positions(&self.client, &self.stats, None)
+                    );
+                }
+                file.changed().await;
+            }
+            self.outcome.send_replace(Outcome { ticket, size });
+            let took = start.elapsed();
+            sleep(PAUSE_MIN).await;
+            let watched = async {
+                sleep((took * WATCHED_PAUSE_FACTOR).min(IDLE_PAUSE_MIN)).await;
+                self.watched.notified().await;
+            };
+            is_watched = tokio::select! {
+                _ = tickets.changed() => true,
+                () = watched => true,
+                () = sleep((took * IDLE_PAUSE_FACTOR).clamp(IDLE_PAUSE_MIN, IDLE_PAUSE_MAX)) => false,
+            };
+        }
+    }
+
+    async fn sample(&self) -> Result<usize, Problem> {
+        let sample = self.client.sample_cluster(&CallContext::anonymous()).await?;
+        let size =
+            sample.state.partitions.len() + sample.groups.values().map(|it| 1 + it.committed.len()).sum::<usize>();
+        let processors = self.plugins.is_caught_up().then(|| statuses(&*self.plugins));
+        let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default();
+        let (stats, clock) = (self.stats.clone(), Monotonic::from_start(self.started.elapsed()));
+        let observed = spawn_blocking(move || {
+            stats
+                .blocking_write()
+                .observe(&sample, processors.as_deref(), now, clock);
+        });
+        observed.await.map_err(|error| unavailable(&error.to_string()))?;
+        Ok(size)
+    }
+}
+
+/// The status of every processor, sorted by name.
+pub(crate) fn statuses(plugins: &dyn RunningPlugins) -> Vec<ProcessorStatus> {
+    plugins
+        .processors()
+        .iter()
+        .filter_map(|it| plugins.status(&it.name))
+        .collect()
+}
+
+fn unavailable(reason: &str) -> Problem {
+    let detail = format!("cannot sample the cluster: {reason}");
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stats_unavailable", detail).retryable()
+}

@@ -1,0 +1,328 @@
+//! Routes to see why a processor left records out, and to redrive them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use client::{CallContext, Client};
+use model::record_batch::Record;
+use model::{Offset, TopicPartition};
+use plugin::running::{ProcessorStatus, TaskStatus};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::parameters::{Caller, NamedProcessor};
+use super::processors::{find, unknown};
+use crate::bodies::SmallBody;
+use crate::dead_letters::redrive::{LETTERS_MAX, Redrive, Redriven};
+use crate::dead_letters::{Backlog, Letter, Scan};
+use crate::deployments::Writer;
+use crate::gateway::Gateway;
+use crate::monitor::lookups::records_at;
+use crate::problem::{Document, Problem};
+use crate::stats::processors::total;
+
+/// The most dead letters that are grouped, and their size. The partitions share both.
+const SCANNED_MAX: usize = 10_000;
+const SCANNED_BYTES_MAX: usize = 32 << 20;
+const REASONS_MAX: usize = 50;
+const LATEST_MAX: usize = 20;
+const EXAMPLES_MAX: usize = 10;
+const PREVIEW_BYTES_MAX: usize = 1024;
+
+/// The records that a processor left out.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Rejections {
+    dead_letter_topic: String,
+    /// The number of dead letters that have not been redriven.
+    pending: i64,
+    /// How many of them were grouped: the newest 10,000, and at most 32 MiB.
+    scanned: usize,
+    /// The 50 most frequent reasons, most frequent first.
+    reasons: Vec<RejectionReason>,
+    /// The last 20 dead letters.
+    latest: Vec<DeadLetter>,
+    late: SkippedRows,
+    null_keys: SkippedRows,
+}
+
+/// Dead letters whose reasons differ only in numbers.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RejectionReason {
+    /// The reason of the example.
+    reason: String,
+    count: usize,
+    example: DeadLetter,
+}
+
+/// A record of the dead-letter topic.
+#[derive(Clone, Serialize, ToSchema)]
+pub(crate) struct DeadLetter {
+    reason: String,
+    #[schema(inline)]
+    kind: LetterKind,
+    /// The version of the processor that rejected it.
+    #[schema(required)]
+    version: Option<u64>,
+    /// Whether it was rejected again after a redrive.
+    redriven: bool,
+    #[schema(required)]
+    source: Option<SourceRow>,
+    record: RowPreview,
+}
+
+/// `row`: an input record. `result`: a result or a window, which cannot be redriven.
+#[derive(Clone, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum LetterKind {
+    Row,
+    Result,
+}
+
+/// The input record that caused a dead letter.
+#[derive(Clone, Serialize, ToSchema)]
+pub(crate) struct SourceRow {
+    topic: String,
+    partition: i32,
+    offset: i64,
+}
+
+/// A record with the first KiB of its key and value as text. Invalid UTF-8 is replaced.
+#[derive(Clone, Serialize, ToSchema)]
+pub(crate) struct RowPreview {
+    topic: String,
+    partition: i32,
+    offset: i64,
+    timestamp: i64,
+    #[schema(required)]
+    key: Option<String>,
+    #[schema(required)]
+    value: Option<String>,
+    truncated: bool,
+}
+
+/// Input records that are counted but do not become dead letters.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SkippedRows {
+    /// The total, as in the processor's status.
+    count: u64,
+    reason: String,
+    /// The latest such record of up to 10 tasks, since they started.
+    examples: Vec<RowPreview>,
+}
+
+/// A request to redrive dead letters.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Redrive)]
+pub(crate) struct RedriveRequest {
+    /// Maximum number of dead letters to handle. Defaults to 10,000.
+    #[schema(minimum = 1, maximum = 10_000)]
+    limit: Option<usize>,
+    /// Report the numbers without sending anything.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+/// List a processor's rejected and late records by reason
+#[utoipa::path(
+    get,
+    path = "/api/v1/processors/{name}/rejections",
+    tag = "processors",
+    operation_id = "list_rejections",
+    params(("name" = String, Path, description = "The processor's name")),
+    responses(
+        (status = 200, description = "The reasons with examples", body = Rejections),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn list(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedProcessor(name): NamedProcessor,
+) -> Result<Json<Rejections>, Problem> {
+    let client = &gateway.client;
+    let status = gateway.plugins.status(&name).ok_or_else(|| unknown(&name))?;
+    let backlog = Backlog::find(&gateway, &context, &name).await?;
+    let _permit = gateway.reads.acquire().await;
+    let (mut reasons, latest) = group(client, &context, &backlog).await?;
+    let scanned = reasons.iter().map(|it| it.count).sum();
+    reasons.sort_by_key(|it| Reverse(it.count));
+    reasons.truncate(REASONS_MAX);
+    Ok(Json(Rejections {
+        dead_letter_topic: name.dead_letter_topic().to_string(),
+        pending: backlog.count(),
+        scanned,
+        reasons,
+        latest,
+        late: SkippedRows {
+            count: total(&status, |task| task.late),
+            reason: "the record arrived after its window and the grace period had ended".to_owned(),
+            examples: examples(client, &context, &status, |task| task.last_late).await,
+        },
+        null_keys: SkippedRows {
+            count: total(&status, |task| task.null_keys),
+            reason: "the record has no key".to_owned(),
+            examples: examples(client, &context, &status, |task| task.last_null_key).await,
+        },
+    }))
+}
+
+/// Redrive a processor's dead letters
+///
+/// Copies rejected records to the end of the input topic. Other processors ignore the copies, but consumers of that topic
+/// receive them. A record whose windows have closed counts as late. Repeat the request while `remaining` is above zero, and
+/// after an error. It continues where the last one ended.
+#[utoipa::path(
+    post,
+    path = "/api/v1/processors/{name}/redrive",
+    tag = "processors",
+    operation_id = "redrive_dead_letters",
+    params(("name" = String, Path, description = "The processor's name")),
+    request_body = RedriveRequest,
+    responses(
+        (status = 200, description = "What was sent and what is left", body = Redriven),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn redrive(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedProcessor(name): NamedProcessor,
+    body: SmallBody,
+) -> Result<Json<Redriven>, Problem> {
+    let wanted: RedriveRequest = body.parse()?;
+    let limit = wanted.limit.unwrap_or(LETTERS_MAX);
+    if !(1..=LETTERS_MAX).contains(&limit) {
+        return Err(Problem::field("limit", format!("must be between 1 and {LETTERS_MAX}")));
+    }
+    find(&gateway, &name)?;
+    // Waiting here ends when the client goes away, which bounds the number of tasks.
+    let turn = gateway.redrives.clone().lock_owned().await;
+    // A task of its own keeps the deployment lock until all copies are acknowledged, even if the client goes away.
+    let work = tokio::spawn(async move {
+        let _turn = turn;
+        let mut writer = Writer::begin(&gateway, &context).await?;
+        let deployed = find(&gateway, &name)?;
+        let redrive = Redrive::plan(&gateway, &context, &deployed, limit).await?;
+        if wanted.dry_run {
+            Ok(redrive.outcome)
+        } else {
+            redrive.apply(&mut writer).await
+        }
+    });
+    let done = work
+        .await
+        .map_err(|error| Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    done.map(Json)
+}
+
+/// Returns all reasons of the newest dead letters, and the last letters.
+async fn group(
+    client: &Client,
+    context: &CallContext,
+    backlog: &Backlog,
+) -> Result<(Vec<RejectionReason>, Vec<DeadLetter>), Problem> {
+    let (mut reasons, mut latest) = (BTreeMap::<String, (usize, DeadLetter)>::new(), Vec::new());
+    // Small partitions come first and leave the rest of their share to the others.
+    let mut partitions: Vec<_> = backlog.pending.iter().collect();
+    partitions.sort_by_key(|(_, offsets)| Reverse(offsets.end - offsets.start));
+    let (mut letters_left, mut bytes_left) = (SCANNED_MAX, SCANNED_BYTES_MAX);
+    while let Some((partition, offsets)) = partitions.pop() {
+        let [letters_max, bytes_max] = [letters_left, bytes_left].map(|left| left / (partitions.len() + 1));
+        let newest = offsets.start.max(offsets.end - letters_max as i64)..offsets.end;
+        let (mut scan, mut last) = (Scan::new(client, context, partition, newest), VecDeque::new());
+        while scan.size_bytes < bytes_max
+            && let Some(record) = scan.next().await?
+        {
+            let letter = DeadLetter::new(partition, &record);
+            let pattern = letter.reason.replace(|it: char| it.is_ascii_digit(), "");
+            let (count, example) = reasons.entry(pattern).or_insert_with(|| (0, letter.clone()));
+            *count += 1;
+            if letter.record.timestamp >= example.record.timestamp {
+                *example = letter.clone();
+            }
+            last.push_front(letter);
+            last.truncate(LATEST_MAX);
+            letters_left = letters_left.saturating_sub(1);
+        }
+        bytes_left = bytes_left.saturating_sub(scan.size_bytes);
+        latest.extend(last);
+        latest.sort_by_key(|it| Reverse(it.record.timestamp));
+        latest.truncate(LATEST_MAX);
+    }
+    let reasons = reasons.into_values().map(|(count, example)| RejectionReason {
+        reason: example.reason.clone(),
+        count,
+        example,
+    });
+    Ok((reasons.collect(), latest))
+}
+
+async fn examples(
+    client: &Client,
+    context: &CallContext,
+    status: &ProcessorStatus,
+    offset: fn(&TaskStatus) -> Option<Offset>,
+) -> Vec<RowPreview> {
+    let address = |task: &TaskStatus| {
+        let partition = TopicPartition {
+            topic: status.deployed.deployment.input.clone(),
+            partition: task.partition,
+        };
+        Some((partition, offset(task)?.get()))
+    };
+    let addresses = status.tasks.iter().filter_map(address).take(EXAMPLES_MAX).collect();
+    let found = records_at(client, context, addresses, RowPreview::new).await;
+    // After compaction, another record may follow the offset.
+    found
+        .into_iter()
+        .filter_map(|((_, offset), row)| row.filter(|it| it.offset == offset))
+        .collect()
+}
+
+impl DeadLetter {
+    fn new(partition: &TopicPartition, record: &Record) -> Self {
+        let letter = Letter::new(record);
+        DeadLetter {
+            reason: preview(letter.reason().as_bytes()),
+            kind: if letter.is_result() {
+                LetterKind::Result
+            } else {
+                LetterKind::Row
+            },
+            version: letter.version(),
+            redriven: letter.is_redriven(),
+            source: letter.source().map(|(topic, partition, offset)| SourceRow {
+                topic: preview(topic.as_bytes()),
+                partition,
+                offset,
+            }),
+            record: RowPreview::new(partition, record),
+        }
+    }
+}
+
+impl RowPreview {
+    fn new(partition: &TopicPartition, record: &Record) -> Self {
+        RowPreview {
+            topic: partition.topic.to_string(),
+            partition: partition.partition.get(),
+            offset: record.offset.get(),
+            timestamp: record.timestamp.millis(),
+            key: record.key.as_deref().map(preview),
+            value: record.value.as_deref().map(preview),
+            truncated: record
+                .key
+                .iter()
+                .chain(&record.value)
+                .any(|it| it.len() > PREVIEW_BYTES_MAX),
+        }
+    }
+}
+
+fn preview(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(&bytes[..bytes.len().min(PREVIEW_BYTES_MAX)]).into_owned()
+}

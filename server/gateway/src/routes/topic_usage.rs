@@ -1,0 +1,160 @@
+//! `GET /api/v1/topics/{topic}/usage`: what would be affected if the topic were deleted.
+
+use axum::Json;
+use axum::extract::State;
+use model::TopicName;
+use plugin::TopicPlugins;
+use plugin::running::Deployed;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::parameters::{Caller, NamedTopic};
+use crate::gateway::Gateway;
+use crate::problem::{Document, Problem};
+use crate::stats::meter::complete_sum;
+
+/// The groups, processors and plugins that use a topic.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TopicUsage {
+    groups: Vec<TopicReader>,
+    processors: Vec<TopicProcessor>,
+    plugins: Vec<TopicPluginUse>,
+    /// False if a coordinator did not answer, so that groups may be missing.
+    complete: bool,
+}
+
+/// A group with committed offsets or assignments in the topic.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TopicReader {
+    group: String,
+    state: String,
+    members: usize,
+    /// Its lag in this topic, or null if unknown.
+    #[schema(required)]
+    lag: Option<i64>,
+}
+
+/// A processor that reads or writes the topic.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TopicProcessor {
+    name: String,
+    #[schema(inline)]
+    role: TopicRole,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum TopicRole {
+    Input,
+    Output,
+    DeadLetter,
+    Changelog,
+}
+
+/// A plugin that is bound to the topic.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TopicPluginUse {
+    #[schema(inline)]
+    role: PluginRole,
+    /// The SHA-256 of its module.
+    module: String,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum PluginRole {
+    KeySerde,
+    ValueSerde,
+    Partitioner,
+}
+
+/// List the groups, processors and plugins that use a topic
+///
+/// Producers, and consumers without a group, are not listed.
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/usage",
+    tag = "topics",
+    operation_id = "describe_topic_usage",
+    params(("topic" = String, Path, description = "The topic's name")),
+    responses(
+        (status = 200, description = "The current users", body = TopicUsage),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn usage(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedTopic(topic): NamedTopic,
+) -> Result<Json<TopicUsage>, Problem> {
+    gateway.client.describe_topic(&context, &topic).await?;
+    let stats = gateway.monitor.stats(true).await?;
+    let readers = stats
+        .groups
+        .by_name
+        .iter()
+        .filter(|(_, it)| it.current.topics.contains(&topic));
+    let groups = readers.map(|(name, group)| {
+        let lags = || {
+            group
+                .current
+                .positions
+                .iter()
+                .filter(|it| it.partition.topic == topic)
+                .map(|it| it.lag)
+        };
+        TopicReader {
+            group: name.clone(),
+            state: group.current.state().to_owned(),
+            members: group.current.members(),
+            lag: lags().next().and(complete_sum(lags())),
+        }
+    });
+    Ok(Json(TopicUsage {
+        groups: groups.collect(),
+        processors: gateway
+            .plugins
+            .processors()
+            .iter()
+            .filter_map(|it| processor(it, &topic))
+            .collect(),
+        plugins: gateway
+            .plugins
+            .topic_plugins(&topic)
+            .as_deref()
+            .map(plugins)
+            .unwrap_or_default(),
+        complete: stats.groups.is_complete,
+    }))
+}
+
+fn processor(Deployed { name, deployment, .. }: &Deployed, topic: &TopicName) -> Option<TopicProcessor> {
+    let roles = [
+        (TopicRole::Input, &deployment.input),
+        (TopicRole::Output, &deployment.output),
+        (TopicRole::DeadLetter, &name.dead_letter_topic()),
+        (TopicRole::Changelog, &name.changelog_topic()),
+    ];
+    let (role, _) = roles.into_iter().find(|(_, used)| *used == topic)?;
+    Some(TopicProcessor {
+        name: name.to_string(),
+        role,
+    })
+}
+
+fn plugins(bound: &TopicPlugins) -> Vec<TopicPluginUse> {
+    let roles = [
+        (PluginRole::KeySerde, bound.key_serde),
+        (PluginRole::ValueSerde, bound.value_serde),
+        (PluginRole::Partitioner, bound.partitioner),
+    ];
+    roles
+        .into_iter()
+        .filter_map(|(role, module)| {
+            Some(TopicPluginUse {
+                role,
+                module: module?.to_string(),
+            })
+        })
+        .collect()
+}

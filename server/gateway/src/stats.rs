@@ -1,0 +1,102 @@
+//! The statistics of a cluster: current rates, sizes and lag, their history, and the faults that follow from them.
+//!
+//! This module is deterministic. [`crate::monitor`] feeds it samples and the time. Rates are differences between two
+//! consecutive samples of one process, so a restart or an unreachable broker leaves a gap and no spike. The fields that
+//! serde does not skip survive a restart. All times are milliseconds since 1970.
+
+pub(crate) mod brokers;
+pub(crate) mod events;
+pub(crate) mod faults;
+pub(crate) mod groups;
+pub(crate) mod meter;
+pub(crate) mod processors;
+pub(crate) mod series;
+#[cfg(test)]
+mod tests;
+pub(crate) mod topics;
+mod waiting;
+
+use client::admin::ClusterSample;
+use model::Monotonic;
+use plugin::running::ProcessorStatus;
+use serde::{Deserialize, Serialize};
+
+use brokers::Brokers;
+use events::Events;
+use faults::Faults;
+use groups::Groups;
+use meter::{MINUTE_MS, Tick};
+use processors::Processors;
+use series::{HistoryRange, Resolution, TimeAxis};
+use topics::Topics;
+
+/// Samples further apart than this have a gap between them.
+const SAMPLE_DISTANCE_MS_MAX: i64 = 3 * MINUTE_MS;
+
+/// Everything that the samples have shown.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Stats {
+    pub(crate) cluster_id: String,
+    recorded_since: Option<i64>,
+    pub(crate) topics: Topics,
+    pub(crate) groups: Groups,
+    pub(crate) processors: Processors,
+    pub(crate) brokers: Brokers,
+    pub(crate) events: Events,
+    #[serde(skip)]
+    pub(crate) faults: Faults,
+    #[serde(skip)]
+    pub(crate) sampled_at: i64,
+    #[serde(skip)]
+    previous: Option<Monotonic>,
+}
+
+impl Stats {
+    /// Adds a sample. `processors` is `None` while the node has not loaded them.
+    pub(crate) fn observe(
+        &mut self,
+        sample: &ClusterSample,
+        processors: Option<&[ProcessorStatus]>,
+        now: i64,
+        clock: Monotonic,
+    ) {
+        if self.cluster_id != sample.state.id {
+            *self = Stats {
+                cluster_id: sample.state.id.clone(),
+                ..Stats::default()
+            };
+        }
+        let elapsed = self.previous.replace(clock).map(|previous| clock.since(previous));
+        let elapsed_ms = elapsed.and_then(|it| i64::try_from(it.as_millis()).ok());
+        let tick = Tick {
+            now,
+            elapsed_ms: elapsed_ms.filter(|ms| (1..=SAMPLE_DISTANCE_MS_MAX).contains(ms)),
+        };
+        self.sampled_at = now;
+        self.recorded_since = Some(self.recorded_since.map_or(now, |since| since.min(now)));
+        self.topics.observe(sample, tick);
+        self.groups.observe(sample, &mut self.topics, &mut self.events, tick);
+        if let Some(processors) = processors {
+            self.processors.observe(processors, &mut self.topics, tick);
+        }
+        self.topics.record(tick);
+        self.brokers.observe(sample, &self.topics, &mut self.events, tick);
+        self.faults.observe(
+            &sample.state,
+            &self.brokers,
+            processors.unwrap_or_default(),
+            &mut self.events,
+            now,
+        );
+    }
+
+    /// The axis that ends at the last sample. `auto` becomes at most `longest`.
+    pub(crate) fn axis(&self, resolution: &Resolution, range: HistoryRange, longest: HistoryRange) -> TimeAxis {
+        let recorded_ms = self.recorded_since.map_or(0, |since| self.sampled_at - since);
+        let range = match range {
+            HistoryRange::Auto => HistoryRange::covering(recorded_ms).min(longest),
+            range => range,
+        };
+        TimeAxis::new(resolution, range, self.sampled_at)
+    }
+}

@@ -1,0 +1,286 @@
+//! The rules of the overview. Each fault says what is wrong, why, and what to do.
+
+use std::collections::BTreeMap;
+
+use client::admin::{ClusterFault, ClusterState, FaultKind};
+use model::{BrokerId, TopicName};
+use plugin::running::{ProcessorStatus, TaskPhase};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::brokers::{Brokers, Disk};
+use super::events::{EventCode, Events, Subject, SubjectKind, counted};
+use super::groups::{Group, Groups, LagTrend};
+use super::meter::{DAY_MS, HOUR_MS, MINUTE_MS};
+
+const PARTITIONS_NAMED_MAX: usize = 100;
+/// Long enough to cover a weekend.
+const DISK_NOTICE_MS: i64 = 3 * DAY_MS;
+/// For this long after its start, a broker is expected to have replicas that are out of sync.
+const CATCH_UP_MS_MAX: i64 = 30 * MINUTE_MS;
+/// The lag of a group that has been unused for this long is no fault.
+const ABANDONED_AFTER_MS: i64 = DAY_MS;
+
+/// Something that needs an operator's attention.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub(crate) struct Fault {
+    /// A code of `/api/v1/cluster/health`, or `disk_filling`, `groups_behind`, `processor_failed`, `processor_rejecting`
+    /// or `processor_retrying`.
+    pub(crate) code: &'static str,
+    #[schema(inline)]
+    pub(crate) severity: Severity,
+    /// What is wrong.
+    pub(crate) title: String,
+    /// The cause, as far as it is known.
+    pub(crate) detail: String,
+    /// What to do.
+    pub(crate) remedy: String,
+    pub(crate) subject: Subject,
+    /// The first 100 affected partitions, such as `orders-0`.
+    partitions: Vec<String>,
+}
+
+/// `critical`: something fails now. `recovering`: the fault is expected to end by itself.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Severity {
+    Critical,
+    Warning,
+    Recovering,
+}
+
+/// The faults of the last sample, except that of groups. Their lag in time is completed after the sample.
+#[derive(Clone, Default)]
+pub(crate) struct Faults(Vec<Fault>);
+
+impl Faults {
+    /// All faults, worst first.
+    pub(crate) fn with_groups(&self, groups: &Groups, now: i64) -> Vec<Fault> {
+        let mut faults: Vec<Fault> = self.0.iter().cloned().chain(of_groups(groups, now)).collect();
+        faults.sort_by_key(|fault| fault.severity);
+        faults
+    }
+
+    pub(super) fn observe(
+        &mut self,
+        state: &ClusterState,
+        brokers: &Brokers,
+        processors: &[ProcessorStatus],
+        events: &mut Events,
+        now: i64,
+    ) {
+        let mut faults: Vec<Fault> = state
+            .faults()
+            .into_iter()
+            .map(|it| of_cluster(it, state, brokers, now))
+            .collect();
+        faults.extend(processors.iter().filter_map(of_processor));
+        for (id, broker) in &brokers.by_id {
+            faults.extend(
+                broker
+                    .disks
+                    .values()
+                    .filter_map(|disk| of_disk(BrokerId::new(*id), disk, state, now)),
+            );
+        }
+        for fault in faults.iter().filter(|it| it.severity != Severity::Recovering) {
+            if !self
+                .0
+                .iter()
+                .any(|it| (it.code, it.severity, &it.subject) == (fault.code, fault.severity, &fault.subject))
+            {
+                events.add(now, EventCode::Fault, fault.subject.clone(), fault.title.clone());
+            }
+        }
+        self.0 = faults;
+    }
+}
+
+/// The groups that are in use and behind.
+pub(crate) fn lagging_groups(groups: &Groups, now: i64) -> impl Iterator<Item = (&String, &Group)> {
+    let is_used = move |group: &Group| group.active_at.is_some_and(|time| now - time < ABANDONED_AFTER_MS);
+    groups
+        .by_name
+        .iter()
+        .filter(move |(_, group)| group.current.is_behind() && is_used(group))
+}
+
+fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now: i64) -> Fault {
+    let has_just_started = |id: &BrokerId| {
+        let started_at = brokers.by_id.get(&id.get()).and_then(|it| it.started_at);
+        state.is_running(*id) && started_at.is_some_and(|time| now - time < CATCH_UP_MS_MAX)
+    };
+    let severity = match fault.kind {
+        kind if kind.is_critical() => Severity::Critical,
+        FaultKind::UnderReplicated if fault.nodes.iter().all(has_just_started) => Severity::Recovering,
+        _ => Severity::Warning,
+    };
+    let subject = fault
+        .nodes
+        .first()
+        .map_or(SubjectKind::Cluster.named(""), |id| SubjectKind::Broker.named(id));
+    let (id, count) = (&subject.name, fault.partitions.len());
+    let title = match fault.kind {
+        FaultKind::NoQuorum => "The cluster has no active controller".to_owned(),
+        FaultKind::OfflinePartitions => counted(count, "offline partition"),
+        FaultKind::UnderMinInSync => format!("Too few in-sync replicas in {}", counted(count, "partition")),
+        FaultKind::UnderReplicated => counted(count, "under-replicated partition"),
+        FaultKind::OfflineDirectory => format!("A disk of broker {id} has failed"),
+        FaultKind::FullDisk => format!("A disk of broker {id} is full"),
+        FaultKind::FencedBroker => format!("Broker {id} is down"),
+        FaultKind::UnreachableBroker => format!("Broker {id} is unreachable"),
+        FaultKind::ReplacedVoter => format!("Controller {id} has lost its vote"),
+        FaultKind::LaggingVoter => format!("Controller {id} is behind"),
+        FaultKind::StandaloneConfiguration => format!("Controller {id} is configured to run alone"),
+    };
+    let partitions = fault
+        .partitions
+        .iter()
+        .take(PARTITIONS_NAMED_MAX)
+        .map(ToString::to_string)
+        .collect();
+    Fault {
+        code: fault.kind.code(),
+        severity,
+        title,
+        detail: fault.detail,
+        remedy: fault.remedy,
+        subject,
+        partitions,
+    }
+}
+
+fn of_disk(id: BrokerId, disk: &Disk, state: &ClusterState, now: i64) -> Option<Fault> {
+    let left_ms = Some(disk.full_at(now)? - now).filter(|left_ms| *left_ms < DISK_NOTICE_MS)?;
+    let mut sizes: BTreeMap<&TopicName, f64> = BTreeMap::new();
+    for (name, log) in state
+        .partitions
+        .iter()
+        .filter_map(|(name, it)| Some((name, it.logs.get(&id)?)))
+    {
+        *sizes.entry(&name.topic).or_default() += log.size_bytes as f64;
+    }
+    let growth = size(disk.growth_bytes_per_hour(now)? as f64);
+    let mut detail = format!("The file system of {} fills by {growth} an hour.", disk.current.path);
+    if let Some((topic, bytes)) = sizes.into_iter().max_by(|one, other| one.1.total_cmp(&other.1)) {
+        detail += &format!(" The broker's largest topic is {topic} with {}.", size(bytes));
+    }
+    Some(Fault {
+        code: "disk_filling",
+        severity: Severity::Warning,
+        title: format!("A disk of broker {id} will be full in about {}", duration(left_ms)),
+        detail,
+        remedy: "Lower retention, move partitions away or enlarge the disk.".to_owned(),
+        subject: SubjectKind::Broker.named(id),
+        partitions: Vec::new(),
+    })
+}
+
+fn of_processor(status: &ProcessorStatus) -> Option<Fault> {
+    let name = &status.deployed.name;
+    let faults = status.tasks.iter().filter_map(|task| {
+        let (code, severity, condition, reason, remedy) = match &task.phase {
+            TaskPhase::Stopped { reason } => (
+                "processor_failed",
+                Severity::Critical,
+                "has stopped",
+                reason.as_str(),
+                "Remove the cause, then resume the processor.",
+            ),
+            _ if status.deployed.deployment.paused => return None,
+            TaskPhase::BackingOff { reason } => (
+                "processor_retrying",
+                Severity::Recovering,
+                "is retrying",
+                reason.as_str(),
+                "It continues by itself when the cause is gone.",
+            ),
+            TaskPhase::Running if task.is_rejecting => (
+                "processor_rejecting",
+                Severity::Critical,
+                "rejects its rows",
+                task.last_rejection
+                    .as_deref()
+                    .unwrap_or("all recent rows were rejected"),
+                "Correct its configuration or its input, then redrive the dead letters.",
+            ),
+            _ => return None,
+        };
+        Some(Fault {
+            code,
+            severity,
+            title: format!("Processor {name} {condition}"),
+            detail: format!("Partition {}: {reason}.", task.partition),
+            remedy: remedy.to_owned(),
+            subject: SubjectKind::Processor.named(name),
+            partitions: Vec::new(),
+        })
+    });
+    faults.min_by_key(|fault| (fault.severity, fault.code))
+}
+
+/// One fault for all groups. It explains the worst.
+fn of_groups(groups: &Groups, now: i64) -> Option<Fault> {
+    let (name, group) =
+        lagging_groups(groups, now).max_by_key(|(_, it)| (it.current.catch_up_ms().is_none(), it.current.lag_ms))?;
+    let current = &group.current;
+    let (members, behind) = (current.members(), duration(current.lag_ms?));
+    let speed_up = if members < current.positions.len() {
+        "Add consumers, or make them faster."
+    } else {
+        "Make its consumers faster, or add partitions and consumers."
+    };
+    let (detail, remedy) = match (current.trend(), group.shrinkage) {
+        (LagTrend::CatchingUp, _) => (
+            format!("It will catch up in about {}.", duration(current.catch_up_ms()?)),
+            "No action is needed.",
+        ),
+        (LagTrend::Stalled, _) if members == 0 => (
+            "It has no members.".to_owned(),
+            "Start its consumers. If the group is no longer used, delete it.",
+        ),
+        (LagTrend::Stalled, _) => (
+            "Its members commit no progress.".to_owned(),
+            "Check the logs of its consumers for a record that they cannot process.",
+        ),
+        (_, Some(shrinkage)) => (
+            format!(
+                "It has {members} of its former {}.",
+                counted(shrinkage.members_before, "member")
+            ),
+            "Start the missing consumers.",
+        ),
+        (LagTrend::FallingBehind, _) => ("It reads more slowly than its topics are written.".to_owned(), speed_up),
+        _ => ("It has a backlog that has not begun to shrink.".to_owned(), speed_up),
+    };
+    Some(Fault {
+        code: "groups_behind",
+        severity: current
+            .catch_up_ms()
+            .map_or(Severity::Warning, |_| Severity::Recovering),
+        title: match lagging_groups(groups, now).count() {
+            1 => format!("Group {name} is {behind} behind"),
+            count => format!("{count} groups are behind, {name} by {behind}"),
+        },
+        detail,
+        remedy: remedy.to_owned(),
+        subject: SubjectKind::Group.named(name),
+        partitions: Vec::new(),
+    })
+}
+
+fn duration(ms: i64) -> String {
+    let unit = [(DAY_MS, "day"), (HOUR_MS, "hour")]
+        .into_iter()
+        .find(|(unit_ms, _)| ms >= 2 * unit_ms);
+    let (unit_ms, unit) = unit.unwrap_or((MINUTE_MS, "minute"));
+    counted((ms / unit_ms).max(1), unit)
+}
+
+fn size(bytes: f64) -> String {
+    let unit = [(1e12, "TB"), (1e9, "GB"), (1e6, "MB")]
+        .into_iter()
+        .find(|(unit_bytes, _)| bytes >= *unit_bytes);
+    let (unit_bytes, unit) = unit.unwrap_or((1e3, "kB"));
+    format!("{:.1} {unit}", bytes / unit_bytes)
+}

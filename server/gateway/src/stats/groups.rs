@@ -1,0 +1,314 @@
+//! The statistics of consumer groups: lag, rates, trend and the members that left.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::admin::{ClusterSample, GroupDescription, GroupSample};
+use model::{TopicName, TopicPartition};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::events::{EventCode, Events, SubjectKind, counted};
+use super::meter::{HOUR_MS, MINUTE_MS, Meter, Tick, complete_sum, known_sum};
+use super::series::{COARSE, Series};
+use super::topics::Topics;
+use super::waiting::Waiting;
+
+/// Further groups have current figures, but no history.
+pub(super) const HISTORIES_MAX: usize = 15_000;
+const DEPARTED_MAX: usize = 16;
+/// Clients choose the names of members.
+const DEPARTED_NAME_BYTES_MAX: usize = 128;
+const DEPARTURE_SHOWN_MS: i64 = 3 * HOUR_MS;
+const BEHIND_MS_MIN: i64 = MINUTE_MS;
+/// The offsets of a group without members that move after this long were reset, not read.
+const COMMIT_DISTANCE_MS_MAX: i64 = 5 * MINUTE_MS;
+/// Rates that differ by less than this share count as equal.
+const TREND_TOLERANCE: f64 = 0.05;
+
+type TrendMeter = Meter<150_000>;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Groups {
+    pub(crate) by_name: BTreeMap<String, Group>,
+    /// Whether all coordinators answered.
+    #[serde(skip)]
+    pub(crate) is_complete: bool,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Group {
+    pub(crate) lag_history: Series,
+    pub(crate) written_history: Series,
+    pub(crate) read_history: Series,
+    /// Newest first.
+    pub(crate) departed: Vec<DepartedMember>,
+    pub(crate) shrinkage: Option<Shrinkage>,
+    /// When it last had members or read.
+    pub(super) active_at: Option<i64>,
+    #[serde(skip)]
+    pub(crate) current: GroupFigures,
+}
+
+/// A recent loss of members that has not been made up.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Shrinkage {
+    pub(crate) members_before: usize,
+    pub(crate) time: i64,
+}
+
+/// What consecutive samples have shown of a group. Empty while its coordinator does not answer.
+#[derive(Clone, Default)]
+pub(crate) struct GroupFigures {
+    pub(crate) description: Option<GroupDescription>,
+    /// The partitions with a committed offset, sorted.
+    pub(crate) positions: Vec<Position>,
+    /// The topics that it has offsets or assignments in, sorted.
+    pub(crate) topics: Vec<TopicName>,
+    pub(crate) lag: Option<i64>,
+    pub(crate) lag_ms: Option<i64>,
+    pub(crate) rate_written: Meter,
+    pub(crate) rate_read: Meter,
+    trend_written: TrendMeter,
+    trend_read: TrendMeter,
+    advanced_at: Option<i64>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Position {
+    pub(crate) partition: TopicPartition,
+    pub(crate) committed: i64,
+    pub(crate) lag: Option<i64>,
+    pub(crate) rate_read: Meter,
+    pub(crate) waiting: Waiting,
+    /// How far the offset has moved since the previous sample.
+    advance: Option<i64>,
+}
+
+/// A former member of a group.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub(crate) struct DepartedMember {
+    id: String,
+    client_id: String,
+    client_host: String,
+    /// The time of the first sample without it.
+    left_at: i64,
+}
+
+/// How a group's lag has developed in the last minutes. A group that is not behind is `keeping_up`. `stalled`: it is
+/// behind and reads nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum LagTrend {
+    KeepingUp,
+    CatchingUp,
+    Steady,
+    FallingBehind,
+    Stalled,
+    Unknown,
+}
+
+impl Groups {
+    pub(super) fn observe(&mut self, sample: &ClusterSample, topics: &mut Topics, events: &mut Events, tick: Tick) {
+        self.is_complete = sample.has_all_groups;
+        self.by_name.retain(|name, group| {
+            let is_listed = sample.groups.contains_key(name.as_str());
+            if !is_listed {
+                group.current = GroupFigures::default();
+            }
+            is_listed || (!sample.has_all_groups && group.has_history())
+        });
+        let mut histories = self.by_name.values().filter(|group| group.has_history()).count();
+        for (id, found) in &sample.groups {
+            let group = self.by_name.entry(id.to_string()).or_default();
+            group.note_departures(&found.description, events, tick.now);
+            let (written, read) = group.current.observe(found, topics, tick);
+            if group.current.members() > 0 || read > Some(0) {
+                group.active_at = Some(tick.now);
+            }
+            if group.has_history() || histories < HISTORIES_MAX {
+                histories += usize::from(!group.has_history());
+                group
+                    .lag_history
+                    .record(COARSE, tick, group.current.lag.map(|lag| lag as f64));
+                group.written_history.record(COARSE, tick, tick.rate(written));
+                group.read_history.record(COARSE, tick, tick.rate(read));
+            }
+        }
+    }
+}
+
+impl Group {
+    fn has_history(&self) -> bool {
+        [&self.lag_history, &self.written_history, &self.read_history]
+            .iter()
+            .any(|it| !it.is_empty())
+    }
+
+    fn note_departures(&mut self, after: &GroupDescription, events: &mut Events, now: i64) {
+        let count = after.members.len();
+        self.shrinkage
+            .take_if(|it| count >= it.members_before || now - it.time > DEPARTURE_SHOWN_MS);
+        let Some(before) = &self.current.description else {
+            return;
+        };
+        let present: BTreeSet<&str> = after.members.iter().map(|it| it.id.as_str()).collect();
+        let cut = |text: &str| text[..text.floor_char_boundary(DEPARTED_NAME_BYTES_MAX)].to_owned();
+        for member in before.members.iter().filter(|it| !present.contains(it.id.as_str())) {
+            self.departed.truncate(DEPARTED_MAX - 1);
+            let departed = DepartedMember {
+                id: cut(&member.id),
+                client_id: cut(&member.client_id),
+                client_host: cut(&member.client_host),
+                left_at: now,
+            };
+            self.departed.insert(0, departed);
+        }
+        if count < before.members.len() {
+            let members_before = self.shrinkage.map_or(before.members.len(), |it| it.members_before);
+            self.shrinkage = Some(Shrinkage {
+                members_before,
+                time: now,
+            });
+            let message = match count {
+                0 => "The last member left".to_owned(),
+                _ => format!("{} left", counted(before.members.len() - count, "member")),
+            };
+            events.add(
+                now,
+                EventCode::MembersLeft,
+                SubjectKind::Group.named(&after.id),
+                message,
+            );
+        }
+    }
+}
+
+impl GroupFigures {
+    pub(crate) fn state(&self) -> &str {
+        self.description.as_ref().map_or("Unknown", |it| &it.state)
+    }
+
+    pub(crate) fn members(&self) -> usize {
+        self.description.as_ref().map_or(0, |it| it.members.len())
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        self.lag_ms >= Some(BEHIND_MS_MIN)
+    }
+
+    pub(crate) fn trend(&self) -> LagTrend {
+        match self.trend_written.rate().zip(self.trend_read.rate()) {
+            _ if self.lag_ms.is_none() => LagTrend::Unknown,
+            _ if !self.is_behind() => LagTrend::KeepingUp,
+            _ if self.members() == 0 && self.rate_read.rate() <= Some(0.0) => LagTrend::Stalled,
+            None => LagTrend::Unknown,
+            Some((_, 0.0)) => LagTrend::Stalled,
+            Some((written, read)) if read > written * (1.0 + TREND_TOLERANCE) => LagTrend::CatchingUp,
+            Some((written, read)) if read < written * (1.0 - TREND_TOLERANCE) => LagTrend::FallingBehind,
+            Some(_) => LagTrend::Steady,
+        }
+    }
+
+    pub(crate) fn catch_up_ms(&self) -> Option<i64> {
+        let gain = self.trend_read.rate()? - self.trend_written.rate()?;
+        (self.trend() == LagTrend::CatchingUp).then_some((self.lag? as f64 * 1000.0 / gain) as i64)
+    }
+
+    /// Takes the timestamp of a record that [`Waiting::wanted`] named.
+    pub(crate) fn learn(&mut self, partition: &TopicPartition, offset: i64, timestamp: Option<i64>, now: i64) {
+        if let Ok(index) = self.positions.binary_search_by(|it| it.partition.cmp(partition)) {
+            self.positions[index].waiting.learn(offset, timestamp);
+            self.update_lag_ms(now);
+        }
+    }
+
+    /// One partition is enough to be behind. To keep up, all must be known.
+    fn update_lag_ms(&mut self, now: i64) {
+        let lags = || self.positions.iter().map(|it| it.lag_ms(now));
+        self.lag_ms = lags()
+            .flatten()
+            .max()
+            .filter(|most| *most >= BEHIND_MS_MIN || lags().all(|it| it.is_some()));
+    }
+
+    /// Returns the records written and read since the previous sample.
+    fn observe(&mut self, found: &GroupSample, topics: &mut Topics, tick: Tick) -> (Option<i64>, Option<i64>) {
+        let is_reading = self.members() + found.description.members.len() > 0
+            || self
+                .advanced_at
+                .is_some_and(|time| tick.now - time <= COMMIT_DISTANCE_MS_MAX);
+        self.move_positions(found, tick);
+        if self.description.as_ref() != Some(&found.description) {
+            self.description = Some(found.description.clone());
+        }
+        let (mut written, mut read) = (None, None);
+        for positions in self
+            .positions
+            .chunk_by_mut(|one, other| one.partition.topic == other.partition.topic)
+        {
+            let Some(topic) = topics.by_name.get_mut(positions[0].partition.topic.as_str()) else {
+                continue;
+            };
+            for position in positions {
+                let count = position.advance.filter(|advance| is_reading || *advance == 0);
+                position.rate_read.add(tick, count);
+                let Some(log) = topic.add_read(position.partition.partition, count) else {
+                    continue;
+                };
+                (written, read) = (known_sum([written, log.written]), known_sum([read, count]));
+                if let Some((start, end)) = log.start.zip(log.end) {
+                    position.lag = Some((end - position.committed).max(0));
+                    position.waiting.observe(position.committed.max(start), end, tick.now);
+                }
+            }
+        }
+        self.lag = complete_sum(self.positions.iter().map(|it| it.lag)).filter(|_| !self.positions.is_empty());
+        self.update_lag_ms(tick.now);
+        self.list_topics(found, topics);
+        self.rate_written.add(tick, written);
+        self.rate_read.add(tick, read);
+        self.trend_written.add(tick, written);
+        self.trend_read.add(tick, read);
+        (written, read)
+    }
+
+    fn move_positions(&mut self, found: &GroupSample, tick: Tick) {
+        let mut earlier = std::mem::take(&mut self.positions).into_iter().peekable();
+        let positions = found.committed.iter().map(|(partition, offset)| {
+            while earlier.next_if(|it| it.partition < *partition).is_some() {}
+            let before = earlier.next_if(|it| it.partition == *partition);
+            let advance = tick.growth(before.as_ref().map(|it| it.committed), Some(offset.get()));
+            let (rate_read, waiting) = before.map(|it| (it.rate_read, it.waiting)).unwrap_or_default();
+            Position {
+                partition: partition.clone(),
+                committed: offset.get(),
+                lag: None,
+                rate_read,
+                waiting,
+                advance,
+            }
+        });
+        self.positions = positions.collect();
+        if self.positions.iter().any(|it| it.advance > Some(0)) {
+            self.advanced_at = Some(tick.now);
+        }
+    }
+
+    fn list_topics(&mut self, found: &GroupSample, topics: &mut Topics) {
+        let assigned = found.description.members.iter().flat_map(|it| &it.assignment);
+        let partitions = found.committed.iter().map(|(partition, _)| partition).chain(assigned);
+        let names: BTreeSet<&TopicName> = partitions.map(|it| &it.topic).collect();
+        self.topics = names.into_iter().cloned().collect();
+        for name in &self.topics {
+            if let Some(topic) = topics.by_name.get_mut(name.as_str()) {
+                topic.current.groups += 1;
+            }
+        }
+    }
+}
+
+impl Position {
+    pub(crate) fn lag_ms(&self, now: i64) -> Option<i64> {
+        self.lag.and(self.waiting.lag_ms(now))
+    }
+}

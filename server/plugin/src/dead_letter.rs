@@ -1,0 +1,82 @@
+//! The headers of dead letters, and the records by which they are redriven. See docs/processors.md.
+
+use std::collections::BTreeMap;
+
+use model::TopicId;
+use model::record_batch::Record;
+use serde::{Deserialize, Serialize};
+
+pub const PREFIX: &[u8] = b"dead-letter.";
+/// The first header after those of the original.
+pub const TOPIC: &str = "dead-letter.topic";
+pub const PARTITION: &str = "dead-letter.partition";
+pub const OFFSET: &str = "dead-letter.offset";
+pub const WINDOW_START: &str = "dead-letter.window.start";
+pub const WINDOW_END: &str = "dead-letter.window.end";
+pub const OUTPUT: &str = "dead-letter.output";
+pub const MODULE: &str = "dead-letter.module";
+pub const PROCESSOR: &str = "dead-letter.processor";
+pub const VERSION: &str = "dead-letter.version";
+pub const REASON: &str = "dead-letter.reason";
+/// Holds the original timestamp if the dead-letter topic rejected the record.
+pub const TIMESTAMP: &str = "dead-letter.timestamp";
+/// Names the parts of the original that were omitted because the dead-letter topic rejected them.
+pub const OMITTED: &str = "dead-letter.omitted";
+/// On a redriven copy: its [`RedriveTarget`].
+pub const REDRIVE_TARGET: &str = "redrive.target";
+/// On a redriven copy: the offset of the rejected record, in the same partition.
+pub const REDRIVE_OFFSET: &str = "redrive.offset";
+
+/// Offsets by partition.
+pub type Offsets = BTreeMap<i32, i64>;
+
+/// How far a processor's dead letters have been redriven.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RedriveProgress {
+    /// The id of the dead-letter topic. The offsets mean nothing in a recreated topic.
+    pub topic_id: String,
+    /// The first dead letters that have not been handled.
+    pub next: Offsets,
+    pub unconfirmed: Option<UnconfirmedRedrive>,
+}
+
+/// A redrive that has begun. Any part of its copies may be in the input topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnconfirmedRedrive {
+    /// It covers the dead letters below these offsets.
+    pub until: Offsets,
+    /// The end offsets of the input before each attempt.
+    pub attempts: Vec<Offsets>,
+}
+
+/// The state that a redriven copy is meant for. Any other processor has read the original, and so has a processor that
+/// was created again under the same name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RedriveTarget {
+    pub input: TopicId,
+    pub changelog: TopicId,
+}
+
+impl RedriveTarget {
+    #[must_use]
+    pub fn encode(self) -> String {
+        format!("{}:{}", self.input, self.changelog)
+    }
+
+    #[must_use]
+    pub fn of(record: &Record) -> Option<Self> {
+        let header = record.headers.iter().rfind(|header| header.key == REDRIVE_TARGET)?;
+        let (input, changelog) = std::str::from_utf8(header.value.as_ref()?).ok()?.split_once(':')?;
+        Some(RedriveTarget {
+            input: input.parse().ok()?,
+            changelog: changelog.parse().ok()?,
+        })
+    }
+
+    /// Whether the record is a copy for another processor. A copy that was passed on to another topic is an ordinary
+    /// record there.
+    #[must_use]
+    pub fn ignores(self, record: &Record) -> bool {
+        Self::of(record).is_some_and(|target| target.input == self.input && target != self)
+    }
+}
