@@ -10,6 +10,7 @@ import "./styles/tokens.css";
 import "./styles/components.css";
 import "./styles/messages.css";
 import "./styles/processors.css";
+import "./styles/groups.css";
 
 pinBase();
 

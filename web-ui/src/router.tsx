@@ -2,11 +2,11 @@
 import { createRootRoute, createRoute, createRouter, lazyRouteComponent, redirect } from "@tanstack/react-router";
 import { uiRoot } from "./base";
 import { brokersSearch } from "./brokers/search";
+import { groupSearch, groupsSearch, resetSearch } from "./groups/search";
 import { messagesSearch } from "./messages/search";
 import { OverviewPage } from "./overview/OverviewPage";
 import { logsSearch } from "./processors/logs";
-import { ProcessorsPage, processorsSearch } from "./processors/ProcessorsPage";
-import { resultsSearch } from "./processors/results";
+import { processorSearch, processorsSearch, resultsSearch, windowsSearch } from "./processors/search";
 import { parseSearch, stringifySearch, textOf, zoneOf } from "./search";
 import { BrokenPage, MissingPage } from "./shell/ErrorPages";
 import { Shell } from "./shell/Shell";
@@ -56,16 +56,18 @@ const processors = createRoute({
   getParentRoute: () => root,
   path: "/processors",
   validateSearch: processorsSearch,
-  component: ProcessorsPage,
+  component: lazyRouteComponent(() => import("./processors/ProcessorsPage"), "ProcessorsPage"),
 });
 export const processor = createRoute({
   getParentRoute: () => root,
   path: "/processors/$processor",
+  validateSearch: processorSearch,
   component: lazyRouteComponent(() => import("./processors/ProcessorPage"), "ProcessorPage"),
 });
 const status = createRoute({
   getParentRoute: () => processor,
   path: "/",
+  validateSearch: windowsSearch,
   component: lazyRouteComponent(() => import("./processors/StatusPage"), "StatusPage"),
 });
 const logs = createRoute({
@@ -80,6 +82,34 @@ const results = createRoute({
   validateSearch: resultsSearch,
   component: lazyRouteComponent(() => import("./processors/ResultsPage"), "ResultsPage"),
 });
+const deadLetters = createRoute({
+  getParentRoute: () => processor,
+  path: "/dead-letters",
+  component: lazyRouteComponent(() => import("./processors/DeadLettersPage"), "DeadLettersPage"),
+});
+const settings = createRoute({
+  getParentRoute: () => processor,
+  path: "/settings",
+  component: lazyRouteComponent(() => import("./processors/SettingsPage"), "SettingsPage"),
+});
+const groups = createRoute({
+  getParentRoute: () => root,
+  path: "/groups",
+  validateSearch: groupsSearch,
+  component: lazyRouteComponent(() => import("./groups/GroupsPage"), "GroupsPage"),
+});
+const group = createRoute({
+  getParentRoute: () => root,
+  path: "/groups/$group",
+  validateSearch: groupSearch,
+  component: lazyRouteComponent(() => import("./groups/GroupPage"), "GroupPage"),
+});
+const reset = createRoute({
+  getParentRoute: () => root,
+  path: "/groups/$group/reset",
+  validateSearch: resetSearch,
+  component: lazyRouteComponent(() => import("./groups/ResetPage"), "ResetPage"),
+});
 const brokers = createRoute({
   getParentRoute: () => root,
   path: "/brokers",
@@ -93,7 +123,10 @@ export const router = createRouter({
     topics,
     topic.addChildren([topicIndex, messages, partitions, configs]),
     processors,
-    processor.addChildren([status, logs, results]),
+    processor.addChildren([status, logs, results, deadLetters, settings]),
+    groups,
+    group,
+    reset,
     brokers,
   ]),
   basepath: uiRoot.pathname,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { elements, integerOf, members, numbersOf, pretty, spans, stringOf, jsonError } from "./text";
+import { elements, integerOf, members, pretty, spans, stringOf, jsonError } from "./text";
 
 const EXACT = [
   "9223372036854775807",
@@ -73,15 +73,6 @@ describe("single values", () => {
   it("that are not JSON give the parser's error", () => {
     expect(jsonError("{")).toMatch(/JSON/);
     expect(jsonError("9223372036854775807")).toBeNull();
-  });
-
-  it("for a chart are an object's numbers", () => {
-    expect([...numbersOf('{"n":2,"s":"1","o":{"x":1},"d":-0.5}')]).toEqual([
-      ["n", 2],
-      ["d", -0.5],
-    ]);
-    expect(numbersOf("[1]").size).toBe(0);
-    expect(numbersOf(null).size).toBe(0);
   });
 });
 

@@ -144,13 +144,3 @@ export function spans(text: string): Span[] {
     return { kind: literal === undefined ? "punctuation" : "literal", text: span };
   });
 }
-
-/** An object's numeric members. The values may be rounded, so use them only for charts. */
-export function numbersOf(text: string | null): Map<string, number> {
-  const found = new Map<string, number>();
-  if (!text?.trimStart().startsWith("{")) return found;
-  for (const [name, value] of members(text)) {
-    if (/^-?\d/.test(value)) found.set(name, Number(value));
-  }
-  return found;
-}

@@ -10,13 +10,13 @@ import { StatusProblem } from "../brokers/StatusProblem";
 import { Loading, ProblemNotice } from "../parts/Notice";
 import { formatCount } from "../time";
 import { topicsQuery } from "../topics/queries";
-import { processorsQuery } from "../processors/queries";
+import { processorStatsQuery } from "../processors/queries";
 
 export function OverviewPage() {
   const cluster = useQuery(clusterQuery);
   const status = useQuery(clusterStatusQuery({ partitions: false }));
   const topics = useQuery(topicsQuery());
-  const processors = useQuery(processorsQuery);
+  const processors = useQuery(processorStatsQuery);
   const userTopics = topics.data?.topics.filter(({ internal }) => !internal) ?? [];
   return (
     <>

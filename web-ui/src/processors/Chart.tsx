@@ -1,12 +1,14 @@
 // Plots one numeric field of one key across its windows. The results table has the same data for screen readers.
 import { useEffect, useMemo, useRef, useState } from "react";
 import type uPlot from "uplot";
-import { numbersOf } from "../json/text";
+import { formatQuantity } from "../format";
+import { Icon } from "../parts/Icon";
 import { useColorScheme } from "../parts/settings";
-import { formatQuantity, type Zone } from "../time";
-import styles from "./Chart.module.css";
-import { byWindow, type WindowResult } from "./results";
-import { axisRange, seriesOf } from "./series";
+import { useZone } from "../parts/zone";
+import { numericFields } from "./fields";
+import { FieldSelect } from "./FieldSelect";
+import { keySelector, type ResultsView } from "./results";
+import { axisRange, type Series, seriesOf } from "./series";
 
 const HEIGHT = 240;
 /** Pixel sizes that fit the value axis to its longest label. */
@@ -15,32 +17,48 @@ const AXIS_PADDING = 24;
 
 interface ChartProps {
   resultKey: string;
-  results: WindowResult[];
+  view: ResultsView;
   field: string | undefined;
-  zone: Zone;
   onField: (field: string) => void;
   onClose: () => void;
 }
 
-export function Chart({ resultKey, results, field, zone, onField, onClose }: ChartProps) {
+export function Chart({ resultKey, view, field, onField, onClose }: ChartProps) {
   const figure = useRef<HTMLElement>(null);
-  const colorScheme = useColorScheme();
-  const container = useRef<HTMLDivElement>(null);
-  const [Plot, setLibrary] = useState<typeof uPlot | null>(null);
-  const [plot, setPlot] = useState<uPlot | null>(null);
-  const windows = useMemo(
-    () => results.filter(({ key }) => key === resultKey).sort(byWindow),
-    [results, resultKey],
-  );
-  const fields = [...numbersOf(windows.at(-1)?.value ?? null).keys()];
+  const select = useMemo(() => keySelector(resultKey), [resultKey]);
+  const windows = select(view);
+  const fields = [...numericFields(windows.at(-1) ?? { value: null }).keys()];
   const shown = field ?? fields[0];
   const { points, origin, omitted } = useMemo(() => seriesOf(windows, shown), [windows, shown]);
-  const hasDates = origin === null;
 
   // The selected key can be far down the table.
   useEffect(() => {
     figure.current?.scrollIntoView({ block: "nearest" });
   }, []);
+
+  return (
+    <figure ref={figure} className="result-chart">
+      <figcaption className="controls">
+        <h2>{resultKey} by window</h2>
+        <FieldSelect fields={fields} value={shown} onChange={onField} />
+        <button type="button" className="button bare push" aria-label="Close the chart" onClick={onClose}>
+          <Icon name="close" />
+        </button>
+      </figcaption>
+      {origin !== null && <p className="quiet">The window start times are outside the supported date range. The axis shows milliseconds after {String(origin)}.</p>}
+      {omitted > 0 && <p className="quiet">Not plotted: {formatQuantity(omitted, "window")} whose start is not a date.</p>}
+      {shown === undefined ? <p className="quiet">This key has no numeric result to plot.</p> : <Canvas field={shown} points={points} hasDates={origin === null} />}
+    </figure>
+  );
+}
+
+/** Unlike the SVG charts, this one draws any number of points and zooms by dragging. */
+function Canvas({ field, points, hasDates }: { field: string; points: Series["points"]; hasDates: boolean }) {
+  const [zone] = useZone();
+  const colorScheme = useColorScheme();
+  const container = useRef<HTMLDivElement>(null);
+  const [Plot, setLibrary] = useState<typeof uPlot | null>(null);
+  const [plot, setPlot] = useState<uPlot | null>(null);
 
   useEffect(() => {
     let isUnmounted = false;
@@ -54,7 +72,7 @@ export function Chart({ resultKey, results, field, zone, onField, onClose }: Cha
 
   useEffect(() => {
     const element = container.current;
-    if (Plot === null || element === null || shown === undefined) return;
+    if (Plot === null || element === null) return;
     element.style.colorScheme = colorScheme;
     const { color, accentColor: accent } = getComputedStyle(element);
     const axis = { stroke: color, grid: { stroke: `color-mix(in srgb, ${color} 15%, transparent)` } };
@@ -66,7 +84,7 @@ export function Chart({ resultKey, results, field, zone, onField, onClose }: Cha
         fmtDate: (template) => Plot.fmtDate(isoTemplate(template)),
         scales: { x: { time: hasDates, range: ({ data }, min, max) => axisRange(data[0], min, max) } },
         axes: [{ ...axis, space: 80 }, { ...axis, size: (_, labels) => axisWidth(labels) }],
-        series: [{ label: "Window start" }, { label: shown, stroke: accent, width: 2, points: { show: true } }],
+        series: [{ label: "Window start" }, { label: field, stroke: accent, width: 2, points: { show: true } }],
       },
       [[], []],
       element,
@@ -79,36 +97,11 @@ export function Chart({ resultKey, results, field, zone, onField, onClose }: Cha
       created.destroy();
       setPlot(null);
     };
-  }, [Plot, shown, zone, hasDates, colorScheme]);
+  }, [Plot, field, zone, hasDates, colorScheme]);
 
   useEffect(() => plot?.setData(points), [plot, points]);
 
-  return (
-    <figure ref={figure} className={styles.chart}>
-      <figcaption className="row center">
-        <span>
-          <code>{resultKey}</code> by window
-        </span>
-        {fields.length > 0 && (
-          <label>
-            Field{" "}
-            <select value={shown} onChange={(event) => onField(event.target.value)}>
-              {fields.map((name) => (
-                <option key={name}>{name}</option>
-              ))}
-            </select>
-          </label>
-        )}
-        <button type="button" className="push" aria-label="Close the chart" onClick={onClose}>
-          ✕
-        </button>
-      </figcaption>
-      {shown === undefined && <p className="quiet">This key's value has no top-level numeric field to plot.</p>}
-      {origin !== null && <p className="quiet">The window start times are outside the supported date range. The axis shows milliseconds after {String(origin)}.</p>}
-      {omitted > 0 && <p className="quiet">Not plotted: {formatQuantity(omitted, "window")} whose start is not a date.</p>}
-      <div ref={container} className={styles.plot} role="img" aria-label={`${shown ?? "Values"} of ${resultKey} by window`} />
-    </figure>
-  );
+  return <div ref={container} className="canvas" role="img" aria-label={`${field} by window`} />;
 }
 
 /** Converts uPlot's US date templates to ISO dates and a 24-hour clock, as in the rest of the UI. */

@@ -3,22 +3,30 @@ import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useState, useSyncExternalStore } from "react";
 import { serverUrl } from "../api/client";
 import { follow, type StreamState } from "../api/events";
-import { StreamBadge } from "../parts/StreamBadge";
+import { formatCount, formatQuantity } from "../format";
+import { Check } from "../parts/Controls";
+import { Marked } from "../parts/Mark";
 import { Empty, ProblemNotice } from "../parts/Notice";
+import { type Column, Rows } from "../parts/Rows";
+import { StreamBadge } from "../parts/StreamBadge";
 import { Time } from "../parts/Time";
 import { Ring } from "../ring";
-import { formatCount, formatQuantity } from "../time";
+import { useProcessor } from "./current";
 import { isShown, type Level, LEVELS, type LogEntry } from "./logs";
 
 const route = getRouteApi("/processors/$processor/logs");
-const KINDS: Partial<Record<Level, string>> = { warn: "warn", error: "bad" };
+
+const LEVEL_NAMES: Partial<Record<Level, string>> = { trace: "all", error: "error" };
+
+const COLUMNS: Column<LogEntry>[] = [
+  { header: "Time", className: "fit", cell: ({ time }) => <Time millis={time} /> },
+  { header: "Level", className: "fit", cell: levelCell },
+  { header: "Partition", className: "num fit under", before: "partition", cell: ({ partition }) => partition },
+  { header: "Message", className: "full mono wrap", cell: messageCell },
+];
 
 export function LogsPage() {
-  const { processor } = route.useParams();
-  return <Logs key={processor} processor={processor} />;
-}
-
-function Logs({ processor }: { processor: string }) {
+  const { name } = useProcessor();
   const { level } = route.useSearch();
   const navigate = route.useNavigate();
   const [ring] = useState(() => new Ring<LogEntry>());
@@ -27,7 +35,7 @@ function Logs({ processor }: { processor: string }) {
   useEffect(() => {
     const stop = new AbortController();
     void follow({
-      url: serverUrl(`/api/v1/processors/${encodeURIComponent(processor)}/logs`),
+      url: serverUrl(`/api/v1/processors/${encodeURIComponent(name)}/logs`),
       signal: stop.signal,
       onState: setState,
       onEvent: ({ event, data }) => {
@@ -35,71 +43,52 @@ function Logs({ processor }: { processor: string }) {
       },
     });
     return () => stop.abort();
-  }, [ring, processor]);
+  }, [ring, name]);
   const shown = view.rows.filter((entry) => isShown(entry, level));
+  const setLevel = (chosen: Level) => void navigate({ search: (before) => ({ ...before, level: chosen === "trace" ? undefined : chosen }), replace: true });
   return (
     <>
-      <div className="row center">
-        <label>
-          Level{" "}
-          <select
-            data-filter
-            value={level ?? "trace"}
-            onChange={(event) => {
-              const chosen = event.target.value as Level;
-              void navigate({ search: (before) => ({ ...before, level: chosen === "trace" ? undefined : chosen }), replace: true });
-            }}
-          >
-            {LEVELS.map((name) => (
-              <option key={name} value={name}>
-                {name === "trace" ? "all" : name === "error" ? "error" : `${name} and above`}
+      <div className="controls">
+        <label className="field">
+          Level
+          <select data-filter value={level ?? "trace"} onChange={(event) => setLevel(event.target.value as Level)}>
+            {LEVELS.map((value) => (
+              <option key={value} value={value}>
+                {LEVEL_NAMES[value] ?? `${value} and above`}
               </option>
             ))}
           </select>
         </label>
-        <button type="button" onClick={() => ring.setPaused(!view.isPaused)}>
-          {view.isPaused ? "Resume" : "Pause"}
-        </button>
-        <StreamBadge state={state} />
-        <span role="status">
-          {view.isPaused ? `Paused: ${formatCount(view.waiting)} new` : formatQuantity(view.total, "entry", "entries")}
+        <Check label="Freeze" checked={view.isPaused} onChange={(isFrozen) => ring.setPaused(isFrozen)} />
+        <span className="quiet push" role="status">
+          {view.isPaused ? `${formatCount(view.waiting)} new` : formatQuantity(view.total, "entry", "entries")}
         </span>
+        <StreamBadge state={state} />
       </div>
       {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream ended" />}
-      {shown.length === 0 ? (
-        <Empty>No log entries yet.</Empty>
-      ) : (
-        <div className="scroll" tabIndex={0} role="region" aria-label="Log entries, newest first">
-          <table className="stacked">
-            <thead>
-              <tr>
-                <th scope="col">Time</th>
-                <th scope="col">Level</th>
-                <th scope="col" className="number">
-                  Partition
-                </th>
-                <th scope="col">Message</th>
-                <th scope="col">Fields</th>
-              </tr>
-            </thead>
-            <tbody>
-              {shown.map((entry) => (
-                <tr key={entry.sequence} data-sequence={entry.sequence} data-level={entry.level}>
-                  <td>
-                    <Time millis={entry.time} />
-                  </td>
-                  <td>
-                    <span className={`badge ${KINDS[entry.level] ?? ""}`}>{entry.level}</span>
-                  </td>
-                  <td className="number">{entry.partition}</td>
-                  <td className="mono wrap">{entry.message}</td>
-                  <td className="mono wrap">{entry.fields.map(({ name, value }) => `${name}=${value}`).join(" ")}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
+      {view.rows.length === 0 && <Empty>No log entries yet. The module's output and errors on this broker appear here.</Empty>}
+      {view.rows.length > 0 && shown.length === 0 && <Empty onClear={() => setLevel("trace")}>No entries at this level.</Empty>}
+      {shown.length > 0 && (
+        <Rows
+          label="Log entries, newest first"
+          columns={COLUMNS}
+          rows={shown}
+          rowKey={({ sequence }) => sequence}
+          marks={(entry) => ({ "data-sequence": entry.sequence, "data-level": entry.level })}
+        />
       )}
+    </>
+  );
+}
+
+function levelCell({ level }: LogEntry) {
+  return level === "error" || level === "warn" ? <Marked tone={level === "error" ? "bad" : "warn"}>{level}</Marked> : level;
+}
+
+function messageCell({ message, fields }: LogEntry) {
+  return (
+    <>
+      {message} <span className="quiet">{fields.map(({ name, value }) => `${name}=${value}`).join(" ")}</span>
     </>
   );
 }

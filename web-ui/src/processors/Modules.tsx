@@ -1,132 +1,103 @@
-// Uploads modules and lists them with their parameters.
+// Uploads modules and lists them.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
-import { type DragEvent, useId, useState } from "react";
-import { responseBody, api } from "../api/client";
-import { Empty, Loading, ProblemNotice } from "../parts/Notice";
-import { formatBytes } from "../time";
-import styles from "./Modules.module.css";
-import { type Module, modulesQuery, uploadModule } from "./queries";
+import { Link } from "@tanstack/react-router";
+import { useEffect, useState } from "react";
+import { formatBytes } from "../format";
+import { Section } from "../parts/Head";
+import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { type Column, Rows } from "../parts/Rows";
+import { ModuleUsers } from "./ModuleUsers";
+import { isDeployable, type Module, modulesQuery, uploadModule } from "./queries";
 
-/** WIT worlds whose modules can be deployed as windowed processors. */
-const DEPLOYABLE = /aggregator$/;
+const COLUMNS: Column<Module>[] = [
+  { header: "Name", className: "w20", cell: nameCell },
+  { header: "Kind", className: "wide extra nowrap", cell: ({ world }) => world },
+  { header: "Description", className: "full wrap", cell: ({ doc }) => doc },
+  { header: "Used by", className: "w20 under", before: "Used by", cell: (module) => <ModuleUsers module={module} /> },
+  { header: "Size", className: "num wide nowrap", cell: ({ size }) => formatBytes(size) },
+  { header: "Deploy", headerContent: null, className: "num fit", cell: deployCell },
+];
 
-export function Modules({ onDeploy }: { onDeploy: (module: Module) => void }) {
-  const { data, error } = useQuery(modulesQuery);
+export function Modules() {
+  const query = useQuery(modulesQuery);
   const queries = useQueryClient();
-  const [isOver, setOver] = useState(false);
-  const picker = useId();
   const uploading = useMutation({
     mutationFn: uploadModule,
     onSuccess: () => queries.invalidateQueries({ queryKey: modulesQuery.queryKey }),
   });
-  const upload = (file: File | undefined) => {
-    if (file !== undefined && !uploading.isPending) uploading.mutate(file);
-  };
-  const onDrop = (event: DragEvent) => {
-    event.preventDefault();
-    setOver(false);
-    upload(event.dataTransfer.files[0]);
-  };
-  return (
-    <section aria-label="Modules">
-      <h2>Modules</h2>
-      <div
-        className={styles.drop}
-        data-over={isOver}
-        data-drop="module"
-        onDragOver={(event) => {
-          event.preventDefault();
-          setOver(true);
+  const isOver = useDroppedFile(uploading.mutate);
+  const modules = query.data?.modules;
+  const picker = (
+    <label className="button file-picker">
+      Upload a module
+      <input
+        type="file"
+        accept=".wasm,application/wasm"
+        onChange={({ target }) => {
+          if (target.files?.[0] !== undefined) uploading.mutate(target.files[0]);
+          target.value = "";
         }}
-        onDragLeave={() => setOver(false)}
-        onDrop={onDrop}
-      >
-        <label htmlFor={picker}>Drop a WebAssembly component here, or choose one: </label>
-        <input
-          id={picker}
-          type="file"
-          accept=".wasm,application/wasm"
-          disabled={uploading.isPending}
-          onChange={(event) => {
-            upload(event.target.files?.[0]);
-            event.target.value = "";
-          }}
-        />
-        <p role="status">
-          {uploading.isPending && "Uploading and compiling…"}
-          {uploading.isSuccess && `Uploaded ${uploading.data.name} ${uploading.data.version}`}
-        </p>
-      </div>
-      {uploading.isError && <ProblemNotice error={uploading.error} title="Could not upload the module" />}
-      {error !== null && <ProblemNotice error={error} title="Could not load modules" />}
-      {error === null && data === undefined && <Loading what="modules" />}
-      {data !== undefined && data.modules.length === 0 && <Empty>No modules yet.</Empty>}
-      {data?.modules.map((module) => (
-        <ModuleCard key={module.sha256} module={module} onDeploy={onDeploy} />
-      ))}
-    </section>
+      />
+    </label>
   );
-}
-
-function ModuleCard({ module, onDeploy }: { module: Module; onDeploy: (module: Module) => void }) {
-  const queries = useQueryClient();
-  const deleting = useMutation({
-    mutationFn: () =>
-      responseBody(api.DELETE("/api/v1/modules/{sha256}", { params: { path: { sha256: module.sha256 } } })),
-    onSuccess: () => queries.invalidateQueries({ queryKey: modulesQuery.queryKey }),
-  });
   return (
-    <article className={styles.card} data-module={module.sha256} aria-label={`Module ${module.name}`}>
-      <div className="row center">
-        <h3>
-          {module.name} {module.version}
-        </h3>
-        <span className="badge">{module.world}</span>
-        <span className="quiet">{formatBytes(module.size)}</span>
-        <code className="quiet" title={module.sha256}>
-          {module.sha256.slice(0, 12)}
-        </code>
-        {DEPLOYABLE.test(module.world) && (
-          <button type="button" className="primary push" onClick={() => onDeploy(module)}>
-            Deploy
-          </button>
+    <div className="modules" data-drop="module" data-over={isOver}>
+      <Section title="Modules" summary="WebAssembly components for processors and topics. Drop a file on this page to upload it." actions={picker}>
+        {uploading.isPending && <Note>Uploading and compiling…</Note>}
+        {uploading.isSuccess && (
+          <Note>
+            Uploaded {uploading.data.name} {uploading.data.version}.
+          </Note>
         )}
-        <button
-          type="button"
-          className={DEPLOYABLE.test(module.world) ? "" : "push"}
-          aria-label={`Delete module ${module.name}`}
-          disabled={deleting.isPending}
-          onClick={() => deleting.mutate()}
-        >
-          Delete
-        </button>
-      </div>
-      <p>{module.doc}</p>
-      {deleting.isError && <ProblemNotice error={deleting.error} title="Could not delete the module" />}
-      {module.parameters.length > 0 && (
-        <dl className={`facts ${styles.parameters}`}>
-          {module.parameters.map((parameter) => (
-            <ParameterLine key={parameter.name} parameter={parameter} />
-          ))}
-        </dl>
-      )}
-    </article>
+        {uploading.isError && <ProblemNotice error={uploading.error} title="Could not upload the module" />}
+        <QueryState query={query} what="modules" />
+        {modules?.length === 0 && (
+          <Empty>
+            No modules yet. To build one from a Rust plugin, run <code>millstream wasm build</code> in its directory.
+          </Empty>
+        )}
+        {modules !== undefined && modules.length > 0 && (
+          <Rows label="Uploaded modules" columns={COLUMNS} rows={modules} rowKey={({ sha256 }) => sha256} marks={({ sha256 }) => ({ "data-module": sha256 })} />
+        )}
+      </Section>
+    </div>
   );
 }
 
-function ParameterLine({ parameter }: { parameter: Module["parameters"][number] }) {
+/** Accepts a file dropped anywhere on the page. Returns whether one is being dragged over it. */
+function useDroppedFile(onFile: (file: File) => void): boolean {
+  const [isOver, setOver] = useState(false);
+  useEffect(() => {
+    const stop = new AbortController();
+    const handle = (event: DragEvent) => {
+      if (!event.dataTransfer?.types.includes("Files")) return;
+      event.preventDefault();
+      setOver(event.type === "dragover");
+      const [file] = event.dataTransfer.files;
+      if (event.type === "drop" && file !== undefined) onFile(file);
+    };
+    for (const type of ["dragover", "dragleave", "drop"] as const) document.addEventListener(type, handle, { signal: stop.signal });
+    return () => stop.abort();
+  }, [onFile]);
+  return isOver;
+}
+
+function nameCell({ name, version, sha256 }: Module) {
   return (
     <>
-      <dt>
-        <code>{parameter.name}</code>
-      </dt>
-      <dd>
-        {parameter.doc} {parameter.required && <span className="badge warn">required</span>}{" "}
-        {parameter.secret && <span className="badge">secret</span>}{" "}
-        {parameter.default !== undefined && parameter.default !== null && (
-          <span className="quiet">default: {parameter.default}</span>
-        )}
-      </dd>
+      <Link className="name" from="/processors" search={(before) => ({ ...before, module: sha256 })} resetScroll={false}>
+        {name}
+      </Link>{" "}
+      <span className="quiet wrap">{version}</span>
     </>
+  );
+}
+
+function deployCell(module: Module) {
+  if (!isDeployable(module)) return null;
+  return (
+    <Link from="/processors" search={(before) => ({ ...before, deploy: module.sha256 })} resetScroll={false}>
+      Deploy
+    </Link>
   );
 }

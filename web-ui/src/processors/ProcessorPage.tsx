@@ -1,126 +1,97 @@
 // The heading, actions and tabs of a processor.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
-import { getRouteApi, Link, Outlet, useNavigate } from "@tanstack/react-router";
-import { useState } from "react";
-import { responseBody, api } from "../api/client";
-import { ProblemNotice } from "../parts/Notice";
-import { TypedConfirmation } from "../parts/TypedConfirmation";
+import { getRouteApi, Link, Outlet, useMatches, useNavigate } from "@tanstack/react-router";
+import { api, responseBody } from "../api/client";
+import { formatCount } from "../format";
+import { PageHead } from "../parts/Head";
+import { Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { CurrentProcessor } from "./current";
 import { DeployForm } from "./DeployForm";
-import { modulesQuery, processorQuery, statusQuery } from "./queries";
+import { troubleOf } from "./describe";
+import { lagOf, processorQuery, type Status, statusQuery, useModule } from "./queries";
 import { StateBadge } from "./StateBadge";
 
 const route = getRouteApi("/processors/$processor");
 
+const TABS = [
+  { label: "Status", to: "/processors/$processor" },
+  { label: "Results", to: "/processors/$processor/results" },
+  { label: "Dead letters", to: "/processors/$processor/dead-letters" },
+  { label: "Logs", to: "/processors/$processor/logs" },
+  { label: "Settings", to: "/processors/$processor/settings" },
+] as const;
+
 export function ProcessorPage() {
   const { processor: name } = route.useParams();
-  const [dialog, setDialog] = useState<"edit" | "delete" | null>(null);
+  const { edit } = route.useSearch();
+  const navigate = useNavigate();
+  const tab = useMatches({ select: (matches) => TABS.find(({ to }) => to === matches.at(-1)?.routeId)?.label ?? "Status" });
+  const query = useQuery(processorQuery(name));
+  const { data: processor } = query;
+  const { data: status } = useQuery(statusQuery(name));
+  const module = useModule(processor?.module);
   const queries = useQueryClient();
-  const { data, error } = useQuery(processorQuery(name));
-  const status = useQuery(statusQuery(name));
-  const modules = useQuery(modulesQuery);
-  const module = modules.data?.modules.find(({ sha256 }) => sha256 === data?.module);
   const pausing = useMutation({
-    mutationFn: (action: "pause" | "resume") => {
-      const call = { params: { path: { name } }, body: {} };
-      return action === "pause"
-        ? responseBody(api.POST("/api/v1/processors/{name}/pause", call))
-        : responseBody(api.POST("/api/v1/processors/{name}/resume", call));
-    },
+    mutationFn: (action: "pause" | "resume") => responseBody(api.POST(`/api/v1/processors/{name}/${action}`, { params: { path: { name } }, body: {} })),
     onSettled: () => queries.invalidateQueries(),
   });
-  const state = status.data?.state ?? data?.state;
+  const state = (status ?? processor)?.state;
+  const isStopped = state === "paused" || state === "failed";
+  const setEdit = (value: "yes" | undefined) => void navigate({ to: ".", search: (before: object) => ({ ...before, edit: value }), replace: true });
   return (
     <>
-      <div className="row center">
-        <h1>
-          <Link to="/processors">Processors</Link> / {name}
-        </h1>
-        {state !== undefined && <StateBadge state={state} />}
-        {data !== undefined && <span className="quiet">version {data.version}</span>}
-        {data !== undefined && (
-          <div className="row push">
-            {(state === "running" || state === "rejecting") && (
-              <button type="button" disabled={pausing.isPending} onClick={() => pausing.mutate("pause")}>
-                Pause
-              </button>
-            )}
-            {(state === "paused" || state === "failed") && (
-              <button type="button" disabled={pausing.isPending} onClick={() => pausing.mutate("resume")}>
-                Resume
-              </button>
-            )}
-            <button type="button" disabled={module === undefined} onClick={() => setDialog("edit")}>
+      <PageHead title={name} parent={<Link to="/processors">Processors</Link>} documentTitle={[tab, name, "Processors"]} summary={status && <Summary status={status} />}>
+        {processor !== undefined && (
+          <>
+            <button type="button" className="button" disabled={module === undefined} onClick={() => setEdit("yes")}>
               Edit
             </button>
-            <button type="button" className="danger" onClick={() => setDialog("delete")}>
-              Delete processor
+            <button type="button" className="button" disabled={pausing.isPending} onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}>
+              {isStopped ? "Resume" : "Pause"}
             </button>
-          </div>
+          </>
         )}
-      </div>
-      {pausing.isError && <ProblemNotice error={pausing.error} title="Could not pause or resume the processor" />}
-      {state === "rejecting" && data !== undefined && (
-        <ProblemNotice error={(status.data ?? data).last_rejection ?? ""} title="A task rejected all of its recent records">
-          <Link to="/topics/$topic/messages" params={{ topic: data.dead_letter_topic }}>
-            View dead letters
-          </Link>
-        </ProblemNotice>
+      </PageHead>
+      {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the processor`} />}
+      {status !== undefined && <TroubleNote status={status} />}
+      <QueryState query={query} what="the processor">
+        <Link className="button" to="/processors">
+          All processors
+        </Link>
+      </QueryState>
+      {processor !== undefined && (
+        <CurrentProcessor key={name} value={processor}>
+          <nav className="tabs" aria-label="Processor tabs">
+            {TABS.map(({ label, to }) => (
+              <Link key={to} to={to} params={{ processor: name }} activeOptions={{ exact: true, includeSearch: false }}>
+                {label}
+              </Link>
+            ))}
+          </nav>
+          <Outlet />
+          {edit === "yes" && module !== undefined && <DeployForm module={module} current={processor} onClose={() => setEdit(undefined)} />}
+        </CurrentProcessor>
       )}
-      <nav className="tabs" aria-label="Processor tabs">
-        <Link
-          to="/processors/$processor"
-          params={{ processor: name }}
-          activeOptions={{ exact: true, includeSearch: false }}
-        >
-          Status
-        </Link>
-        <Link to="/processors/$processor/results" params={{ processor: name }} activeOptions={{ includeSearch: false }}>
-          Results
-        </Link>
-        <Link to="/processors/$processor/logs" params={{ processor: name }} activeOptions={{ includeSearch: false }}>
-          Logs
-        </Link>
-      </nav>
-      {error !== null ? <ProblemNotice error={error} title="Could not load the processor" /> : <Outlet />}
-      {dialog === "edit" && data !== undefined && module !== undefined && (
-        <DeployForm module={module} current={data} onClose={() => setDialog(null)} />
-      )}
-      {dialog === "delete" && <DeleteProcessor name={name} onClose={() => setDialog(null)} />}
     </>
   );
 }
 
-function DeleteProcessor({ name, onClose }: { name: string; onClose: () => void }) {
-  const [keepsState, setKeepsState] = useState(false);
-  const queries = useQueryClient();
-  const navigate = useNavigate();
-  const deleting = useMutation({
-    mutationFn: () => {
-      const params = { path: { name }, query: { keep_state: keepsState } };
-      return responseBody(api.DELETE("/api/v1/processors/{name}", { params }));
-    },
-    onSuccess: async () => {
-      onClose();
-      await navigate({ to: "/processors" });
-      await queries.invalidateQueries();
-    },
-  });
+function Summary({ status }: { status: Status }) {
+  const lag = lagOf(status);
   return (
-    <TypedConfirmation
-      title="Delete processor"
-      name={name}
-      action="Delete processor"
-      failure="Could not delete the processor"
-      error={deleting.error}
-      isPending={deleting.isPending}
-      onConfirm={() => deleting.mutate()}
-      onClose={onClose}
-    >
-      This stops the processor and deletes its state. Results and dead letters are kept.{" "}
-      <label className="check">
-        <input type="checkbox" checked={keepsState} onChange={(event) => setKeepsState(event.target.checked)} />
-        Keep the state
-      </label>
-    </TypedConfirmation>
+    <>
+      Version {status.version} is <StateBadge state={status.state} />. Lag: <span data-lag={lag ?? undefined}>{formatCount(lag)}</span>.
+    </>
+  );
+}
+
+function TroubleNote({ status }: { status: Status }) {
+  const trouble = troubleOf(status);
+  if (trouble === null) return null;
+  return (
+    <Note tone={trouble.tone} role="alert">
+      <b>{trouble.title}:</b> <span className="wrap">{trouble.reason}</span>
+      <p>{trouble.remedy}</p>
+    </Note>
   );
 }

@@ -1,122 +1,132 @@
 // The processor list and the uploaded modules.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
-import { Empty, Loading, ProblemNotice } from "../parts/Notice";
-import { textOf } from "../search";
-import { formatCount, formatDuration } from "../time";
+import { type Schemas, serverUrl } from "../api/client";
+import { formatCount, formatRate, formatSpan } from "../format";
+import { Find } from "../parts/Controls";
+import { shellWord, Starts } from "../parts/Copy";
+import { PageHead } from "../parts/Head";
+import { TopicLink } from "../parts/Links";
+import { Empty, QueryState } from "../parts/Notice";
+import { Spark } from "../parts/Quantities";
+import { type Column, Rows } from "../parts/Rows";
 import { DeployForm } from "./DeployForm";
+import { troubleOf } from "./describe";
+import { ModuleDialog } from "./ModuleDialog";
 import { Modules } from "./Modules";
-import { lagOf, modulesQuery, type Processor, processorsQuery, statusQuery } from "./queries";
+import { isDeployable, modulesQuery, type ProcessorStats, processorStatsQuery } from "./queries";
+import type { ProcessorsSearch } from "./search";
 import { StateBadge } from "./StateBadge";
 
 const route = getRouteApi("/processors");
 
-export function processorsSearch(raw: Record<string, unknown>): { filter?: string; deploy?: string } {
-  return { filter: textOf(raw, "filter"), deploy: textOf(raw, "deploy") };
-}
+/** The worst first. */
+const STATES = ["failed", "rejecting", "running", "paused"] as const;
 
 export function ProcessorsPage() {
   const search = route.useSearch();
   const navigate = route.useNavigate();
-  const { data, error } = useQuery(processorsQuery);
-  const modules = useQuery(modulesQuery);
-  const filter = search.filter ?? "";
-  const found = (data?.processors ?? []).filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
-  const deployed = modules.data?.modules.find(({ sha256 }) => sha256 === search.deploy);
-  const setDeploy = (sha256: string | undefined) =>
-    void navigate({ search: (before) => ({ ...before, deploy: sha256 }) });
+  const query = useQuery(processorStatsQuery);
+  const { data } = query;
+  const modules = useQuery(modulesQuery).data?.modules ?? [];
+  const deployable = modules.filter(isDeployable);
+  const deploying = deployable.find(({ sha256 }) => sha256 === search.deploy);
+  const opened = modules.find(({ sha256 }) => sha256 === search.module);
+  const change = (part: ProcessorsSearch) => void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
   return (
     <>
-      <h1>Processors</h1>
-      <p>
-        <input
-          type="search"
-          data-filter
-          aria-label="Filter by name"
-          placeholder="Filter by name ( / )"
-          value={filter}
-          onChange={(event) =>
-            void navigate({ search: (before) => ({ ...before, filter: event.target.value || undefined }), replace: true })
-          }
-        />
-      </p>
-      {error !== null && <ProblemNotice error={error} title="Could not load processors" />}
-      {error === null && data === undefined && <Loading what="processors" />}
-      {data !== undefined && found.length === 0 && (
-        <Empty>
-          {filter === "" ? "No processors yet. Upload a module below, then deploy it." : `No processors match “${filter}”.`}
-        </Empty>
-      )}
-      {found.length > 0 && (
-        <div className="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Name</th>
-                <th scope="col">State</th>
-                <th scope="col" className="number">
-                  Lag
-                </th>
-                <th scope="col" className="number">
-                  Future rows
-                </th>
-                <th scope="col">Input</th>
-                <th scope="col">Output</th>
-                <th scope="col">Window</th>
-                <th scope="col">Emits</th>
-              </tr>
-            </thead>
-            <tbody>
-              {found.map((processor) => (
-                <ProcessorRow key={processor.name} processor={processor} />
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
-      <Modules onDeploy={(module) => setDeploy(module.sha256)} />
-      {deployed !== undefined && <DeployForm module={deployed} onClose={() => setDeploy(undefined)} />}
+      <PageHead title="Processors" summary={data && summaryOf(data.processors)}>
+        {data?.processors.length !== 0 && <Find label="Filter by name" value={search.filter} onChange={(filter) => change({ filter })} />}
+        {deployable.length > 0 && (
+          <button type="button" className="button primary" onClick={() => change({ deploy: deployable[0]?.sha256 })}>
+            Deploy a processor
+          </button>
+        )}
+      </PageHead>
+      <QueryState query={query} what="processors" />
+      {data !== undefined && <ProcessorList list={data} filter={search.filter ?? ""} onClear={() => change({ filter: undefined })} />}
+      <Modules />
+      {deploying !== undefined && <DeployForm module={deploying} onClose={() => change({ deploy: undefined })} />}
+      {opened !== undefined && <ModuleDialog module={opened} onClose={() => change({ module: undefined })} />}
     </>
   );
 }
 
-function ProcessorRow({ processor }: { processor: Processor }) {
-  const { data, error } = useQuery({ ...statusQuery(processor.name), refetchInterval: 3000 });
-  const { state, last_rejection: lastRejection, future_rows: futureRows } = data ?? processor;
-  const lag = data === undefined ? null : lagOf(data);
+function summaryOf(processors: ProcessorStats[]): string {
+  const counts = STATES.flatMap((state) => {
+    const count = processors.filter(({ status }) => status.state === state).length;
+    return count === 0 ? [] : `${formatCount(count)} ${state}`;
+  });
+  return `${counts.join(", ") || "No processors yet"}.`;
+}
+
+function FirstProcessor() {
+  const start = {
+    title: "Deploy a processor",
+    text: "A processor aggregates a topic by key and time window. Upload a module below and deploy it, or use the command line.",
+    command: [
+      `millstream wasm deploy my-processor --http ${shellWord(serverUrl("/").replace(/\/$/, ""))}`,
+      "--module MODULE.wasm --input TOPIC --output-topic my-results",
+      "--from earliest --window tumbling --size 1m --emit update",
+    ].join(" \\\n  "),
+  };
+  return <Starts starts={[start]} />;
+}
+
+function ProcessorList({ list, filter, onClear }: { list: Schemas["ProcessorStatsList"]; filter: string; onClear: () => void }) {
+  if (list.processors.length === 0) return <FirstProcessor />;
+  const found = list.processors.filter(({ processor }) => processor.name.toLowerCase().includes(filter.toLowerCase()));
+  if (found.length === 0) return <Empty onClear={onClear}>No processors match.</Empty>;
   return (
-    <tr data-processor={processor.name}>
-      <td className="wrap">
-        <Link to="/processors/$processor" params={{ processor: processor.name }}>
-          {processor.name}
-        </Link>
-      </td>
-      <td>
-        {error === null ? <StateBadge state={state} /> : <span className="badge bad">unknown</span>}
-        {state === "rejecting" && <div className="wrap">{lastRejection}</div>}
-      </td>
-      <td className="number">{formatCount(lag)}</td>
-      <td className="number" data-future-rows>
-        {formatCount(futureRows)}
-      </td>
-      <td className="wrap">
-        <Link to="/topics/$topic/messages" params={{ topic: processor.input }}>
-          {processor.input}
-        </Link>
-      </td>
-      <td className="wrap">
-        <Link to="/topics/$topic/messages" params={{ topic: processor.output }}>
-          {processor.output}
-        </Link>
-      </td>
-      <td>{windowText(processor)}</td>
-      <td>{processor.emit}</td>
-    </tr>
+    <Rows
+      label="Processors"
+      columns={columnsOf(list.spark_axis)}
+      rows={found.sort((a, b) => STATES.indexOf(a.status.state) - STATES.indexOf(b.status.state))}
+      rowKey={({ processor }) => processor.name}
+      marks={({ processor }) => ({ "data-processor": processor.name })}
+      below={explanationOf}
+    />
   );
 }
 
-export function windowText({ window }: Pick<Processor, "window">): string {
-  const every = window.advance_ms === undefined || window.advance_ms === null ? "" : ` every ${formatDuration(window.advance_ms)}`;
-  const grace = window.grace_ms > 0 ? `, ${formatDuration(window.grace_ms)} grace` : "";
-  return `${window.type} ${formatDuration(window.size_ms)}${every}${grace}`;
+function columnsOf(axis: Schemas["TimeAxis"]): Column<ProcessorStats>[] {
+  return [
+    { header: "Name", cell: nameCell },
+    { header: "State", cell: ({ status }) => <StateBadge state={status.state} /> },
+    { header: "Input", className: "wide", cell: ({ processor }) => <TopicLink topic={processor.input} /> },
+    { header: "Output", className: "wide extra", cell: ({ processor }) => <TopicLink topic={processor.output} /> },
+    { header: `Input, last ${formatSpan(axis.points * axis.step_ms)}`, className: "wide extra w15", cell: ({ spark }) => <Spark values={spark} /> },
+    { header: "Records/s", className: "num under", unit: "records/s", cell: (row) => formatRate(row.rate_in) },
+    { header: "Results/s", className: "num wide", cell: (row) => formatRate(row.rate_out) },
+    { header: "Lag", className: "num wide", cell: ({ lag }) => formatCount(lag) },
+    { header: "Rejected, 24 h", className: "num under", unit: "rejected", cell: rejectedCell },
+    { header: "Late, 24 h", className: "num under", unit: "late", cell: (row) => formatCount(row.late_day) },
+  ];
+}
+
+function nameCell({ processor: { name } }: ProcessorStats) {
+  return (
+    <Link className="name" to="/processors/$processor" params={{ processor: name }}>
+      {name}
+    </Link>
+  );
+}
+
+function rejectedCell({ status, rejected_day: rejected }: ProcessorStats) {
+  return <span className={status.state === "rejecting" ? "bad" : undefined}>{formatCount(rejected)}</span>;
+}
+
+function explanationOf({ processor, status }: ProcessorStats) {
+  const trouble = troubleOf(status);
+  if (trouble === null) return null;
+  return (
+    <span className="wrap">
+      {trouble.title}: {trouble.reason}. {trouble.remedy}{" "}
+      {status.state === "rejecting" && (
+        <Link to="/processors/$processor" params={{ processor: processor.name }} search={{ edit: "yes" }}>
+          Edit the processor
+        </Link>
+      )}
+    </span>
+  );
 }

@@ -1,35 +1,43 @@
 // API queries for modules and processors.
-import { queryOptions } from "@tanstack/react-query";
+import { queryOptions, useQuery } from "@tanstack/react-query";
 import { responseBody, api, serverUrl, assertExact, type Schemas } from "../api/client";
 import { problemOfResponse } from "../api/problem";
 import { elements, members } from "../json/text";
 import { type Millis, parseMillis } from "../time";
+import { sampleFields } from "./fields";
 
 export type Module = Schemas["Module"];
 export type Processor = Schemas["Processor"];
+export type ProcessorStats = Schemas["ProcessorStats"];
 export type Task = Omit<Schemas["ProcessorTask"], "stream_time"> & { stream_time: Millis | null };
 export type Status = Omit<Schemas["ProcessorStatus"], "tasks"> & { tasks: Task[] };
 export type Spec = Schemas["ProcessorSpec"];
 
 const STATUS_POLL_MS = 1000;
+const POLL_MS = 3000;
+const MODULES_POLL_MS = 10_000;
+/** The number of records in which the deploy form looks for fields. */
+const SAMPLE_RECORDS = 50;
+/** The most dead letters that the API redrives in one request. */
+const REDRIVE_BATCH_MAX = 10_000;
 
-export const processorsQuery = queryOptions({
+export const processorStatsQuery = queryOptions({
   queryKey: ["processors"],
-  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/processors", { signal })),
-  refetchInterval: 5000,
+  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/stats/processors", { signal })),
+  refetchInterval: POLL_MS,
 });
 
 export function processorQuery(name: string) {
   return queryOptions({
     queryKey: ["processor", name],
     queryFn: ({ signal }) => responseBody(api.GET("/api/v1/processors/{name}", { params: { path: { name } }, signal })),
-    refetchInterval: 5000,
+    refetchInterval: POLL_MS,
   });
 }
 
 export function statusQuery(name: string) {
   return queryOptions({
-    queryKey: ["status", name],
+    queryKey: ["processor", name, "status"],
     queryFn: async ({ signal }) => {
       const request = { params: { path: { name } }, parseAs: "text", signal } as const;
       return parseStatus(await responseBody(api.GET("/api/v1/processors/{name}/status", request)));
@@ -52,10 +60,47 @@ function parseStatus(text: string): Status {
   return status;
 }
 
+export function rejectionsQuery(name: string) {
+  return queryOptions({
+    queryKey: ["processor", name, "rejections"],
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/processors/{name}/rejections", { params: { path: { name } }, signal })),
+    // The server reads the dead letters for each request, so wait a millisecond longer for each.
+    refetchInterval: ({ state }) => POLL_MS + (state.data?.scanned ?? 0),
+  });
+}
+
+/** Redrives one batch of at most `count` dead letters. */
+export function redrive(name: string, count: number): Promise<Schemas["Redriven"]> {
+  const body = { limit: Math.min(count, REDRIVE_BATCH_MAX) };
+  return responseBody(api.POST("/api/v1/processors/{name}/redrive", { params: { path: { name } }, body }));
+}
+
+/** The JSON fields of a topic's latest records. Reading them as text bypasses a serde, as a processor does. */
+export function topicFieldsQuery(topic: string) {
+  return queryOptions({
+    queryKey: ["topic-fields", topic],
+    queryFn: async ({ signal }) => {
+      const params = { path: { topic }, query: { limit: SAMPLE_RECORDS, value_format: "text" } } as const;
+      const { records } = await responseBody(api.GET("/api/v1/topics/{topic}/search", { params, signal }));
+      return sampleFields(records.flatMap(({ value }) => (typeof value === "string" ? value : [])));
+    },
+  });
+}
+
 export const modulesQuery = queryOptions({
   queryKey: ["modules"],
   queryFn: ({ signal }) => responseBody(api.GET("/api/v1/modules", { signal })),
+  refetchInterval: MODULES_POLL_MS,
 });
+
+export function useModule(digest: string | undefined): Module | undefined {
+  return useQuery(modulesQuery).data?.modules.find(({ sha256 }) => sha256 === digest);
+}
+
+/** Whether the module can run as a windowed processor. */
+export function isDeployable({ world }: Module): boolean {
+  return world.endsWith("aggregator");
+}
 
 export function topicPluginsQuery(topic: string) {
   return queryOptions({

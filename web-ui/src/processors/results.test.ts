@@ -1,6 +1,9 @@
 import { describe, expect, it } from "vitest";
 import type { RecordRow } from "../api/records";
-import { filterAndSort, Results, WINDOWS_MAX } from "./results";
+import { Results, searchSelector } from "./results";
+import type { ResultsSearch } from "./search";
+
+const WINDOWS_MAX = 50;
 
 let offset = 0;
 
@@ -20,7 +23,7 @@ function result(key: string, start: number, value: string | null, kind = "update
 
 function results(ends: { partition: number; start: number; end: number }[] = []) {
   let show = () => {};
-  const store = new Results(ends, (wanted) => (show = wanted));
+  const store = new Results(ends, WINDOWS_MAX, (wanted) => (show = wanted));
   const view = () => {
     show();
     return store.snapshot();
@@ -35,7 +38,7 @@ describe("results", () => {
     store.take(result("a", 10, '{"n":5}'));
     store.take(result("b", 0, '{"n":7}'));
     store.take(result("a", 0, '{"n":9223372036854775807}', "final"));
-    expect(filterAndSort(view().results, { sort: "window" }).map(({ key, start, value, kind, updates }) => [key, start, value, kind, updates])).toEqual([
+    expect(view().results.map(({ key, start, value, kind, updates }) => [key, start, value, kind, updates])).toEqual([
       ["a", 0, '{"n":9223372036854775807}', "final", 2],
       ["b", 0, '{"n":7}', "update", 1],
       ["a", 10, '{"n":5}', "update", 1],
@@ -65,14 +68,29 @@ describe("results", () => {
     const { store, view } = results();
     for (let start = 0; start <= WINDOWS_MAX; start += 1) store.take(result("a", start, "1"));
     const { results: kept, droppedWindows } = view();
-    expect([kept.length + droppedWindows, droppedWindows]).toEqual([WINDOWS_MAX + 1, WINDOWS_MAX / 10]);
-    expect(Math.min(...kept.slice(0, 100).map(({ start }) => Number(start)))).toBe(WINDOWS_MAX / 10);
+    expect([kept.length, droppedWindows, kept[0]?.start]).toEqual([WINDOWS_MAX, 1, 1]);
+  });
+
+  it.each(["window", "key", "value", "kind", "updates", "recent"] as const)("stay sorted by %s as they change and are dropped", (sort) => {
+    const { store, view } = results();
+    const search = { sort, filter: "a" };
+    const select = searchSelector(search);
+    let seed = 1;
+    const random = (bound: number) => (seed = (seed * 48_271) % 2_147_483_647) % bound;
+    for (let round = 0; round < 100; round += 1) {
+      for (let count = random(30); count > 0; count -= 1) store.take(result("aAb".charAt(random(3)), round + random(30), String(random(4))));
+      const next = view();
+      expect(new Set(next.results.map(({ id }) => id)).size).toBe(next.results.length);
+      // A new selector sorts from scratch. A frozen page skips views.
+      if (round % 10 !== 0) expect(select(next)).toEqual(searchSelector(search)(next));
+    }
+    expect(view().droppedWindows).toBeGreaterThan(0);
   });
 
   it("are sorted and filtered by the query parameters", () => {
     const { store, view } = results();
     for (const [key, start] of [["b", 0], ["a", 10], ["A", 0]] as const) store.take(result(key, start, "1"));
-    const keys = (search: Parameters<typeof filterAndSort>[1]) => filterAndSort(view().results, search).map(({ key }) => key);
+    const keys = (search: ResultsSearch) => searchSelector(search)(view()).map(({ key }) => key);
     expect(keys({})).toEqual(["A", "a", "b"]);
     expect(keys({ sort: "window" })).toEqual(["A", "b", "a"]);
     expect(keys({ sort: "key" })).toEqual(["A", "a", "b"]);

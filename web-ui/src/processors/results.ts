@@ -1,44 +1,16 @@
 // Collects the latest result of each window from a processor's output topic.
 //
-// The record's key is the result's key, and its headers hold the window. The last record of a key and window wins.
+// The record's key is the result's key, and its headers hold the window. The last record of a key and window wins. Each
+// view lists its changes from the one before, so that a live page never sorts all windows again.
+import type { OffsetRange } from "../api/cursor";
 import type { RecordRow } from "../api/records";
-import { countOf, oneOf, textOf, type ZoneSearch, zoneOf } from "../search";
 import { compareMillis, type Millis, parseMillis } from "../time";
+import type { ResultsSearch, Sort } from "./search";
+import { applyChanges, type Changes, type Compare } from "./sorted";
 
-/** Above this number of windows, the oldest are dropped and counted. */
-export const WINDOWS_MAX = 400_000;
-export const ROWS_PER_PAGE = 100;
-/** The delay between view updates: at least this long, and at least this multiple of the last update's duration. */
 const SHOW_EVERY_MS = 250;
-const SHOW_PAUSE_FACTOR = 4;
-
-export const SORTS = ["window", "key", "value", "kind", "updates", "recent"] as const;
-export type Sort = (typeof SORTS)[number];
-
-export interface ResultsSearch extends ZoneSearch {
-  /** `recent` if absent, so that changing results are on the first page. */
-  sort?: Sort;
-  descending?: "yes";
-  /** Starts at 1. */
-  page?: number;
-  /** Only keys that contain this text. */
-  filter?: string;
-  /** The key and field to plot. */
-  chart?: string;
-  field?: string;
-}
-
-export function resultsSearch(raw: Record<string, unknown>): ResultsSearch {
-  return {
-    ...zoneOf(raw),
-    sort: oneOf(raw, "sort", SORTS),
-    descending: raw.descending === "yes" ? "yes" : undefined,
-    page: countOf(raw, "page") || undefined,
-    filter: textOf(raw, "filter"),
-    chart: typeof raw.chart === "string" ? raw.chart : undefined,
-    field: textOf(raw, "field"),
-  };
-}
+/** This many changed windows are shown without waiting, because a hidden tab's timers can be a minute late. */
+const PENDING_MAX = 50_000;
 
 export interface WindowResult {
   id: string;
@@ -54,20 +26,26 @@ export interface WindowResult {
   arrival: number;
 }
 
-export interface ResultsView {
+export interface ResultsView extends Changes<WindowResult> {
+  /** Increases by one with each view. */
+  version: number;
+  /** Sorted by window, then by key. */
   results: WindowResult[];
   /** Records without window headers. */
   others: number;
-  /** Windows dropped because of `WINDOWS_MAX`. */
+  /** Windows dropped because of `windowsMax`. */
   droppedWindows: number;
   records: number;
   isCaughtUp: boolean;
-  /** Results with a greater `arrival` came after the page caught up, and are highlighted. */
+  /** Results with a greater `arrival` came after the page caught up. */
   caughtUpAt: number;
 }
 
 const EMPTY: ResultsView = {
+  version: 0,
   results: [],
+  added: [],
+  removed: [],
   others: 0,
   droppedWindows: 0,
   records: 0,
@@ -75,15 +53,13 @@ const EMPTY: ResultsView = {
   caughtUpAt: Number.POSITIVE_INFINITY,
 };
 
-function headerTime(row: RecordRow, name: string): Millis | null {
-  return parseMillis(row.headers.find((header) => header.name === name)?.value);
-}
+const header = (row: RecordRow, wanted: string) => row.headers.find(({ name }) => name === wanted)?.value;
 
 export class Results {
-  private windows = new Map<string, WindowResult>();
+  /** The results in the view, and those received since, by id. */
+  private readonly shown = new Map<string, WindowResult>();
+  private readonly pending = new Map<string, WindowResult>();
   private others = 0;
-  private dropped = 0;
-  private arrivals = 0;
   private records = 0;
   private view = EMPTY;
   private isDirty = false;
@@ -91,23 +67,21 @@ export class Results {
   private readonly listeners = new Set<() => void>();
   /** The end offsets of the partitions that have not caught up yet. */
   private readonly open: Map<number, number>;
-  private readonly schedule: (show: () => void, milliseconds: number) => void;
-  private showTook = 0;
+  private readonly windowsMax: number;
+  private readonly schedule: (show: () => void) => void;
 
-  /** `ends` holds the offsets of each partition when reading starts. */
-  constructor(
-    ends: { partition: number; start: number; end: number }[],
-    schedule: (show: () => void, milliseconds: number) => void = (show, milliseconds) => setTimeout(show, milliseconds),
-  ) {
-    this.open = new Map(ends.filter(({ start, end }) => end > start).map(({ partition, end }) => [partition, end]));
+  /** The view is caught up once `ranges` are read. Above `windowsMax` windows, the oldest are dropped and counted. */
+  constructor(ranges: OffsetRange[], windowsMax: number, schedule: (show: () => void) => void = (show) => setTimeout(show, SHOW_EVERY_MS)) {
+    this.open = new Map(ranges.filter(({ start, end }) => end > start).map(({ partition, end }) => [partition, end]));
+    this.windowsMax = windowsMax;
     this.schedule = schedule;
     if (this.open.size === 0) this.caughtUp();
   }
 
   take(row: RecordRow): void {
     this.records += 1;
-    const start = headerTime(row, "window.start");
-    const end = headerTime(row, "window.end");
+    const start = parseMillis(header(row, "window.start"));
+    const end = parseMillis(header(row, "window.end"));
     if (start === null || end === null) this.others += 1;
     else this.put(row, start, end);
     const wanted = this.open.get(row.partition);
@@ -115,7 +89,8 @@ export class Results {
       this.open.delete(row.partition);
       if (this.open.size === 0) this.caughtUp();
     }
-    this.changed();
+    if (this.pending.size >= PENDING_MAX) this.show();
+    else this.changed();
   }
 
   /** Marks an idle stream as caught up. The last offsets of a partition may hold no records. */
@@ -123,7 +98,6 @@ export class Results {
     if (this.open.size === 0) return;
     this.open.clear();
     this.caughtUp();
-    this.changed();
   }
 
   subscribe = (listener: () => void): (() => void) => {
@@ -134,62 +108,66 @@ export class Results {
   snapshot = (): ResultsView => this.view;
 
   private put(row: RecordRow, start: Millis, end: Millis): void {
-    this.arrivals += 1;
     const id = `${start} ${end} ${row.key.kind} ${row.key.text}`;
-    const before = this.windows.get(id);
-    this.windows.set(id, {
+    const before = this.pending.get(id) ?? this.shown.get(id);
+    this.pending.set(id, {
       id,
       key: row.key.text,
       start,
       end,
-      kind: row.headers.find((header) => header.name === "window.kind")?.value ?? "",
+      kind: header(row, "window.kind") ?? "",
       value: row.value.kind === "null" ? null : row.value.text,
       updates: (before?.updates ?? 0) + 1,
-      arrival: this.arrivals,
+      arrival: this.records,
     });
-    if (this.windows.size > WINDOWS_MAX) this.dropOldest();
-  }
-
-  /** Drops a tenth at a time, to avoid sorting for every new window. */
-  private dropOldest(): void {
-    const byStart = [...this.windows.values()].sort((a, b) => compareMillis(a.start, b.start));
-    const count = Math.trunc(WINDOWS_MAX / 10);
-    for (const { id } of byStart.slice(0, count)) this.windows.delete(id);
-    this.dropped += count;
   }
 
   private caughtUp(): void {
-    this.caughtUpAt = this.arrivals;
+    this.caughtUpAt = this.records;
     this.changed();
   }
 
   private changed(): void {
     if (this.isDirty) return;
     this.isDirty = true;
-    this.schedule(() => this.show(), Math.max(SHOW_EVERY_MS, this.showTook * SHOW_PAUSE_FACTOR));
+    this.schedule(() => {
+      this.isDirty = false;
+      this.show();
+    });
   }
 
   private show(): void {
-    this.isDirty = false;
-    const began = performance.now();
+    const received = [...this.pending.values()];
+    const removed = received.flatMap(({ id }) => this.shown.get(id) ?? []);
+    for (const result of received) this.shown.set(result.id, result);
+    const results = applyChanges(this.view.results, { added: received, removed }, byWindow);
+    const dropped = results.splice(0, Math.max(0, results.length - this.windowsMax));
+    for (const result of dropped) {
+      this.shown.delete(result.id);
+      // A result that is dropped as it arrives was never in a view.
+      if (!this.pending.delete(result.id)) removed.push(result);
+    }
     this.view = {
-      results: [...this.windows.values()],
+      version: this.view.version + 1,
+      results,
+      added: [...this.pending.values()],
+      removed,
       others: this.others,
-      droppedWindows: this.dropped,
+      droppedWindows: this.view.droppedWindows + dropped.length,
       records: this.records,
       isCaughtUp: this.open.size === 0,
       caughtUpAt: this.caughtUpAt,
     };
+    this.pending.clear();
     for (const listener of this.listeners) listener();
-    this.showTook = performance.now() - began;
   }
 }
 
 const compareText = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
-export const byWindow = (a: WindowResult, b: WindowResult): number =>
-  compareMillis(a.start, b.start) || compareMillis(a.end, b.end) || compareText(a.key, b.key);
+const byWindow: Compare<WindowResult> = (a, b) =>
+  compareMillis(a.start, b.start) || compareMillis(a.end, b.end) || compareText(a.key, b.key) || compareText(a.id, b.id);
 
-const ORDERS: Record<Sort, (a: WindowResult, b: WindowResult) => number> = {
+const ORDERS: Record<Sort, Compare<WindowResult>> = {
   window: byWindow,
   key: (a, b) => compareText(a.key, b.key) || byWindow(a, b),
   value: (a, b) => compareText(a.value ?? "", b.value ?? "") || byWindow(a, b),
@@ -198,10 +176,30 @@ const ORDERS: Record<Sort, (a: WindowResult, b: WindowResult) => number> = {
   recent: (a, b) => b.arrival - a.arrival,
 };
 
+/** Filters and sorts a view. It remembers its last answer, and for the next view applies only the changes. */
+export type Selector = (view: ResultsView) => WindowResult[];
+
+function selector(matches: (result: WindowResult) => boolean, compare: Compare<WindowResult>): Selector {
+  let { version, results } = EMPTY;
+  return (view) => {
+    if (view.version === version + 1) {
+      results = applyChanges(results, { added: view.added.filter(matches), removed: view.removed.filter(matches) }, compare);
+    } else if (view.version !== version) {
+      results = view.results.filter(matches).sort(compare);
+    }
+    version = view.version;
+    return results;
+  };
+}
+
 /** Applies the URL's filter and sort order. */
-export function filterAndSort(results: WindowResult[], search: ResultsSearch): WindowResult[] {
-  const wanted = (search.filter ?? "").toLowerCase();
-  const found = wanted === "" ? [...results] : results.filter(({ key }) => key.toLowerCase().includes(wanted));
-  const order = ORDERS[search.sort ?? "recent"];
-  return found.sort(search.descending === "yes" ? (a, b) => order(b, a) : order);
+export function searchSelector({ filter = "", sort = "recent", descending }: ResultsSearch): Selector {
+  const wanted = filter.toLowerCase();
+  const order = ORDERS[sort];
+  return selector(({ key }) => key.toLowerCase().includes(wanted), descending === "yes" ? (a, b) => order(b, a) : order);
+}
+
+/** The windows of one key, the oldest first. */
+export function keySelector(wanted: string): Selector {
+  return selector(({ key }) => key === wanted, byWindow);
 }

@@ -1,6 +1,6 @@
 // Turns the windows of one key into the points of a chart.
-import { numbersOf } from "../json/text";
 import { isDate, type Millis } from "../time";
+import { plottedValue } from "./fields";
 import type { WindowResult } from "./results";
 
 /** The space on each side of a single point: five minutes on a date axis. */
@@ -20,10 +20,7 @@ export function seriesOf(windows: Pick<WindowResult, "start" | "value">[], field
   const origin = dated.length > 0 ? null : (windows[0]?.start ?? null);
   const plotted = origin === null ? dated : windows;
   const x = plotted.map(({ start }) => (origin === null ? Number(start) / 1000 : Number(BigInt(start) - BigInt(origin))));
-  const y = plotted.map(({ value }) => {
-    const number = field === undefined ? undefined : numbersOf(value).get(field);
-    return number !== undefined && Number.isFinite(number) ? number : null;
-  });
+  const y = plotted.map((result) => plottedValue(result, field));
   return { points: [x, y], origin, omitted: windows.length - plotted.length };
 }
 

@@ -1,5 +1,8 @@
 // The deploy form's state and its conversion to a request. The server validates the request again.
-import { fieldOfTime, formatDuration, parseMillis, timeOfField } from "../time";
+import { formatDuration } from "../format";
+import { fieldOfTime, parseMillis, timeOfField } from "../time";
+import { parseDuration } from "../units";
+import type { Parameter } from "./fields";
 import type { Module, Processor, Spec } from "./queries";
 
 /**
@@ -8,7 +11,12 @@ import type { Module, Processor, Spec } from "./queries";
  */
 const CLOCK_SKEW_MS = 60_000;
 
+export type Config = Record<string, string>;
+/** Error messages, keyed by the field names that the server's problem documents use. */
+export type Errors = Map<string, string>;
+
 export interface Draft {
+  module: Module;
   name: string;
   input: string;
   from: "earliest" | "latest" | "offset" | "time";
@@ -16,104 +24,110 @@ export interface Draft {
   fromValue: string;
   output: string;
   windowType: "tumbling" | "hopping";
-  sizeMs: string;
-  advanceMs: string;
-  graceMs: string;
-  /** Empty means the default. Ignored if `allowsAnyFuture` is set. */
-  maxFutureMs: string;
-  allowsAnyFuture: boolean;
+  /** Durations as typed, such as `1h 30m`. */
+  size: string;
+  advance: string;
+  grace: string;
+  /** Empty means the default, and `none` means no limit. */
+  maxFuture: string;
   emit: "update" | "final";
-  config: Record<string, string>;
+  config: Config;
 }
 
-export function newDraft(): Draft {
+/** The server's name for each control of the form. */
+export const FIELD_NAMES = {
+  module: "module",
+  name: "name",
+  input: "input",
+  from: "from",
+  output: "output",
+  windowType: "window.type",
+  size: "window.size_ms",
+  advance: "window.advance_ms",
+  grace: "window.grace_ms",
+  maxFuture: "max_future_ms",
+  emit: "emit",
+} as const;
+
+export function newDraft(module: Module): Draft {
   return {
+    module,
     name: "",
     input: "",
     from: "earliest",
     fromValue: "",
     output: "",
     windowType: "tumbling",
-    sizeMs: "",
-    advanceMs: "",
-    graceMs: "0",
-    maxFutureMs: "",
-    allowsAnyFuture: false,
+    size: "",
+    advance: "",
+    grace: "",
+    maxFuture: "",
     emit: "update",
     config: {},
   };
 }
 
 /** Fills the form from a deployed processor. The API does not return secrets, so they must be entered again. */
-export function draftOf(processor: Processor): Draft {
+export function draftOf(module: Module, { name, input, output, window, emit, config, ...processor }: Processor): Draft {
   const [from, value] = processor.from.split(":") as [Draft["from"], string?];
   return {
-    name: processor.name,
-    input: processor.input,
+    module,
+    name,
+    input,
     from,
     fromValue: from === "time" ? fieldOfTime(parseMillis(value) ?? 0, "utc") : (value ?? ""),
-    output: processor.output,
-    windowType: processor.window.type,
-    sizeMs: String(processor.window.size_ms),
-    advanceMs: String(processor.window.advance_ms ?? ""),
-    graceMs: String(processor.window.grace_ms),
-    maxFutureMs: String(processor.max_future_ms ?? ""),
-    allowsAnyFuture: processor.max_future_ms === null,
-    emit: processor.emit,
-    config: { ...processor.config },
+    output,
+    windowType: window.type,
+    size: formatDuration(window.size_ms),
+    advance: window.advance_ms ? formatDuration(window.advance_ms) : "",
+    grace: window.grace_ms ? formatDuration(window.grace_ms) : "",
+    maxFuture: processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms),
+    emit,
+    config,
   };
 }
 
-export function specOf(module: string, draft: Draft): Spec {
-  const config = Object.entries(draft.config).filter(([, value]) => value !== "");
-  const millis = draft.from === "time" ? String(timeOfField(draft.fromValue, "utc") ?? draft.fromValue) : draft.fromValue;
-  const maxFutureMs = draft.maxFutureMs === "" ? Number(draft.graceMs) + CLOCK_SKEW_MS : Number(draft.maxFutureMs);
-  return {
-    module,
-    input: draft.input,
-    from: draft.from === "offset" || draft.from === "time" ? `${draft.from}:${millis}` : draft.from,
-    output: draft.output,
-    window: {
-      type: draft.windowType,
-      size_ms: Number(draft.sizeMs),
-      ...(draft.windowType === "hopping" ? { advance_ms: Number(draft.advanceMs) } : {}),
-      grace_ms: Number(draft.graceMs),
-    },
-    max_future_ms: draft.allowsAnyFuture ? null : maxFutureMs,
-    emit: draft.emit,
-    config: Object.fromEntries(config),
-  } as Spec;
+/** The request for a draft. It is valid only if there are no errors. */
+export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
+  const { module, input, output, emit, windowType: type } = draft;
+  const errors = missingParameters(module.parameters, draft.config);
+  const duration = (field: "size" | "advance" | "grace" | "maxFuture", fallback: number | null = null) => {
+    const millis = draft[field].trim() === "" ? fallback : parseDuration(draft[field]);
+    if (millis === null) errors.set(FIELD_NAMES[field], "Enter a duration with a unit, such as 30s or 1h 30m");
+    return millis ?? Number.NaN;
+  };
+  if (draft.name === "") errors.set(FIELD_NAMES.name, "Enter a name");
+  if (input === "") errors.set(FIELD_NAMES.input, "Enter an input topic");
+  if (output === "") errors.set(FIELD_NAMES.output, "Enter an output topic");
+  const size = duration("size");
+  if (size === 0) errors.set(FIELD_NAMES.size, "Must be at least 1 ms");
+  const advance = type === "hopping" ? duration("advance") : undefined;
+  if (advance !== undefined && (advance === 0 || advance > size)) errors.set(FIELD_NAMES.advance, "Must be between 1 ms and the window size");
+  const grace = duration("grace", 0);
+  const position = draft.from === "time" ? (timeOfField(draft.fromValue, "utc") ?? "") : draft.fromValue;
+  const spec = {
+    module: module.sha256,
+    input,
+    from: draft.from === "offset" || draft.from === "time" ? `${draft.from}:${position}` : draft.from,
+    output,
+    window: { type, size_ms: size, advance_ms: advance, grace_ms: grace },
+    max_future_ms: draft.maxFuture.trim().toLowerCase() === "none" ? null : duration("maxFuture", grace + CLOCK_SKEW_MS),
+    emit,
+    config: withoutEmpty(draft.config),
+  };
+  return { spec, errors };
 }
 
-function isDuration(text: string): boolean {
-  return /^\s*\d+\s*$/.test(text) && Number.isSafeInteger(Number(text));
+export function missingParameters(parameters: Parameter[], config: Config): Errors {
+  const missing = parameters.filter(({ name, required, default: fallback }) => required && !config[name] && (fallback ?? null) === null);
+  return new Map(missing.map(({ name }) => [`config.${name}`, "This parameter is required"]));
 }
 
-/** The hint below a duration input, for example `= 1 h`. */
-export function durationHint(text: string): string {
-  if (text === "") return "milliseconds";
-  return isDuration(text) ? `= ${formatDuration(Number(text))}` : "a whole number of milliseconds";
+export function withoutEmpty(config: Config): Config {
+  return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== ""));
 }
 
-/** Error messages, keyed by the field names that the server's problem documents use. */
-export function validate(draft: Draft, module: Module): Map<string, string> {
-  const found = new Map<string, string>();
-  if (draft.name === "") found.set("name", "Enter a name");
-  if (draft.input === "") found.set("input", "Enter an input topic");
-  if (draft.output === "") found.set("output", "Enter an output topic");
-  const size = Number(draft.sizeMs);
-  if (!isDuration(draft.sizeMs) || size < 1) found.set("window.size_ms", "Enter a whole number, 1 or greater");
-  if (!isDuration(draft.graceMs || "0")) found.set("window.grace_ms", "Enter a whole number, 0 or greater");
-  if (!draft.allowsAnyFuture && !isDuration(draft.maxFutureMs || "0")) {
-    found.set("max_future_ms", "Enter a whole number, 0 or greater");
-  }
-  const advance = Number(draft.advanceMs);
-  if (draft.windowType === "hopping" && !(advance >= 1 && advance <= size)) {
-    found.set("window.advance_ms", "Must be between 1 and the window size");
-  }
-  for (const { name, required, default: fallback } of module.parameters) {
-    const isMissing = (draft.config[name] ?? "") === "" && (fallback ?? null) === null;
-    if (required && isMissing) found.set(`config.${name}`, "This parameter is required");
-  }
-  return found;
+/** The values to keep when the user selects another module. */
+export function declaredValues(parameters: Parameter[], config: Config): Config {
+  return Object.fromEntries(Object.entries(config).filter(([key]) => parameters.some(({ name }) => name === key)));
 }

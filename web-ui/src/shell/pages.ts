@@ -3,6 +3,7 @@
 export const PAGES = [
   { area: "overview", name: "Overview", to: "/", key: "o" },
   { area: "topics", name: "Topics", to: "/topics", key: "t" },
+  { area: "groups", name: "Groups", to: "/groups", key: "g" },
   { area: "processors", name: "Processors", to: "/processors", key: "p" },
   { area: "brokers", name: "Brokers", to: "/brokers", key: "b" },
 ] as const;

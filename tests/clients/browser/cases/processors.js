@@ -1,175 +1,240 @@
-// Tests the display of rejected rows and future event times.
+// Processors and modules: deploying, watching results, repairing rejected records and binding plugins.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { component } from "../api.js";
-import { accessibilityViolations } from "../browser.js";
 import { api, flight, test } from "../fixtures.js";
+import { check, checkLayout, follow, journey, press } from "../journey.js";
 
-test("a_rejecting_processor_shows_the_reason_and_its_future_rows", async (browser) => {
-  const topic = await api.topic();
-  const { name } = await api.deploy(topic);
-  await api.write(topic, flight("JFK", Date.UTC(9000, 0)));
-  const page = await browser.page("processors");
-  const listed = page.locator(`[data-processor="${name}"]`);
-  await listed.locator('[data-state="rejecting"]').waitFor();
-  await listed.locator('[data-future-rows]:text-is("1")').waitFor();
-  const { last_rejection: reason } = JSON.parse(await api.call("GET", `/api/v1/processors/${name}/status`));
-  await listed.getByText(reason).waitFor();
+const HOUR_MS = 3_600_000;
+const LONG = "x".repeat(180);
 
-  await listed.getByRole("link", { name, exact: true }).click();
-  await page.getByRole("alert").getByText(reason).waitFor();
-  await page.locator('[data-task="0"]').getByText(reason).waitFor();
-  await page.locator('[data-future-rows]:text-is("1")').waitFor();
-  await page.getByRole("button", { name: "Pause" }).waitFor();
-  assert.deepEqual(await accessibilityViolations(page), []);
+const unique = (prefix) => `${prefix}-${crypto.randomUUID().slice(0, 8)}`;
+const get = async (path) => JSON.parse(await api.call("GET", `/api/v1/${path}`));
+const remove = (name) => api.call("DELETE", `/api/v1/processors/${name}`);
+const stateOf = (page, state) => page.locator(`.head [data-state="${state}"]`);
 
-  await api.write(topic, flight("JFK", 0));
-  await page.locator('h1 ~ [data-state="running"]').waitFor();
-  await page.getByText(`Last rejection: ${reason}`).waitFor();
-  await api.call("DELETE", `/api/v1/processors/${name}`);
-});
-
-test("the_form_sets_keeps_and_removes_the_future_limit", async (browser) => {
-  const { name, max_future_ms: serverDefault } = await api.deploy(await api.topic());
-  const page = await browser.page(`processors/${name}`);
-  const form = page.getByRole("dialog");
-  const limit = form.getByLabel("Future event time limit (ms)");
-  const save = form.getByRole("button", { name: "Save changes" });
-  const limitAfter = async (edit) => {
-    await page.getByRole("button", { name: "Edit" }).click();
-    await edit();
-    await save.click();
-    await form.waitFor({ state: "detached" });
-    return JSON.parse(await api.call("GET", `/api/v1/processors/${name}`)).max_future_ms;
-  };
-  const correctInvalidInput = async () => {
-    await limit.fill("1h");
-    await save.click();
-    await form.getByRole("alert").waitFor();
-    await limit.fill("0");
-  };
-  assert.equal(await limitAfter(correctInvalidInput), 0);
-  assert.equal(await limitAfter(() => {}), 0);
-  assert.equal(await limitAfter(() => form.getByRole("checkbox").uncheck()), null);
-  assert.equal(await limitAfter(() => {}), null);
-  assert.equal(await limitAfter(() => form.getByRole("checkbox").check()), serverDefault);
-  await api.call("DELETE", `/api/v1/processors/${name}`);
-});
-
-test("a_module_is_dropped_deployed_and_watched", async (browser) => {
-  const topic = await api.topic(1);
-  const name = `watched-${crypto.randomUUID().slice(0, 8)}`;
-  const page = await browser.page("processors");
-  const bytes = readFileSync(component("delay-statistics")).toString("base64");
-  const dropped = await page.evaluateHandle((base64) => {
+async function dropModule(page, name) {
+  const dataTransfer = await page.evaluateHandle((base64) => {
     const transfer = new DataTransfer();
-    const content = Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
-    transfer.items.add(new File([content], "delay-statistics.wasm", { type: "application/wasm" }));
+    transfer.items.add(new File([Uint8Array.from(atob(base64), (char) => char.charCodeAt(0))], "module.wasm"));
     return transfer;
-  }, bytes);
-  await page.dispatchEvent('[data-drop="module"]', "drop", { dataTransfer: dropped });
-  await page.getByText(/Uploaded delay-statistics/).waitFor();
-  const card = page.getByRole("article", { name: "Module delay-statistics" });
-  await card.getByText("value_field").waitFor();
-  await card.getByText("default: delay").waitFor();
-  assert.match(await card.textContent(), /delay-statistics 0\.1\.0.*aggregator.*(KiB|MiB)/);
+  }, readFileSync(component(name), "base64"));
+  // The page accepts files once it has loaded.
+  await page.getByText(/Used by|No modules yet/).first().waitFor({ state: "attached" });
+  await page.dispatchEvent('[data-drop="module"]', "drop", { dataTransfer });
+  await page.getByText(`Uploaded ${name}`).waitFor();
+}
 
-  await card.getByRole("button", { name: "Deploy", exact: true }).click();
+async function save(page, button) {
+  await press(page.getByRole("dialog"), button);
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+journey("a_processor_is_deployed_watched_and_deleted", async ({ open }) => {
+  const [topic, name] = [await api.topic(1, unique(LONG)), unique(LONG)];
+  await api.write(topic, flight("JFK", HOUR_MS, 10), JSON.stringify({ key: LONG, timestamp: HOUR_MS, value: { delay: 5, gate: "B" } }));
+  const page = await open("processors");
+  await dropModule(page, "delay-statistics");
+  await follow(page.locator("[data-module]", { hasText: "delay-statistics" }), "Deploy");
   const form = page.getByRole("dialog");
   await form.getByLabel("Processor name").fill(name);
-  await form.getByLabel("Input topic").fill("there-is-no-such-topic");
+  await form.getByLabel("Input topic").fill(topic);
   await form.getByLabel("Output topic").fill(`${name}-out`);
   await form.getByLabel("Window").selectOption("hopping");
-  await form.getByLabel("Size (ms)").fill("3600000");
-  await form.getByText("= 1 h").waitFor();
-  await form.getByRole("button", { name: "Deploy processor" }).click();
-  await form.getByText("Must be between 1 and the window size").waitFor();
-  assert.deepEqual(await accessibilityViolations(page), []);
-  await form.getByLabel("Advance (ms)").fill("900000");
-  await form.getByRole("button", { name: "Deploy processor" }).click();
-  await form.getByRole("alert").first().waitFor();
-  await form.getByLabel("Input topic").fill(topic);
-  await form.getByRole("button", { name: "Deploy processor" }).click();
-  await page.waitForURL(`**/ui/processors/${name}`);
-  await page.locator('[data-task="0"] [data-state="running"]').waitFor();
-  assert.deepEqual(await accessibilityViolations(page), []);
+  await form.getByLabel("Size").fill("1 hour");
+  await form.getByLabel("Advance").fill("15");
+  await form.getByText("Fields of the input: delay, gate").waitFor();
+  assert.deepEqual(await form.getByLabel("key_field").evaluate(({ list }) => Array.from(list.options, ({ value }) => value)), ["delay", "gate"]);
+  await press(form, "Deploy processor");
+  await check(page, "deploy", form.getByText("Enter a duration with a unit"));
+  await form.locator("input:focus").fill("15m");
+  await save(page, "Deploy processor");
+  assert.deepEqual((await get(`processors/${name}`)).window, { type: "hopping", size_ms: HOUR_MS, advance_ms: HOUR_MS / 4, grace_ms: 0 });
+  await page.locator('[data-task="0"][data-position="2"]').waitFor();
+  await check(page, "processor", page.locator('[data-window-key="JFK"] .open'));
 
-  const hour = 3_600_000;
-  const value = (key, delay, timestamp) => `{"key":"${key}","value":{"delay":${delay}},"timestamp":${timestamp}}`;
-  await api.write(topic, value("JFK", 10, hour), value("JFK", 20, hour), value("LAX", 5, hour));
-  await page.locator('[data-task="0"][data-position="3"]').waitFor();
-
-  await page.getByRole("link", { name: "Results" }).click();
-  const result = (key, start) =>
-    page.locator(`tr[data-result][data-key="${key}"][data-window-start="${start}"][data-window-end="${start + hour}"]`);
-  await page.locator('[data-results="caught-up"]').waitFor();
-  await page.locator('[data-records="12"]').waitFor();
-  assert.equal(await page.locator("tr[data-result]").count(), 8, "four windows of two keys");
-  const before = JSON.parse(await result("JFK", hour).getAttribute("data-value"));
-  assert.equal(before.count, 2);
-  await api.write(topic, value("JFK", 60, hour));
-  await page.locator(`tr[data-result][data-key="JFK"][data-window-start="${hour}"][data-value*='"count":3']`).waitFor();
-  assert.equal(await result("JFK", hour).getAttribute("data-kind"), "update");
-  await result("JFK", hour).getByRole("button", { name: "JFK" }).click();
-  await page.locator("canvas").waitFor();
+  await follow(page, "Results");
+  await page.locator('[data-results="caught-up"][data-records="8"][data-windows="8"]').waitFor();
+  assert.equal(await page.title(), `Results · ${name} · Processors · Millstream`);
+  await api.write(topic, flight("JFK", HOUR_MS, 60));
+  const window = `[data-window-start="${HOUR_MS}"][data-window-end="${2 * HOUR_MS}"]`;
+  await press(page.locator(`tr[data-result][data-key="JFK"]${window}[data-kind="update"][data-value*='"count":2']`), "JFK");
   await page.getByLabel("Field").selectOption("count");
-  assert.deepEqual(await accessibilityViolations(page), []);
-  await page.getByRole("button", { name: "Close the chart" }).click();
+  await check(page, "results", page.getByRole("img", { name: "count by window" }).locator("canvas"));
 
-  const airports = Array.from({ length: 30 }, (_, n) => value(`A${n}`, n, hour));
-  await api.write(topic, ...airports);
-  await page.locator('[data-windows="128"]').waitFor();
-  const seen = () => page.locator("tr[data-result]").evaluateAll((rows) => rows.map((one) => `${one.dataset.key} ${one.dataset.windowStart}`));
-  const all = await seen();
-  await page.getByRole("button", { name: "Next page" }).click();
-  await page.locator('[data-page="2"]').waitFor();
-  all.push(...(await seen()));
-  assert.equal(new Set(all).size, 128, "every window is on one page");
-  assert.ok(await page.getByRole("button", { name: "Next page" }).isDisabled());
-  await page.getByRole("button", { name: "Previous page" }).click();
-  await page.locator('[data-page="1"]').waitFor();
-
-  await page.getByRole("button", { name: "Pause", exact: true }).first().click();
-  await page.locator('h1 ~ [data-state="paused"]').waitFor();
-  await page.locator("h1 ~ div").getByRole("button", { name: "Resume" }).click();
-  await page.locator('h1 ~ [data-state="running"]').waitFor();
-  await page.getByRole("button", { name: "Delete processor" }).click();
-  const dialog = page.getByRole("dialog");
-  await dialog.getByLabel(/Type .* to confirm/).fill(name);
-  await dialog.getByRole("button", { name: "Delete processor" }).click();
+  await press(page, "Pause");
+  await stateOf(page, "paused").waitFor();
+  await press(page, "Resume");
+  await stateOf(page, "running").waitFor();
+  await follow(page, "Settings");
+  await check(page, "processor-settings", page.getByText("1 h hopping windows every 15 min"));
+  await press(page, "Delete processor");
+  await page.getByLabel(/to confirm/).fill(name);
+  await save(page, "Delete processor");
   await page.waitForURL("**/ui/processors");
-  await page.locator(`[data-processor="${name}"]`).waitFor({ state: "detached" });
+  await assert.rejects(get(`processors/${name}`), /404/);
 });
 
-test("a_module_trap_appears_in_the_logs", async (browser) => {
-  const topic = await api.topic(1);
-  const name = `breaks-${crypto.randomUUID().slice(0, 8)}`;
-  const { sha256 } = await api.upload("evil");
-  const spec = {
-    module: sha256,
-    input: topic,
-    from: "earliest",
-    output: `${name}-out`,
-    window: { type: "tumbling", size_ms: 60_000, grace_ms: 0 },
-    emit: "update",
-  };
-  await api.call("PUT", `/api/v1/processors/${name}`, JSON.stringify(spec));
-  const page = await browser.page(`processors/${name}/logs`);
+journey("a_processor_is_fixed_and_its_dead_letters_are_redriven", async ({ open }) => {
+  const topic = await api.topic();
+  await api.write(topic, flight("JFK", 0, 10), flight(LONG, 0, 20), flight("JFK", 0, 30));
+  await api.call("POST", `/api/v1/groups/${topic}-reader/reset`, JSON.stringify({ topic, to: "latest" }));
+  const { name } = await api.deploy(topic, { config: { value_field: "dealy" } });
+  const reason = 'the value has no field "dealy"';
+  const page = await open(`processors?filter=${name}`);
+  await page.locator("[data-module]").getByRole("link", { name }).waitFor();
+  await check(page, "processors", page.locator('[data-processor]:has([data-state="rejecting"]) + tr').getByText(reason));
+
+  await follow(page, name);
+  await page.getByRole("alert").getByText(reason).waitFor();
+  await checkLayout(page, "processor-rejecting", page.locator('[data-outcome="rejected"][data-count="3"]').getByText(reason));
+  await follow(page, "Dead letters");
+  await check(page, "dead-letters", page.locator('[data-dead-letter="0:2"]'));
+  await follow(page, "partition 0, offset 1");
+  await page.locator('[data-payload="value"]', { hasText: "20" }).waitFor();
+  assert.ok(page.url().includes(`/topics/${topic}/messages`));
+  await page.goBack();
+
+  await press(page, "Edit");
+  await page.getByText("Field “dealy” was not found").waitFor();
+  await page.getByLabel("value_field").fill("delay");
+  await save(page, "Save changes");
+  await stateOf(page, "running").waitFor();
+  await press(page, "Redrive");
+  await check(page, "redrive", page.getByText(`a second time: ${topic}-reader`));
+  await press(page, "Redrive 3 dead letters");
+  await page.getByText("Sent 3 records.").waitFor();
+  await save(page, "Done");
+  await page.locator('[data-pending="0"]').waitFor();
+  await follow(page, "Results");
+  await page.locator(`[data-key="JFK"][data-value*='"count":2'][data-value*='"average":20']`).waitFor();
+  await remove(name);
+  await api.call("DELETE", `/api/v1/groups/${topic}-reader`);
+});
+
+journey("a_processor_shows_late_future_and_keyless_records", async ({ open }) => {
+  const topic = await api.topic();
+  await api.write(topic, flight("JFK", HOUR_MS), flight("JFK", 0, 77), flight("JFK", Date.UTC(9000, 0)), '{"value":{"delay":88}}');
+  const { name } = await api.deploy(topic);
+  const page = await open(`processors/${name}`);
+  const outcome = (kind) => page.locator(`[data-outcome="${kind}"][data-count="1"]`);
+  await outcome("late").getByText('{"delay":77}').waitFor();
+  await outcome("null_key").getByText('{"delay":88}').waitFor();
+  await outcome("rejected").getByRole("link", { name: "partition 0, offset 2" }).waitFor();
+  await check(page, "processor-late", page.locator('[data-future-rows]:text-is("1")'));
+  await remove(name);
+});
+
+journey("plugins_are_bound_to_a_topic_and_their_module_names_it", async ({ open }) => {
+  const topic = await api.topic(8);
+  const [serde, partitioner] = [await api.upload("json-binary-serde"), await api.upload("key-partitioner")];
+  const page = await open(`topics/${topic}/configs`);
+  const dialog = page.getByRole("dialog");
+  await press(page, "Bind plugins");
+  await dialog.getByLabel("Value serde").selectOption(serde.sha256);
+  await dialog.getByLabel("Partitioner").selectOption(partitioner.sha256);
+  await dialog.getByLabel("separator").fill(":");
+  await check(page, "bind-plugins", dialog);
+  await save(page, "Save plugins");
+  await page.locator('[data-role="value_serde"]').waitFor();
+  const written = JSON.parse(await api.write(topic, ...[1, 2, 3, 4].map((n) => `{"key":"customer:${n}","value":1}`)));
+  assert.equal(new Set(written.offsets.map(({ partition }) => partition)).size, 1, "only the part before the separator is hashed");
+
+  await page.getByRole("link", { name: "key-partitioner" }).click();
+  await check(page, "module", dialog.getByRole("link", { name: topic }));
+  assert.ok(await dialog.getByRole("button", { name: "Delete module" }).isDisabled());
+  await follow(dialog, `topic ${topic}`);
+  await press(page, "Bind plugins");
+  for (const label of ["Value serde", "Partitioner"]) await dialog.getByLabel(label).selectOption("none");
+  await save(page, "Save plugins");
+  await page.getByText("No serde or partitioner is bound.").waitFor();
+});
+
+test("an_unused_module_is_uploaded_and_deleted", async (browser) => {
+  const page = await browser.page("processors");
+  const picker = page.getByLabel("Upload a module");
+  await picker.setInputFiles({ name: "notes.wasm", mimeType: "application/wasm", buffer: Buffer.from("not WebAssembly") });
+  await page.getByRole("alert").getByText("Could not upload the module").waitFor();
+  // A custom section gives the module a digest that no other case uses.
+  const section = Buffer.from(`\x00\x0e\x0d${unique("test")}`);
+  const before = (await get("modules")).modules.map(({ sha256 }) => sha256);
+  await picker.setInputFiles({ name: "own.wasm", mimeType: "application/wasm", buffer: Buffer.concat([readFileSync(component("key-partitioner")), section]) });
+  await page.getByText("Uploaded key-partitioner").waitFor();
+  const { sha256 } = (await get("modules")).modules.find((module) => !before.includes(module.sha256));
+  await follow(page.locator(`[data-module="${sha256}"]`), "key-partitioner");
+  await save(page, "Delete module");
+  await assert.rejects(get(`modules/${sha256}`), /404/);
+});
+
+test("the_processor_form_refuses_a_taken_name_and_shows_server_errors", async (browser) => {
+  const { name, module } = await api.deploy(await api.topic());
+  const page = await browser.page(`processors?deploy=${module}`);
+  const form = page.getByRole("dialog");
+  const values = { "Processor name": name, "Input topic": "no-such-topic", "Output topic": "unused", Size: "1m" };
+  for (const [label, value] of Object.entries(values)) await form.getByLabel(label).fill(value);
+  await press(form, "Deploy processor");
+  await form.getByText("A processor with this name exists").waitFor();
+  await form.getByLabel("Processor name").fill(`${name}-2`);
+  await press(form, "Deploy processor");
+  await form.getByRole("alert").getByText("no-such-topic").waitFor();
+  await remove(name);
+});
+
+test("the_processor_form_sets_and_removes_the_future_limit", async (browser) => {
+  const { name, max_future_ms: serverDefault } = await api.deploy(await api.topic());
+  const page = await browser.page(`processors/${name}/settings`);
+  for (const [typed, expected] of [["1.5h", 1.5 * HOUR_MS], ["none", null], ["", serverDefault]]) {
+    await press(page, "Edit");
+    await page.getByLabel("Future event time limit").fill(typed);
+    await save(page, "Save changes");
+    assert.equal((await get(`processors/${name}`)).max_future_ms, expected);
+  }
+  await remove(name);
+});
+
+test("a_processor_without_results_offers_a_command_that_works", async (browser) => {
+  const { name } = await api.deploy(await api.topic(), { config: { value_field: "it's $HOME" } });
+  const page = await browser.page(`processors/${name}`);
+  execFileSync("sh", ["-c", await page.locator(".starts pre").textContent()], { stdio: "pipe" });
+  await page.locator('[data-window-key="example"]').waitFor();
+  await remove(name);
+});
+
+test("processor_results_are_exact_paged_and_can_be_frozen", async (browser) => {
+  const topic = await api.topic();
+  const { sha256: module } = await api.upload("window-aggregates");
+  const { name } = await api.deploy(topic, { module, config: { aggregate: "max", value_field: "delay" } });
+  await api.write(topic, flight("A", 0, 2n ** 63n - 1n), ...Array.from({ length: 127 }, (_, n) => flight(`B${n}`, 0)));
+  const page = await browser.page(`processors/${name}`);
+  await page.locator('[data-window-key="A"]').getByText("9,223,372,036,854,775,807", { exact: true }).waitFor();
+  await follow(page, "All windows");
+  await page.locator('[data-windows="128"]').waitFor();
+  await page.getByLabel("Freeze").check();
+  await api.write(topic, flight("C", 0));
+  await page.getByText("1 new").waitFor();
+  const keys = () => page.locator("tr[data-result]").evaluateAll((rows) => rows.map(({ dataset }) => dataset.key));
+  const first = await keys();
+  await press(page, "Next page");
+  await page.locator('[data-page="2"]').waitFor();
+  assert.equal(new Set([...first, ...(await keys())]).size, 128, "every window is on one page");
+  assert.ok(await page.getByRole("button", { name: "Next page" }).isDisabled());
+  await press(page, "First page");
+  await page.getByLabel("Freeze").uncheck();
+  await page.locator('[data-key="C"]:first-child').waitFor();
+  await remove(name);
+});
+
+journey("a_module_trap_appears_in_the_logs", async ({ open }) => {
+  const topic = await api.topic();
+  const { name } = await api.deploy(topic, { module: (await api.upload("evil")).sha256 });
+  const page = await open(`processors/${name}/logs`);
   await page.locator('[data-stream="open"]').waitFor();
-  await api.call(
-    "POST",
-    `/api/v1/topics/${topic}/records?value_format=text`,
-    '{"records":[{"key":"k","value":"trap so that it is logged"}]}',
-  );
-  const entry = page.locator('tr[data-level="error"]').first();
-  await entry.getByText("so that it is logged").waitFor();
+  await api.call("POST", `/api/v1/topics/${topic}/records?value_format=text`, '{"records":[{"key":"k","value":"trap so that it is logged"}]}');
   await page.getByLabel("Level").selectOption("error");
   await page.waitForURL("**/logs?level=error");
-  await entry.waitFor();
-  assert.deepEqual(await accessibilityViolations(page), []);
-  await page.getByRole("link", { name: "Status" }).click();
-  await page.locator('[data-task="0"][data-position="1"]').waitFor();
-  await api.call("DELETE", `/api/v1/processors/${name}`);
+  await check(page, "logs", page.locator('tr[data-level="error"]').getByText("so that it is logged"));
+  await remove(name);
 });
 
 /** Runs in the browser. Whether the chart has opaque pixels in the current text color (axes) and link color (line). */
@@ -177,7 +242,7 @@ function chartMatchesTheme() {
   const canvas = document.querySelector("canvas");
   if (canvas === null) return false;
   const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
-  return ["body", "h1 a"].every((selector) => {
+  return ["body", ".skip"].every((selector) => {
     const color = getComputedStyle(document.querySelector(selector)).color.match(/\d+/g).map(Number);
     for (let at = 0; at < data.length; at += 4) {
       if (data[at + 3] > 150 && color.every((value, channel) => Math.abs(data[at + channel] - value) < 4)) return true;
@@ -196,5 +261,5 @@ test("an_open_chart_follows_the_theme", async (browser) => {
   await page.waitForFunction(chartMatchesTheme);
   await page.getByLabel("Theme").selectOption("light");
   await page.waitForFunction(chartMatchesTheme);
-  await api.call("DELETE", `/api/v1/processors/${name}`);
+  await remove(name);
 });

@@ -1,0 +1,61 @@
+// The query parameters of the group pages.
+import { countOf, oneOf, textOf } from "../search";
+
+const SORTS = ["name", "lag", "lag_ms", "members", "state"] as const;
+export type Sort = (typeof SORTS)[number];
+
+export interface GroupsSearch {
+  /** A part of the name of a group or of one of its topics. */
+  filter?: string;
+  show?: "behind" | "empty";
+  /** If absent, the groups that are furthest behind come first. */
+  sort?: Sort;
+  descending?: "yes";
+  page?: number;
+}
+
+export function groupsSearch(raw: Record<string, unknown>): GroupsSearch {
+  return {
+    filter: textOf(raw, "filter"),
+    show: oneOf(raw, "show", ["behind", "empty"]),
+    sort: oneOf(raw, "sort", SORTS),
+    descending: oneOf(raw, "descending", ["yes"]),
+    page: countOf(raw, "page") || undefined,
+  };
+}
+
+const RANGES = ["10m", "1h", "3h", "1d", "7d"] as const;
+
+export interface GroupSearch {
+  /** If absent, the server picks the range. */
+  range?: (typeof RANGES)[number];
+  page?: number;
+}
+
+export function groupSearch(raw: Record<string, unknown>): GroupSearch {
+  return { range: oneOf(raw, "range", RANGES), page: countOf(raw, "page") || undefined };
+}
+
+const TARGETS = ["earliest", "latest", "time", "offset", "shift"] as const;
+export type Target = (typeof TARGETS)[number];
+
+export interface ResetSearch {
+  /** `earliest` if absent. */
+  to?: Target;
+  /** The offset, the shift, or the time in milliseconds, so that a link means the same in every time zone. */
+  value?: string;
+  topic?: string;
+  /** Applies only together with `topic`. */
+  partition?: number;
+  page?: number;
+}
+
+export function resetSearch(raw: Record<string, unknown>): ResetSearch {
+  return {
+    to: oneOf(raw, "to", TARGETS),
+    value: textOf(raw, "value"),
+    topic: textOf(raw, "topic"),
+    partition: countOf(raw, "partition"),
+    page: countOf(raw, "page") || undefined,
+  };
+}

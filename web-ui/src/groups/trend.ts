@@ -1,0 +1,29 @@
+// Describes where a group's lag is heading, and what to do about it.
+import { formatSpan } from "../format";
+import type { GroupStats } from "./queries";
+
+export interface Trend {
+  text: string;
+  /** Present if the group will not catch up by itself. */
+  remedy?: string;
+}
+
+export function trendOf(group: Pick<GroupStats, "trend" | "behind" | "members" | "lag" | "rate_read" | "catch_up_ms">): Trend {
+  const capacity = group.behind ? "Add consumers or speed them up." : undefined;
+  switch (group.trend) {
+    case "keeping_up":
+      return { text: group.members === 0 && !group.rate_read ? "idle" : "keeping up" };
+    case "catching_up":
+      return { text: group.catch_up_ms === null ? "catching up" : `catching up in about ${formatSpan(group.catch_up_ms)}` };
+    case "steady":
+      return { text: "not catching up", remedy: capacity };
+    case "falling_behind":
+      return { text: "falling behind", remedy: capacity };
+    case "stalled":
+      return group.members === 0
+        ? { text: "not consuming", remedy: "Start its consumers, or delete the group if it is unused." }
+        : { text: "not committing", remedy: "Check the logs of its consumers." };
+    case "unknown":
+      return { text: group.lag === null ? "lag unknown" : "measuring" };
+  }
+}

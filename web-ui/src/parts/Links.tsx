@@ -1,0 +1,35 @@
+// Links to a topic and to one of its messages.
+import { Link } from "@tanstack/react-router";
+import { Fragment, type ReactNode } from "react";
+import { formatCount } from "../format";
+
+export function TopicLink({ topic, className = "wrap" }: { topic: string; className?: string }) {
+  return (
+    <Link to="/topics/$topic/messages" params={{ topic }} className={className}>
+      {topic}
+    </Link>
+  );
+}
+
+interface MessageLinkProps {
+  at: { topic: string; partition: number; offset: number };
+  children?: ReactNode;
+}
+
+export function MessageLink({ at: { topic, partition, offset }, children }: MessageLinkProps) {
+  return (
+    <Link to="/topics/$topic/messages" params={{ topic }} search={{ partition, from: `offset:${offset}`, open: `${partition}:${offset}` }}>
+      {children ?? `partition ${partition}, offset ${formatCount(offset)}`}
+    </Link>
+  );
+}
+
+/** Renders each name, with commas between them. */
+export function NameList({ names, children }: { names: string[]; children: (name: string) => ReactNode }) {
+  return names.map((name, index) => (
+    <Fragment key={name}>
+      {index > 0 && ", "}
+      {children(name)}
+    </Fragment>
+  ));
+}

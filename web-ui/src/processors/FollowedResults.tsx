@@ -1,0 +1,81 @@
+// Streams a processor's output topic into `Results`.
+import { useQuery } from "@tanstack/react-query";
+import { type ReactNode, useEffect, useState, useSyncExternalStore } from "react";
+import { cursorAt } from "../api/cursor";
+import { follow, type StreamState } from "../api/events";
+import { readRecord, recordsUrl } from "../api/records";
+import { ProblemNotice, QueryState } from "../parts/Notice";
+import { type TopicDetail, topicQuery, unavailablePartitions } from "../topics/queries";
+import { UnavailableNotice } from "../topics/UnavailableNotice";
+import { Results, type ResultsView } from "./results";
+
+const LEADER_POLL_MS = 2000;
+
+export interface Followed {
+  view: ResultsView;
+  state: StreamState;
+  /** Whether `backlogMax` left out older records. */
+  isPartial: boolean;
+}
+
+interface FollowedResultsProps {
+  topic: string;
+  windowsMax: number;
+  /** About how many existing records to read, from the ends of the partitions. By default, all. */
+  backlogMax?: number;
+  children: (followed: Followed) => ReactNode;
+}
+
+export function FollowedResults(properties: FollowedResultsProps) {
+  // The offsets are needed only once, but must not come from the cache: they decide when the page has caught up.
+  const detail = useQuery({
+    ...topicQuery(properties.topic),
+    refetchOnMount: "always",
+    refetchInterval: ({ state }) => (state.data === undefined || unavailablePartitions(state.data).length > 0) && LEADER_POLL_MS,
+  });
+  if (detail.data === undefined || !detail.isFetchedAfterMount) return <QueryState query={detail} what="the results" />;
+  if (unavailablePartitions(detail.data).length > 0) {
+    return <UnavailableNotice detail={detail.data}>Results appear when the whole output topic can be read.</UnavailableNotice>;
+  }
+  return <Stream {...properties} detail={detail.data} />;
+}
+
+function Stream({ topic, windowsMax, backlogMax = Number.POSITIVE_INFINITY, detail, children }: FollowedResultsProps & { detail: TopicDetail }) {
+  const [{ results, url, isPartial }] = useState(() => {
+    const logs = detail.partitions.map(({ partition, start, end }) => ({ partition, start: start ?? 0, end: end ?? 0 }));
+    const depth = Math.ceil(backlogMax / logs.filter(({ start, end }) => start < end).length);
+    const tails = logs.map(({ partition, start, end }) => ({ partition, start: Math.max(start, end - depth), end }));
+    const isCut = logs.some(({ start, end }) => end - start > depth);
+    const position = isCut ? { cursor: cursorAt(tails) } : { from: "earliest" };
+    return { results: new Results(tails, windowsMax), url: recordsUrl({ topic, format: "auto", ...position }), isPartial: isCut };
+  });
+  const [state, setState] = useState<StreamState>({ phase: "connecting" });
+  const view = useSyncExternalStore(results.subscribe, results.snapshot);
+  useEffect(() => {
+    const stop = new AbortController();
+    let pings = 0;
+    void follow({
+      url,
+      signal: stop.signal,
+      onState: (next) => {
+        if (next.phase === "open") pings = 0;
+        setState(next);
+      },
+      onEvent: ({ event, data }) => {
+        if (event === "record") results.take(readRecord(data, "auto"));
+        // The server sends the first ping immediately. Later pings mean that the stream is idle.
+        else if (event === "ping") {
+          pings += 1;
+          if (pings > 1) results.idle();
+        }
+      },
+    });
+    return () => stop.abort();
+  }, [url, results]);
+  return (
+    <>
+      {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream of results ended" />}
+      {children({ view, state, isPartial })}
+    </>
+  );
+}

@@ -1,0 +1,140 @@
+// The latest windows of a processor's most active keys.
+import { getRouteApi, Link } from "@tanstack/react-router";
+import { useMemo } from "react";
+import { formatCount, formatQuantity } from "../format";
+import { Find } from "../parts/Controls";
+import { Section } from "../parts/Head";
+import { Empty, Loading } from "../parts/Notice";
+import { type Column, Rows } from "../parts/Rows";
+import { StreamBadge } from "../parts/StreamBadge";
+import { Time } from "../parts/Time";
+import { TimeAxis } from "../parts/TimeChart";
+import { type KeyBars, layOut, openTest } from "./bars";
+import { useProcessor } from "./current";
+import { numericFields, plottedValue } from "./fields";
+import { FieldSelect } from "./FieldSelect";
+import { type Followed, FollowedResults } from "./FollowedResults";
+import { NoResults } from "./NoResults";
+import type { Task } from "./queries";
+import { searchSelector } from "./results";
+import type { WindowsSearch } from "./search";
+import { type BarScale, WindowBars } from "./WindowBars";
+
+const route = getRouteApi("/processors/$processor/");
+
+/** Bounds both the records read when the page opens and the windows kept. */
+const LATEST_RESULTS_MAX = 10_000;
+const KEYS_MAX = 8;
+const FIELD_COLUMNS_MAX = 3;
+const DECIMAL = new Intl.NumberFormat("en", { maximumFractionDigits: 2, maximumSignificantDigits: 3, roundingPriority: "morePrecision" });
+
+export function LatestWindows({ tasks }: { tasks: Task[] }) {
+  const processor = useProcessor();
+  return (
+    <FollowedResults key={processor.output} topic={processor.output} windowsMax={LATEST_RESULTS_MAX} backlogMax={LATEST_RESULTS_MAX}>
+      {(followed) => {
+        if (followed.view.results.length > 0) return <Windows {...followed} tasks={tasks} />;
+        return followed.view.isCaughtUp ? <NoResults processor={processor} /> : <Loading what="the results" />;
+      }}
+    </FollowedResults>
+  );
+}
+
+function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }) {
+  const { name, window, emit } = useProcessor();
+  const { filter, chart, field: wanted } = route.useSearch();
+  const navigate = route.useNavigate();
+  const change = (part: WindowsSearch) => void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
+  const select = useMemo(() => searchSelector({ filter, sort: "window" }), [filter]);
+  const results = select(view);
+  const stepMs = window.advance_ms ?? window.size_ms;
+  const { rows, slots } = useMemo(() => layOut(results, stepMs), [results, stepMs]);
+  const shown = mostActive(rows, chart);
+  const fields = [...new Set(shown.flatMap(({ latest }) => Array.from(numericFields(latest).keys())))];
+  const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
+  const streamTimes = tasks.map((task) => task.stream_time);
+  const scale = { field, slots, ...extentOf(shown, field), isOpen: openTest(streamTimes, window.grace_ms) };
+  const newest = results.at(-1);
+  const selected = (shown.find(({ key }) => key === chart) ?? shown[0])?.key;
+  const actions = (
+    <>
+      <FieldSelect fields={fields} value={field} onChange={(chosen) => change({ field: chosen })} />
+      <Find label="Filter by key" value={filter} onChange={(text) => change({ filter: text })} />
+    </>
+  );
+  const summary = emit === "update" && field !== undefined && "Outlined windows may still change.";
+  return (
+    <Section title="Latest windows" summary={state.phase === "open" ? summary : <StreamBadge state={state} />} actions={actions}>
+      {newest === undefined ? (
+        <Empty onClear={() => change({ filter: undefined })}>No keys match in the latest results.</Empty>
+      ) : (
+        <div className="windows" data-records={view.records}>
+          <Rows
+            label="Latest windows by key"
+            columns={[
+              keyColumn(selected, (key) => change({ chart: key })),
+              ...(field === undefined ? [TEXT_COLUMN] : [barsColumn(scale, selected, Number(newest.start) + stepMs, stepMs), ...fieldColumns(field, fields)]),
+            ]}
+            rows={shown}
+            rowKey={({ key }) => key}
+            marks={({ key }) => ({ "data-window-key": key })}
+          />
+          <p className="quiet">
+            {formatCount(shown.length)} of {formatQuantity(rows.length, "key")}. The newest window starts at <Time millis={newest.start} />.{" "}
+            {(isPartial || view.droppedWindows > 0) && "Older results are left out. "}
+            <Link to="/processors/$processor/results" params={{ processor: name }} search={{ filter }}>
+              All windows
+            </Link>
+          </p>
+        </div>
+      )}
+    </Section>
+  );
+}
+
+/** The selected key and those with the most windows. They are sorted by name, so that rows stay in place as results arrive. */
+function mostActive(rows: KeyBars[], selected: string | undefined): KeyBars[] {
+  const byKey = (a: KeyBars, b: KeyBars) => (a.key < b.key ? -1 : 1);
+  const rank = ({ key, bars }: KeyBars) => (key === selected ? Number.MAX_SAFE_INTEGER : bars.length);
+  const ranked = rows.toSorted((a, b) => rank(b) - rank(a) || byKey(a, b));
+  return ranked.slice(0, KEYS_MAX).sort(byKey);
+}
+
+function extentOf(rows: KeyBars[], field: string | undefined): { min: number; max: number } {
+  const values = rows.flatMap(({ bars }) => bars.map(({ result }) => plottedValue(result, field) ?? 0));
+  const [min, max] = [Math.min(0, ...values), Math.max(0, ...values)];
+  return { min, max: min === max ? 1 : max };
+}
+
+const TEXT_COLUMN: Column<KeyBars> = { header: "Latest result", className: "full mono wrap", cell: ({ latest }) => latest.value ?? "null" };
+
+function keyColumn(selected: string | undefined, onSelect: (key: string) => void): Column<KeyBars> {
+  const cell = ({ key }: KeyBars) => (
+    <button type="button" className="name result-key" aria-pressed={key === selected} onClick={() => onSelect(key)}>
+      {key || "(empty)"}
+    </button>
+  );
+  return { header: "Key", cell };
+}
+
+function barsColumn(scale: BarScale, selected: string | undefined, to: number, stepMs: number): Column<KeyBars> {
+  return {
+    header: "Windows by start time",
+    headerContent: <TimeAxis from={to - scale.slots * stepMs} to={to} end="newest" />,
+    className: "w60 full",
+    cell: ({ key, bars }) => <WindowBars bars={bars} scale={scale} isTall={key === selected} />,
+  };
+}
+
+function fieldColumns(plotted: string, fields: string[]): Column<KeyBars>[] {
+  return [...new Set([plotted, ...fields])].slice(0, FIELD_COLUMNS_MAX).map((field) => ({
+    header: `Latest ${field}`,
+    className: field === plotted ? "num" : "num wide extra",
+    before: field,
+    cell: ({ latest }) => {
+      // Formatting the text instead of a number keeps every digit of a large integer.
+      const text = numericFields(latest).get(field) as `${number}` | undefined;
+      return text === undefined ? "–" : <span title={text}>{DECIMAL.format(text)}</span>;
+    },
+  }));
+}

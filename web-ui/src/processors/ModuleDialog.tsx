@@ -1,0 +1,56 @@
+// The details of a module, and the button that deletes it.
+import { useMutation, useQueryClient } from "@tanstack/react-query";
+import { Fragment } from "react";
+import { api, responseBody } from "../api/client";
+import { formatBytes } from "../format";
+import { Dialog, DialogButtons } from "../parts/Dialog";
+import { Note, ProblemNotice } from "../parts/Notice";
+import { ModuleUsers } from "./ModuleUsers";
+import { type Module, modulesQuery } from "./queries";
+
+export function ModuleDialog({ module, onClose }: { module: Module; onClose: () => void }) {
+  const { sha256, used_by: users } = module;
+  const queries = useQueryClient();
+  const deleting = useMutation({
+    mutationFn: () => responseBody(api.DELETE("/api/v1/modules/{sha256}", { params: { path: { sha256 } } })),
+    onSuccess: onClose,
+    onSettled: () => queries.invalidateQueries({ queryKey: modulesQuery.queryKey }),
+  });
+  const isUsed = users.processors.length + users.topics.length > 0;
+  return (
+    <Dialog title={`${module.name} ${module.version}`} isLarge onClose={onClose}>
+      <p>{module.doc}</p>
+      <dl className="facts">
+        <dt>Kind</dt>
+        <dd>{module.world}</dd>
+        <dt>Size</dt>
+        <dd>{formatBytes(module.size)}</dd>
+        <dt>SHA-256</dt>
+        <dd>
+          <code>{sha256}</code>
+        </dd>
+        <dt>Used by</dt>
+        <dd>
+          <ModuleUsers module={module} />
+        </dd>
+        {module.parameters.map(({ name, doc, required, secret, default: fallback }) => (
+          <Fragment key={name}>
+            <dt>
+              <code>{name}</code>
+            </dt>
+            <dd>
+              {doc} <span className="quiet">{[required && "required", secret && "secret", fallback && `default: ${fallback}`].filter(Boolean).join(", ")}</span>
+            </dd>
+          </Fragment>
+        ))}
+      </dl>
+      {isUsed && <Note>A module cannot be deleted while it is used.</Note>}
+      {deleting.isError && <ProblemNotice error={deleting.error} title="Could not delete the module" />}
+      <DialogButtons>
+        <button type="button" className="button danger" disabled={isUsed || deleting.isPending} onClick={() => deleting.mutate()}>
+          Delete module
+        </button>
+      </DialogButtons>
+    </Dialog>
+  );
+}

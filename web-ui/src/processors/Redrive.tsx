@@ -1,0 +1,111 @@
+// The button and dialog that send a processor's dead letters through it again.
+import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
+import { useEffect, useRef, useState } from "react";
+import { api, responseBody, type Schemas } from "../api/client";
+import { formatCount, formatQuantity } from "../format";
+import { Dialog, DialogButtons } from "../parts/Dialog";
+import { Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { useProcessor } from "./current";
+import { redrive } from "./queries";
+
+type Progress = Schemas["Redriven"];
+
+const GROUP_NAMES_MAX = 5;
+
+export function Redrive({ pending }: { pending: number }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      {(pending > 0 || isOpen) && (
+        <button type="button" className="button" onClick={() => setOpen(true)}>
+          Redrive
+        </button>
+      )}
+      {isOpen && <RedriveDialog pending={pending} onClose={() => setOpen(false)} />}
+    </>
+  );
+}
+
+function RedriveDialog({ pending, onClose }: { pending: number; onClose: () => void }) {
+  const { name, input, version } = useProcessor();
+  const { sending, progress } = useRedrive(name);
+  const usage = useQuery({
+    queryKey: ["redrive-readers", input],
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/topics/{topic}/usage", { params: { path: { topic: input } }, signal })),
+    gcTime: 0,
+  });
+  return (
+    <Dialog title="Redrive dead letters" onClose={onClose}>
+      <p>
+        This copies the rejected records to the end of <b className="wrap">{input}</b>, where version {version} of this processor reads
+        them. Other processors ignore the copies. A record whose window has closed counts as late.
+      </p>
+      <QueryState query={usage} what="the topic's consumer groups" />
+      {usage.data !== undefined && <Readers usage={usage.data} />}
+      {progress !== null && <Note>{progressText(progress)}</Note>}
+      {sending.isError && <ProblemNotice error={sending.error} title="Could not redrive the dead letters" />}
+      {sending.isSuccess ? (
+        <form method="dialog" className="controls">
+          <button type="submit" className="button primary">
+            Done
+          </button>
+        </form>
+      ) : (
+        <DialogButtons>
+          <button type="button" className="button primary" disabled={sending.isPending || usage.isPending} onClick={() => sending.mutate(pending)}>
+            Redrive {formatQuantity(pending, "dead letter")}
+          </button>
+        </DialogButtons>
+      )}
+    </Dialog>
+  );
+}
+
+/** Redrives the confirmed number of dead letters in batches. Closing the dialog stops after the current batch. */
+function useRedrive(name: string) {
+  const queries = useQueryClient();
+  const [progress, setProgress] = useState<Progress | null>(null);
+  const isOpen = useRef(false);
+  useEffect(() => {
+    isOpen.current = true;
+    return () => {
+      isOpen.current = false;
+    };
+  }, []);
+  const sending = useMutation({
+    mutationFn: async (count: number) => {
+      let [sent, skipped] = [0, 0];
+      while (isOpen.current && sent + skipped < count) {
+        const batch = await redrive(name, count - sent - skipped);
+        sent += batch.sent;
+        skipped += batch.skipped;
+        setProgress({ ...batch, sent, skipped });
+        if (batch.remaining === 0 || batch.sent + batch.skipped === 0) return;
+      }
+    },
+    onSettled: () => queries.invalidateQueries(),
+  });
+  return { sending, progress };
+}
+
+function Readers({ usage: { groups, complete } }: { usage: Schemas["TopicUsage"] }) {
+  if (groups.length === 0 && complete) return null;
+  const names = groups.slice(0, GROUP_NAMES_MAX).map(({ group }) => group);
+  if (groups.length > names.length) names.push(`${formatCount(groups.length - names.length)} more`);
+  return (
+    <Note tone="warn">
+      Consumer groups of this topic will read the records a second time{names.length > 0 && `: ${names.join(", ")}`}.
+      {!complete && " Some groups could not be checked."}
+    </Note>
+  );
+}
+
+function progressText({ sent, skipped, remaining, held }: Progress): string {
+  const sentences = [
+    `Sent ${formatQuantity(sent, "record")}.`,
+    skipped > 0 && `Skipped ${formatCount(skipped)}: results, duplicates and incomplete records cannot be redriven.`,
+    remaining > 0 && `${formatCount(remaining)} remaining.`,
+    held > 0 && `Held back ${formatCount(held)}, because this version rejected a redriven record again. Edit the processor first.`,
+  ];
+  return sentences.filter(Boolean).join(" ");
+}

@@ -1,0 +1,72 @@
+// The records that entered no window, grouped by reason: dead letters, late records and records without a key.
+import { useQuery } from "@tanstack/react-query";
+import type { Schemas } from "../api/client";
+import { formatCount, formatQuantity } from "../format";
+import { Section } from "../parts/Head";
+import { MessageLink, TopicLink } from "../parts/Links";
+import { QueryState } from "../parts/Notice";
+import { type Column, Rows } from "../parts/Rows";
+import { useProcessor } from "./current";
+import { Excerpt } from "./Excerpt";
+import { rejectionsQuery } from "./queries";
+import { Redrive } from "./Redrive";
+
+const OUTCOMES = { rejected: "rejected", late: "late", null_key: "no key" };
+
+interface Reason {
+  outcome: keyof typeof OUTCOMES;
+  reason: string;
+  count: number;
+  example: Schemas["RowPreview"] | undefined;
+  /** Where the example is in the input, if it is a copy in the dead-letter topic. */
+  source?: Schemas["SourceRow"] | null;
+}
+
+const COLUMNS: Column<Reason>[] = [
+  { header: "Count", className: "num fit", cell: ({ count }) => formatCount(count) },
+  { header: "Outcome", className: "fit grow", cell: ({ outcome }) => OUTCOMES[outcome] },
+  { header: "Reason", className: "full wrap", cell: ({ reason }) => reason },
+  { header: "Example", className: "w30 full", cell: ({ example }) => example && <Excerpt record={example} /> },
+  { header: "Source", className: "fit under", cell: ({ example, source }) => example && <MessageLink at={source ?? example} /> },
+];
+
+export function Rejections() {
+  const query = useQuery(rejectionsQuery(useProcessor().name));
+  const { data } = query;
+  const reasons = data === undefined ? [] : reasonsOf(data);
+  return (
+    <Section title="Rejected and late records" summary={data && <PendingSummary rejections={data} />} actions={<Redrive pending={data?.pending ?? 0} />}>
+      <QueryState query={query} what="the rejected records" />
+      {reasons.length > 0 && (
+        <Rows
+          label="Reasons"
+          columns={COLUMNS}
+          rows={reasons}
+          rowKey={({ outcome, reason }) => `${outcome} ${reason}`}
+          marks={({ outcome, count }) => ({ "data-outcome": outcome, "data-count": count })}
+        />
+      )}
+      {data !== undefined && data.scanned < data.pending && (
+        <p className="quiet">The counts cover the latest {formatQuantity(data.scanned, "dead letter")}.</p>
+      )}
+    </Section>
+  );
+}
+
+export function PendingSummary({ rejections: { pending, dead_letter_topic: topic } }: { rejections: Schemas["Rejections"] }) {
+  return (
+    <span data-pending={pending}>
+      {pending === 0 ? "No dead letters are" : formatQuantity(pending, "dead letter is", "dead letters are")} waiting in <TopicLink topic={topic} />.
+    </span>
+  );
+}
+
+function reasonsOf({ reasons, late, null_keys: nullKeys }: Schemas["Rejections"]): Reason[] {
+  const skipped = (outcome: Reason["outcome"], { count, reason, examples }: Schemas["SkippedRows"]): Reason[] =>
+    count === 0 ? [] : [{ outcome, reason, count, example: examples[0] }];
+  return [
+    ...reasons.map(({ reason, count, example }): Reason => ({ outcome: "rejected", reason, count, example: example.record, source: example.source })),
+    ...skipped("late", late),
+    ...skipped("null_key", nullKeys),
+  ];
+}

@@ -1,0 +1,69 @@
+// One page of window results.
+import { formatCount } from "../format";
+import { type Column, type Order, Rows } from "../parts/Rows";
+import { useZone } from "../parts/zone";
+import { formatTime, type Zone } from "../time";
+import type { ResultsView, WindowResult } from "./results";
+import type { Sort } from "./search";
+
+/** Above this many changes at once, highlighting them would only make the table flicker. */
+const HIGHLIGHTS_MAX = 20;
+
+interface ResultsTableProps {
+  rows: WindowResult[];
+  view: ResultsView;
+  order: Order<Sort>;
+  onOrder: (order: Order<Sort>) => void;
+  onKey: (key: string) => void;
+}
+
+export function ResultsTable({ rows, view, order, onOrder, onKey }: ResultsTableProps) {
+  const [zone] = useZone();
+  const isBusy = view.added.length > HIGHLIGHTS_MAX;
+  return (
+    <div className="results">
+      <Rows
+        label="Results"
+        columns={columnsOf(zone, isBusy ? Number.POSITIVE_INFINITY : view.caughtUpAt, onKey)}
+        rows={rows}
+        // Changing the text of rows costs less than replacing them all.
+        rowKey={(row) => (isBusy ? rows.indexOf(row) : row.id)}
+        marks={({ key, start, end, kind, value }) => ({
+          "data-result": "true",
+          "data-key": key,
+          "data-window-start": String(start),
+          "data-window-end": String(end),
+          "data-kind": kind,
+          "data-value": value ?? "null",
+        })}
+        order={order}
+        onOrder={onOrder}
+      />
+    </div>
+  );
+}
+
+function columnsOf(zone: Zone, freshAfter: number, onKey: (key: string) => void): Column<WindowResult, Sort>[] {
+  const keyCell = ({ key }: WindowResult) => (
+    <button type="button" className="name result-key" title="Show chart" onClick={() => onKey(key)}>
+      {key || "(empty)"}
+    </button>
+  );
+  // A new element restarts the animation.
+  const valueCell = ({ value, arrival }: WindowResult) =>
+    arrival > freshAfter ? (
+      <span key={arrival} className="fresh">
+        {value ?? "null"}
+      </span>
+    ) : (
+      (value ?? "null")
+    );
+  return [
+    { header: "Key", sort: "key", className: "w15", cell: keyCell },
+    { header: "Window start", sort: "window", className: "w20 under", cell: ({ start }) => formatTime(start, zone) },
+    { header: "Window end", className: "w20 wide extra", cell: ({ end }) => formatTime(end, zone) },
+    { header: "Value", sort: "value", className: "full mono wrap", cell: valueCell },
+    { header: "Kind", sort: "kind", className: "fit quiet", cell: ({ kind }) => kind },
+    { header: "Updates", sort: "updates", className: "num fit wide", cell: ({ updates }) => formatCount(updates) },
+  ];
+}

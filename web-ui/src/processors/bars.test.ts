@@ -1,0 +1,16 @@
+import { expect, it } from "vitest";
+import { layOut, openTest } from "./bars";
+import type { WindowResult } from "./results";
+
+const NANOS = 1_700_000_000_123_456_780n;
+const at = (key: string, start: bigint, kind = "update") => ({ key, start, end: start + 10n, kind }) as WindowResult;
+
+it("keys share an axis that ends at the newest window, whatever its timestamp", () => {
+  const { rows, slots } = layOut([at("old", NANOS - 360n), at("a", NANOS - 350n), at("b", NANOS - 10n), at("a", NANOS)], 10);
+  expect(Object.fromEntries(rows.map(({ key, bars }) => [key, bars.map(({ age }) => age)]))).toEqual({ a: [0, 35], b: [1] });
+  expect(slots).toBe(36);
+});
+
+it("a window is open until every task has passed its end and the grace period", () => {
+  expect([at("a", 0n), at("a", 1n), at("a", 1n, "final")].map(openTest([900, null, 15], 5))).toEqual([false, true, false]);
+});

@@ -1,0 +1,41 @@
+// Lays out the latest windows as bars: one row per key, all on one time axis.
+import { compareMillis, type Millis } from "../time";
+import type { WindowResult } from "./results";
+
+/** The axis has one slot per window start. */
+const SLOTS_MIN = 12;
+const SLOTS_MAX = 36;
+
+export interface Bar {
+  result: WindowResult;
+  /** The number of slots before the newest window. */
+  age: number;
+}
+
+export interface KeyBars {
+  key: string;
+  latest: WindowResult;
+  bars: Bar[];
+}
+
+/** `results` must be sorted by window. `stepMs` is the interval between window starts. */
+export function layOut(results: WindowResult[], stepMs: number): { rows: KeyBars[]; slots: number } {
+  const newest = BigInt(results.at(-1)?.start ?? 0);
+  const rows = new Map<string, KeyBars>();
+  let slots = SLOTS_MIN;
+  for (const result of results.toReversed()) {
+    const age = Math.floor(Number(newest - BigInt(result.start)) / stepMs);
+    if (age >= SLOTS_MAX) break;
+    slots = Math.max(slots, age + 1);
+    const row = rows.get(result.key);
+    if (row === undefined) rows.set(result.key, { key: result.key, latest: result, bars: [{ result, age }] });
+    else row.bars.push({ result, age });
+  }
+  return { rows: [...rows.values()], slots };
+}
+
+/** Tells whether a result may still change. A result does not name its task, so the slowest task decides. */
+export function openTest(streamTimes: (Millis | null)[], graceMs: number): (result: WindowResult) => boolean {
+  const [slowest] = streamTimes.filter((time) => time !== null).sort(compareMillis);
+  return ({ kind, end }) => kind !== "final" && (slowest === undefined || BigInt(end) + BigInt(graceMs) > slowest);
+}

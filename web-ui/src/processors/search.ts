@@ -1,0 +1,52 @@
+// The query parameters of the processor pages.
+import { countOf, oneOf, textOf } from "../search";
+
+type Raw = Record<string, unknown>;
+
+export interface ProcessorsSearch {
+  filter?: string;
+  /** The digest of the module whose deploy form is open. */
+  deploy?: string;
+  /** The digest of the module whose details are open. */
+  module?: string;
+}
+
+export function processorsSearch(raw: Raw): ProcessorsSearch {
+  return { filter: textOf(raw, "filter"), deploy: textOf(raw, "deploy"), module: textOf(raw, "module") };
+}
+
+export function processorSearch(raw: Raw): { edit?: "yes" } {
+  return { edit: oneOf(raw, "edit", ["yes"]) };
+}
+
+export interface WindowsSearch {
+  /** Only keys that contain this text. */
+  filter?: string;
+  /** The key and field to plot. */
+  chart?: string;
+  field?: string;
+}
+
+export function windowsSearch(raw: Raw): WindowsSearch {
+  return { filter: textOf(raw, "filter"), chart: typeof raw.chart === "string" ? raw.chart : undefined, field: textOf(raw, "field") };
+}
+
+const SORTS = ["window", "key", "value", "kind", "updates", "recent"] as const;
+export type Sort = (typeof SORTS)[number];
+
+export interface ResultsSearch extends WindowsSearch {
+  /** `recent` if absent, so that changing results are on the first page. */
+  sort?: Sort;
+  descending?: "yes";
+  /** Starts at 1. */
+  page?: number;
+}
+
+export function resultsSearch(raw: Raw): ResultsSearch {
+  return {
+    ...windowsSearch(raw),
+    sort: oneOf(raw, "sort", SORTS),
+    descending: oneOf(raw, "descending", ["yes"]),
+    page: countOf(raw, "page") || undefined,
+  };
+}
