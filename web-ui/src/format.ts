@@ -31,8 +31,14 @@ const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 export function formatBytes(bytes: number | null): string {
   if (bytes === null) return "–";
   if (bytes < 1024) return `${Math.round(bytes)} B`;
-  const power = Math.min(Math.floor(Math.log2(bytes) / 10), BYTE_UNITS.length - 1);
-  return `${(bytes / 1024 ** power).toFixed(1)} ${BYTE_UNITS[power]}`;
+  const [name, size] = byteUnit(bytes);
+  return `${(bytes / size).toFixed(1)} ${name}`;
+}
+
+/** The largest unit that is not larger than `bytes`. */
+export function byteUnit(bytes: number): [name: string, size: number] {
+  const power = Math.max(0, BYTE_UNITS.findLastIndex((_, index) => bytes >= 1024 ** index));
+  return [BYTE_UNITS[power] ?? "B", 1024 ** power];
 }
 
 /** Uses the largest unit that divides the size, for example `1 GiB` or `1048588 B`. */

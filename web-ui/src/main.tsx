@@ -8,6 +8,7 @@ import { pinBase } from "./base";
 import { router } from "./router";
 import "./styles/tokens.css";
 import "./styles/components.css";
+import "./styles/brokers.css";
 import "./styles/messages.css";
 import "./styles/processors.css";
 import "./styles/groups.css";

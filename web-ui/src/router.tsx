@@ -5,27 +5,30 @@ import { brokersSearch } from "./brokers/search";
 import { groupSearch, groupsSearch, resetSearch } from "./groups/search";
 import { messagesSearch } from "./messages/search";
 import { OverviewPage } from "./overview/OverviewPage";
+import { rangeSearch } from "./parts/Throughput";
 import { logsSearch } from "./processors/logs";
 import { processorSearch, processorsSearch, resultsSearch, windowsSearch } from "./processors/search";
-import { parseSearch, stringifySearch, textOf, zoneOf } from "./search";
+import { parseSearch, stringifySearch, zoneOf } from "./search";
 import { BrokenPage, MissingPage } from "./shell/ErrorPages";
 import { Shell } from "./shell/Shell";
-import { TopicsPage, topicsSearch } from "./topics/TopicsPage";
+import { configsSearch, pageSearch, topicsSearch } from "./topics/search";
 
 const root = createRootRoute({
   component: Shell,
   validateSearch: zoneOf,
 });
-const overview = createRoute({ getParentRoute: () => root, path: "/", component: OverviewPage });
+const overview = createRoute({ getParentRoute: () => root, path: "/", validateSearch: rangeSearch, component: OverviewPage });
 const topics = createRoute({
   getParentRoute: () => root,
   path: "/topics",
   validateSearch: topicsSearch,
-  component: TopicsPage,
+  component: lazyRouteComponent(() => import("./topics/TopicsPage"), "TopicsPage"),
 });
 export const topic = createRoute({
   getParentRoute: () => root,
   path: "/topics/$topic",
+  // An open dialog must not carry over to another topic.
+  remountDeps: ({ params }) => params.topic,
   component: lazyRouteComponent(() => import("./topics/TopicPage"), "TopicPage"),
 });
 const topicIndex = createRoute({
@@ -44,12 +47,19 @@ const messages = createRoute({
 const partitions = createRoute({
   getParentRoute: () => topic,
   path: "/partitions",
+  validateSearch: pageSearch,
   component: lazyRouteComponent(() => import("./topics/PartitionsPage"), "PartitionsPage"),
+});
+const usage = createRoute({
+  getParentRoute: () => topic,
+  path: "/usage",
+  validateSearch: (raw: Record<string, unknown>) => ({ ...pageSearch(raw), ...rangeSearch(raw) }),
+  component: lazyRouteComponent(() => import("./topics/UsagePage"), "UsagePage"),
 });
 const configs = createRoute({
   getParentRoute: () => topic,
   path: "/configs",
-  validateSearch: (raw: Record<string, unknown>): { filter?: string } => ({ filter: textOf(raw, "filter") }),
+  validateSearch: configsSearch,
   component: lazyRouteComponent(() => import("./topics/ConfigsPage"), "ConfigsPage"),
 });
 const processors = createRoute({
@@ -121,7 +131,7 @@ export const router = createRouter({
   routeTree: root.addChildren([
     overview,
     topics,
-    topic.addChildren([topicIndex, messages, partitions, configs]),
+    topic.addChildren([topicIndex, messages, partitions, usage, configs]),
     processors,
     processor.addChildren([status, logs, results, deadLetters, settings]),
     groups,

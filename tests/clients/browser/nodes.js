@@ -1,4 +1,4 @@
-// A cluster of three nodes for one case. It runs $MILLSTREAM, or else the release build.
+// A cluster for one case. It runs $MILLSTREAM, or else the release build.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 /** Calls `body` with the base URL of node 1, and with functions that kill and start a node. */
-export async function withCluster(body) {
-  const child = spawn("python3", [join(import.meta.dirname, "nodes.py")], { stdio: ["pipe", "pipe", "inherit"] });
+export async function withCluster(count, body) {
+  const child = spawn("python3", [join(import.meta.dirname, "nodes.py"), String(count)], { stdio: ["pipe", "pipe", "inherit"] });
   const exited = once(child, "exit");
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const reply = async () => (await lines.next()).value ?? assert.fail("nodes.py ended early");

@@ -1,4 +1,4 @@
-"""Runs three nodes for nodes.js until standard input closes.
+"""Runs a cluster for nodes.js until standard input closes: nodes.py COUNT
 
 Prints the HTTP address of node 1. Then reads lines such as `kill 3` and `start 3`, and prints `done` after each.
 """
@@ -11,7 +11,7 @@ from cluster import Cluster, Node
 
 # An automatic election would race with the one that the test requests.
 with Cluster({"auto.leader.rebalance.enable": "false"}) as cluster:
-    cluster.form(combined=3, racks="abc")
+    cluster.form(combined=int(sys.argv[1]), racks="abc")
     print(cluster[1].http, flush=True)
     for line in sys.stdin:
         action, node_id = line.split()

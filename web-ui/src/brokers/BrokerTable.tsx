@@ -1,54 +1,62 @@
 // The state, load and disks of each broker.
-import type { ReactNode } from "react";
 import type { Schemas } from "../api/client";
-import { formatBytes, formatCount, formatQuantity } from "../time";
+import { formatAgo, formatBytes, formatCount, formatQuantity, formatRate } from "../format";
+import { Marked } from "../parts/Mark";
+import { Level } from "../parts/Quantities";
+import { type Column, Rows } from "../parts/Rows";
 import { BrokerColumns } from "./BrokerColumns";
-import { Level, Marked, NodeState } from "./Marks";
-import { Rows } from "./Rows";
-import { BROKER_COLUMNS_MAX, type BrokerNode, type ClusterStatus, isRunning, rolesText } from "./status";
+import { NodeState } from "./Marks";
+import type { Overview } from "./queries";
+import { BROKER_COLUMNS_MAX, type BrokerNode, type ClusterStatus, DISK_HIGH_SHARE, isRunning, rolesText } from "./status";
 
-const DISK_HIGH_SHARE = 0.9;
+const NAME: Column<BrokerNode> = { header: "Name", className: "nowrap", cell: ({ id }) => <b>Broker {id}</b> };
 const UNKNOWN = <span className="quiet">unknown</span>;
 
-const FACTS: [name: string, show: (node: BrokerNode, status: ClusterStatus) => ReactNode][] = [
-  ["State", (node) => <NodeState node={node} />],
-  ["Roles", (node, { quorum }) => rolesText(node, quorum)],
-  ["Disk", disks],
-  ["Log size", ({ broker }) => (broker.size_bytes === null ? UNKNOWN : formatBytes(broker.size_bytes))],
-  ["Leads", leaders],
-  ["Replicas in sync", inSync],
-  ["Rack", ({ rack }) => rack ?? "–"],
-  ["Address", ({ address }) => <span className="mono">{address}</span>],
-];
+interface BrokerTableProps {
+  brokers: BrokerNode[];
+  status: ClusterStatus;
+  overview: Overview | undefined;
+}
 
-export function BrokerTable({ brokers, status }: { brokers: BrokerNode[]; status: ClusterStatus }) {
-  const facts = FACTS.filter(([name]) => name !== "Rack" || brokers.some(({ rack }) => rack !== null));
+export function BrokerTable(properties: BrokerTableProps) {
+  const { brokers } = properties;
+  const facts = factsOf(properties);
   if (brokers.length > BROKER_COLUMNS_MAX) {
-    return (
-      <Rows label="Brokers" headers={["Broker", ...facts.map(([name]) => name)]}>
-        {brokers.map((node) => (
-          <tr key={node.id}>
-            <th scope="row">{node.id}</th>
-            {facts.map(([name, show]) => (
-              <td key={name}>{show(node, status)}</td>
-            ))}
-          </tr>
-        ))}
-      </Rows>
-    );
+    return <Rows label="Brokers" columns={[NAME, ...facts]} rows={brokers} rowKey={({ id }) => id} />;
   }
   return (
     <BrokerColumns label="Brokers" brokers={brokers}>
-      {facts.map(([name, show]) => (
-        <tr key={name}>
-          <th scope="row">{name}</th>
+      {facts.map(({ header, cell }) => (
+        <tr key={header}>
+          <th scope="row">{header}</th>
           {brokers.map((node) => (
-            <td key={node.id}>{show(node, status)}</td>
+            <td key={node.id}>{cell(node)}</td>
           ))}
         </tr>
       ))}
     </BrokerColumns>
   );
+}
+
+function factsOf({ brokers, status, overview }: BrokerTableProps): Column<BrokerNode>[] {
+  const statsOf = (node: BrokerNode) => (isRunning(node) ? overview?.brokers.find(({ id }) => id === node.id) : undefined);
+  const facts: Column<BrokerNode>[] = [
+    { header: "State", cell: (node) => <NodeState node={node} /> },
+    { header: "Roles", className: "wide", cell: (node) => rolesText(node, status.quorum) },
+    { header: "Disk", className: "full", cell: disks },
+    { header: "Log size", className: "wide", cell: ({ broker }) => formatBytes(broker.size_bytes) },
+    { header: "Leads", className: "under", before: "leads", cell: leaders },
+    { header: "Replicas in sync", className: "under", before: "in sync:", cell: (node) => inSync(node, status) },
+    { header: "Messages per second", className: "extra", cell: (node) => rates(statsOf(node)) },
+    { header: "Started", className: "extra", cell: (node) => formatAgo(statsOf(node)?.started_at ?? null, overview?.sampled_at ?? 0) },
+    { header: "Rack", className: "wide", cell: ({ rack }) => rack ?? "–" },
+    { header: "Address", className: "wide wrap", cell: ({ address }) => <span className="mono">{address}</span> },
+  ];
+  return facts.filter(({ header }) => header !== "Rack" || brokers.some(({ rack }) => rack !== null));
+}
+
+function rates(stats: Schemas["BrokerStats"] | undefined): string {
+  return stats === undefined || stats.rate_in === null ? "–" : `${formatRate(stats.rate_in)} in, ${formatRate(stats.rate_out)} out`;
 }
 
 /** Directories can share a file system, so their sizes are not added up. */

@@ -1,40 +1,38 @@
-// The brokers page. One request supplies all its sections.
+// The brokers page. The cluster status supplies all its sections; the overview adds rates and forecasts.
 import { useQuery } from "@tanstack/react-query";
-import { Loading } from "../parts/Notice";
-import styles from "./Brokers.module.css";
+import { PageHead } from "../parts/Head";
+import { Note, QueryState } from "../parts/Notice";
 import { BrokerTable } from "./BrokerTable";
 import { Faults } from "./Faults";
 import { LeaderBalance } from "./LeaderBalance";
 import { Partitions } from "./Partitions";
-import { clusterStatusQuery } from "./queries";
+import { clusterStatusQuery, type Overview, overviewQuery } from "./queries";
 import { Quorum } from "./Quorum";
 import { Reassignments } from "./Reassignments";
 import { type ClusterStatus, headline, isBroker, isRunning } from "./status";
-import { StatusProblem } from "./StatusProblem";
 
 export function BrokersPage() {
-  const status = useQuery(clusterStatusQuery({ partitions: true }));
+  const status = useQuery(clusterStatusQuery);
+  const stats = useQuery(overviewQuery);
+  const overview = stats.isSuccess ? stats.data : undefined;
   return (
     <>
-      <div className={styles.head}>
-        <h1>Brokers</h1>
-        <p role="status">{status.isSuccess && headline(status.data)}</p>
-      </div>
-      <StatusProblem query={status} />
-      {status.isPending && <Loading what="the cluster status" />}
-      {status.data !== undefined && <Sections status={status.data} />}
+      <PageHead title="Brokers" summary={<span role="status">{status.isSuccess && headline(status.data)}</span>} />
+      <QueryState query={status} what="the cluster status" />
+      {status.isError && <Note>This page keeps trying. If this node is down, open the UI of another broker.</Note>}
+      {status.data !== undefined && <Sections status={status.data} overview={overview} />}
     </>
   );
 }
 
-function Sections({ status }: { status: ClusterStatus }) {
+function Sections({ status, overview }: { status: ClusterStatus; overview: Overview | undefined }) {
   const brokers = status.nodes.filter(isBroker);
   const running = new Set(brokers.filter(isRunning).map(({ id }) => id));
   const topics = status.topics ?? [];
   return (
     <>
-      <Faults faults={status.faults} />
-      <BrokerTable brokers={brokers} status={status} />
+      <Faults faults={status.faults} forecasts={overview?.faults.filter(({ code }) => code === "disk_filling") ?? []} />
+      <BrokerTable brokers={brokers} status={status} overview={overview} />
       {brokers.length > 1 && <LeaderBalance topics={topics} running={running} hasQuorum={status.quorum !== null} />}
       <Quorum quorum={status.quorum} />
       <Reassignments topics={topics} />

@@ -2,8 +2,7 @@
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { api, responseBody } from "../api/client";
 import { ProblemNotice } from "../parts/Notice";
-import { formatCount, formatQuantity } from "../time";
-import styles from "./Brokers.module.css";
+import { formatCount, formatQuantity } from "../format";
 import { leaderBalance, type Running, type Topic } from "./replicas";
 import { electionText } from "./status";
 
@@ -16,12 +15,12 @@ export function LeaderBalance({ topics, running, hasQuorum }: { topics: Topic[];
   const { displaced, electable } = leaderBalance(topics, running);
   const canElect = hasQuorum && electable > 0 && !electing.isPending;
   return (
-    <>
-      <div className={styles.head}>
+    <section>
+      <div className="head">
         <h2>Leader balance</h2>
         <p>{hasQuorum ? balanceText(displaced, electable) : "Leaders cannot change without an active controller."}</p>
         {/* `disabled` would drop the keyboard focus when the button is pressed. */}
-        <button type="button" aria-disabled={!canElect} onClick={() => canElect && electing.mutate()}>
+        <button type="button" className="button" aria-disabled={!canElect} onClick={() => canElect && electing.mutate()}>
           Elect preferred leaders
         </button>
       </div>
@@ -30,7 +29,7 @@ export function LeaderBalance({ topics, running, hasQuorum }: { topics: Topic[];
         {electing.isSuccess && electionText(electing.data.elections)}
       </div>
       {electing.isError && <ProblemNotice error={electing.error} title="Could not elect leaders" />}
-    </>
+    </section>
   );
 }
 

@@ -1,11 +1,11 @@
 // A row for each partition, with the state and lag of its replicas.
 import { Link } from "@tanstack/react-router";
-import { formatBytes, formatCount } from "../time";
-import styles from "./Brokers.module.css";
-import { Cell, Marked } from "./Marks";
+import { formatBytes, formatCount } from "../format";
+import { Marked } from "../parts/Mark";
 import { pageOf, Pager } from "../parts/Pager";
-import { isOffline, type Partition, partitionRows, replicaState, type Running, type Topic } from "./replicas";
-import { Rows } from "./Rows";
+import { type Column, Rows } from "../parts/Rows";
+import { Cell } from "./Marks";
+import { isOffline, type Partition, type PartitionRow, partitionRows, replicaState, type Running, type Topic } from "./replicas";
 
 const PARTITIONS_PER_PAGE = 50;
 
@@ -18,38 +18,35 @@ interface PartitionListProps {
 
 export function PartitionList({ topics, running, pageNumber, onPage }: PartitionListProps) {
   const page = pageOf(partitionRows(topics), PARTITIONS_PER_PAGE, pageNumber);
+  const columns: Column<PartitionRow>[] = [
+    { header: "Partition", className: "w20", cell: partitionLink },
+    { header: "Replicas", className: "full", cell: ({ partition }) => <Replicas partition={partition} running={running} /> },
+    { header: "Size", className: "num", cell: ({ partition }) => sizeText(partition) },
+  ];
   return (
     <>
-      <Rows label="Partitions" headers={["Partition", "Replicas", "Size"]}>
-        {page.rows.map(({ topic, partition }) => (
-          <tr key={`${topic} ${partition.partition}`}>
-            <PartitionName topic={topic} partition={partition} />
-            <td>
-              <Replicas partition={partition} running={running} />
-            </td>
-            <td>{sizeText(partition)}</td>
-          </tr>
-        ))}
-      </Rows>
+      <Rows label="Partitions" columns={columns} rows={page.rows} rowKey={partitionName} />
       <Pager page={page} onPage={onPage} />
-      <p className="quiet">Replicas are listed by broker, the preferred leader first. Lag counts committed messages.</p>
+      <p className="footnote">Replicas are listed by broker, the preferred leader first. Lag counts committed messages.</p>
     </>
   );
 }
 
-export function PartitionName({ topic, partition }: { topic: string; partition: Partition }) {
+export function partitionName({ topic, partition }: PartitionRow): string {
+  return `${topic}-${partition.partition}`;
+}
+
+export function partitionLink(row: PartitionRow) {
   return (
-    <th scope="row" className={styles.name}>
-      <Link to="/topics/$topic/partitions" params={{ topic }}>
-        {topic}-{partition.partition}
-      </Link>
-    </th>
+    <Link to="/topics/$topic/partitions" params={{ topic: row.topic }} className="name">
+      {partitionName(row)}
+    </Link>
   );
 }
 
 function Replicas({ partition, running }: { partition: Partition; running: Running }) {
   return (
-    <ul className={styles.replicas}>
+    <ul className="replicas">
       {partition.replicas.map(({ broker, lag }) => {
         const state = replicaState(partition, broker, running);
         return (

@@ -1,10 +1,10 @@
 // A row for each topic, a column for each broker and a square for each partition.
 import { Link } from "@tanstack/react-router";
-import { formatCount } from "../time";
-import { BrokerColumns } from "./BrokerColumns";
-import styles from "./Brokers.module.css";
-import { Cell, Marked } from "./Marks";
+import { formatCount } from "../format";
+import { Marked } from "../parts/Mark";
 import { pageOf, Pager } from "../parts/Pager";
+import { BrokerColumns } from "./BrokerColumns";
+import { Cell } from "./Marks";
 import { isOffline, type Partition, REPLICA_STATES, replicaState, type Running, statesText, type Topic } from "./replicas";
 import type { BrokerNode } from "./status";
 
@@ -24,7 +24,7 @@ export function PartitionMap({ topics, brokers, running, pageNumber, onPage }: P
   const page = pageOf(topics, TOPICS_PER_PAGE, pageNumber);
   return (
     <>
-      <ul className={styles.legend} aria-label="Legend">
+      <ul className="legend" aria-label="Legend">
         {[...REPLICA_STATES, "no replica" as const].map((state) => (
           <li key={state}>
             <Cell state={state} /> {state}
@@ -37,7 +37,7 @@ export function PartitionMap({ topics, brokers, running, pageNumber, onPage }: P
           return (
             <tr key={name} data-topic={name}>
               <th scope="row">
-                <Link from="/brokers" to="." search={(before) => ({ ...before, topic: name, page: undefined })} hash="partitions">
+                <Link from="/brokers" to="." search={(before) => ({ ...before, topic: name, page: undefined })} hash="partitions" className="name">
                   {name}
                 </Link>{" "}
                 {offline > 0 && <Marked tone="bad">{formatCount(offline)} offline</Marked>}
@@ -64,7 +64,7 @@ function Squares({ partitions, broker, running }: { partitions: Partition[]; bro
     return states.includes("behind") ? <Marked tone="warn">{text}</Marked> : text;
   }
   return (
-    <span className={styles.cells} role="img" aria-label={text}>
+    <span className="cells" role="img" aria-label={text}>
       {states.map((state, index) => {
         const number = partitions[index]?.partition;
         return <Cell key={number} state={state} title={`Partition ${number}: ${state}`} />;

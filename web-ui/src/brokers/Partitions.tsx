@@ -1,14 +1,19 @@
 // The Partitions section: its filters, and the map or the list.
 import { getRouteApi, useLocation } from "@tanstack/react-router";
 import { useEffect, useRef } from "react";
+import { formatQuantity } from "../format";
+import { Check, Choice, Find } from "../parts/Controls";
 import { Empty } from "../parts/Notice";
-import { formatQuantity } from "../time";
-import styles from "./Brokers.module.css";
 import { PartitionList } from "./PartitionList";
 import { PartitionMap } from "./PartitionMap";
 import { type Running, selectTopics, type Topic } from "./replicas";
 import type { BrokersSearch } from "./search";
 import { BROKER_COLUMNS_MAX, type BrokerNode } from "./status";
+
+const VIEWS = [
+  [undefined, "Map"],
+  ["list", "List"],
+] as const;
 
 const route = getRouteApi("/brokers");
 
@@ -29,8 +34,8 @@ export function Partitions({ topics, brokers, running }: { topics: Topic[]; brok
   const canMap = brokers.length <= BROKER_COLUMNS_MAX && search.topic === undefined;
   const view = { topics: found, running, pageNumber: search.page, onPage: (page: number) => change({ page }) };
   return (
-    <>
-      <div className={styles.head}>
+    <section>
+      <div className="head">
         <h2 id="partitions" ref={heading} tabIndex={-1}>
           Partitions
         </h2>
@@ -41,44 +46,25 @@ export function Partitions({ topics, brokers, running }: { topics: Topic[]; brok
       <Filters search={search} canMap={canMap} onChange={change} />
       {count === 0 && <Empty>{topics.length === 0 ? "No topics yet." : "No partitions match."}</Empty>}
       {count > 0 && (canMap && search.view !== "list" ? <PartitionMap {...view} brokers={brokers} /> : <PartitionList {...view} />)}
-    </>
+    </section>
   );
 }
 
 function Filters({ search, canMap, onChange }: { search: BrokersSearch; canMap: boolean; onChange: (part: BrokersSearch) => void }) {
   return (
-    <div className="row center">
-      <input
-        type="search"
-        data-filter
-        aria-label="Filter by topic"
-        placeholder="Filter by topic ( / )"
-        value={search.topic ?? search.filter ?? ""}
-        onChange={(event) => onChange({ filter: event.target.value || undefined, topic: undefined })}
-      />
+    <div className="controls">
+      <Find label="Filter by topic" value={search.topic ?? search.filter} onChange={(filter) => onChange({ filter, topic: undefined })} />
       {search.topic !== undefined && (
-        <button type="button" onClick={() => onChange({ topic: undefined, filter: undefined })}>
+        <button type="button" className="button" onClick={() => onChange({ topic: undefined, filter: undefined })}>
           All topics
         </button>
       )}
-      {canMap && (
-        <select
-          aria-label="View"
-          value={search.view ?? "map"}
-          onChange={(event) => onChange({ view: event.target.value === "list" ? "list" : undefined })}
-        >
-          <option value="map">Map</option>
-          <option value="list">List</option>
-        </select>
-      )}
-      <label className="check">
-        <input
-          type="checkbox"
-          checked={search.only === "degraded"}
-          onChange={(event) => onChange({ only: event.target.checked ? "degraded" : undefined })}
-        />
-        Only offline or under-replicated
-      </label>
+      {canMap && <Choice label="View" value={search.view} options={VIEWS} onChange={(view) => onChange({ view })} />}
+      <Check
+        label="Only offline or under-replicated"
+        checked={search.only === "degraded"}
+        onChange={(checked) => onChange({ only: checked ? "degraded" : undefined })}
+      />
     </div>
   );
 }

@@ -1,14 +1,21 @@
 // The partitions that are moving between brokers.
 import { getRouteApi } from "@tanstack/react-router";
-import { formatQuantity } from "../time";
-import styles from "./Brokers.module.css";
-import { Level } from "./Marks";
+import { formatQuantity } from "../format";
+import { Section } from "../parts/Head";
 import { pageOf, Pager } from "../parts/Pager";
-import { PartitionName } from "./PartitionList";
-import { copiedShare, isMoving, type Partition, partitionRows, type Topic } from "./replicas";
-import { Rows } from "./Rows";
+import { Level } from "../parts/Quantities";
+import { type Column, Rows } from "../parts/Rows";
+import { partitionLink, partitionName } from "./PartitionList";
+import { copiedShare, isMoving, type Partition, type PartitionRow, partitionRows, type Topic } from "./replicas";
 
 const MOVES_PER_PAGE = 10;
+
+const COLUMNS: Column<PartitionRow>[] = [
+  { header: "Partition", className: "w20", cell: partitionLink },
+  { header: "Copied", className: "w30 full", cell: ({ partition }) => progress(partition) },
+  { header: "Adding brokers", className: "under", before: "adding", cell: ({ partition }) => partition.adding.join(", ") || "–" },
+  { header: "Removing brokers", className: "under", before: "removing", cell: ({ partition }) => partition.removing.join(", ") || "–" },
+];
 
 const route = getRouteApi("/brokers");
 
@@ -18,27 +25,16 @@ export function Reassignments({ topics }: { topics: Topic[] }) {
   const moving = partitionRows(topics).filter(({ partition }) => isMoving(partition));
   if (moving.length === 0) return null;
   const page = pageOf(moving, MOVES_PER_PAGE, search.moves);
-  return (
+  const summary = (
     <>
-      <div className={styles.head}>
-        <h2>Reassignments</h2>
-        <p>
-          {formatQuantity(moving.length, "partition is", "partitions are")} moving. To cancel, run{" "}
-          <code>millstream cluster moves --cancel</code>.
-        </p>
-      </div>
-      <Rows label="Reassignments" headers={["Partition", "Copied", "Adding brokers", "Removing brokers"]}>
-        {page.rows.map(({ topic, partition }) => (
-          <tr key={`${topic} ${partition.partition}`}>
-            <PartitionName topic={topic} partition={partition} />
-            <td>{progress(partition)}</td>
-            <td>{partition.adding.join(", ") || "–"}</td>
-            <td>{partition.removing.join(", ") || "–"}</td>
-          </tr>
-        ))}
-      </Rows>
-      <Pager page={page} onPage={(moves) => void navigate({ search: { ...search, moves }, resetScroll: false })} />
+      {formatQuantity(moving.length, "partition is", "partitions are")} moving. To cancel, run <code>millstream cluster moves --cancel</code>.
     </>
+  );
+  return (
+    <Section title="Reassignments" summary={summary}>
+      <Rows label="Reassignments" columns={COLUMNS} rows={page.rows} rowKey={partitionName} />
+      <Pager page={page} onPage={(moves) => void navigate({ search: { ...search, moves }, resetScroll: false })} />
+    </Section>
   );
 }
 

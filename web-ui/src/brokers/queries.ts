@@ -1,6 +1,6 @@
 // API queries for the cluster.
 import { queryOptions, useQuery } from "@tanstack/react-query";
-import { api, responseBody } from "../api/client";
+import { api, responseBody, type Schemas } from "../api/client";
 import { pollIntervalMs } from "./status";
 
 /** Without a limit, a frozen node would leave its last status on the page as if it were current. */
@@ -20,15 +20,25 @@ export function useBootstrap(): string {
   return `${broker.host.includes(":") ? `[${broker.host}]` : broker.host}:${broker.port}`;
 }
 
-export function clusterStatusQuery(query: { partitions: boolean }) {
-  return queryOptions({
-    queryKey: ["cluster", "status", query],
-    queryFn: ({ signal: cancelled }) => {
-      const signal = AbortSignal.any([cancelled, AbortSignal.timeout(STATUS_WAIT_MS_MAX)]);
-      return responseBody(api.GET("/api/v1/cluster/status", { params: { query }, signal }));
-    },
-    // The next poll is the retry.
-    retry: false,
-    refetchInterval: ({ state }) => pollIntervalMs(state.data?.nodes ?? []),
-  });
+function withTimeout(cancelled: AbortSignal): AbortSignal {
+  return AbortSignal.any([cancelled, AbortSignal.timeout(STATUS_WAIT_MS_MAX)]);
 }
+
+export const clusterStatusQuery = queryOptions({
+  queryKey: ["cluster", "status"],
+  queryFn: ({ signal }) =>
+    responseBody(api.GET("/api/v1/cluster/status", { params: { query: { partitions: true } }, signal: withTimeout(signal) })),
+  // The next poll is the retry.
+  retry: false,
+  refetchInterval: ({ state }) => pollIntervalMs(state.data?.nodes ?? []),
+});
+
+export type Overview = Schemas["Overview"];
+
+/** Every page polls this for the fault counts in the navigation bar. */
+export const overviewQuery = queryOptions({
+  queryKey: ["cluster", "overview"],
+  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/stats/overview", { signal: withTimeout(signal) })),
+  retry: false,
+  refetchInterval: 5000,
+});

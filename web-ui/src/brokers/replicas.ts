@@ -1,6 +1,6 @@
 // Classifies partitions and their replicas.
 import type { Schemas } from "../api/client";
-import { formatCount } from "../time";
+import { formatCount } from "../format";
 import type { BrokersSearch } from "./search";
 
 export type Topic = Schemas["TopicReplicas"];
@@ -80,6 +80,11 @@ export function selectTopics(topics: Topic[], { filter = "", topic, only }: Brok
   return ranked.sort((a, b) => b.severity - a.severity || a.internal - b.internal);
 }
 
-export function partitionRows(topics: Topic[]): { topic: string; partition: Partition }[] {
+export interface PartitionRow {
+  topic: string;
+  partition: Partition;
+}
+
+export function partitionRows(topics: Topic[]): PartitionRow[] {
   return topics.flatMap(({ name, partitions }) => partitions.map((partition) => ({ topic: name, partition })));
 }

@@ -1,6 +1,6 @@
 // Summarizes the nodes of a cluster status.
 import type { Schemas } from "../api/client";
-import { formatCount, formatQuantity } from "../time";
+import { formatCount, formatQuantity } from "../format";
 
 export type ClusterStatus = Schemas["ClusterStatus"];
 export type ClusterNode = Schemas["NodeStatus"];
@@ -8,6 +8,8 @@ export type BrokerNode = ClusterNode & { broker: Schemas["BrokerStatus"] };
 
 /** Up to this many brokers get a column each. More get a row each. */
 export const BROKER_COLUMNS_MAX = 6;
+/** A disk that is this full gets a warning mark. */
+export const DISK_HIGH_SHARE = 0.9;
 
 const POLL_MS_MIN = 2000;
 const POLL_MS_MAX = 30_000;

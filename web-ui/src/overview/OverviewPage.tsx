@@ -1,91 +1,99 @@
-// The cluster overview: health, counts and nodes.
-import { useQuery } from "@tanstack/react-query";
-import { Link } from "@tanstack/react-router";
-import { Faults } from "../brokers/Faults";
-import { NodeState } from "../brokers/Marks";
-import { clusterQuery, clusterStatusQuery } from "../brokers/queries";
-import { Rows } from "../brokers/Rows";
-import { type ClusterStatus, headline, rolesText } from "../brokers/status";
-import { StatusProblem } from "../brokers/StatusProblem";
-import { Loading, ProblemNotice } from "../parts/Notice";
-import { formatCount } from "../time";
-import { topicsQuery } from "../topics/queries";
-import { processorStatsQuery } from "../processors/queries";
+// The cluster overview: faults, recent warnings, throughput and brokers.
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { getRouteApi, Link } from "@tanstack/react-router";
+import { api, responseBody } from "../api/client";
+import { type Overview, overviewQuery } from "../brokers/queries";
+import { formatBytes, formatQuantity } from "../format";
+import { formatClock } from "../parts/geometry";
+import { PageHead, Section } from "../parts/Head";
+import { QueryState } from "../parts/Notice";
+import { Throughput } from "../parts/Throughput";
+import { Todo } from "../parts/Todo";
+import { useZone } from "../parts/zone";
+import { FirstTopic } from "../topics/FirstTopic";
+import { BrokerRows } from "./BrokerRows";
+import { FaultAction } from "./FaultAction";
+import { Warnings } from "./Warnings";
+
+const route = getRouteApi("/");
 
 export function OverviewPage() {
-  const cluster = useQuery(clusterQuery);
-  const status = useQuery(clusterStatusQuery({ partitions: false }));
-  const topics = useQuery(topicsQuery());
-  const processors = useQuery(processorStatsQuery);
-  const userTopics = topics.data?.topics.filter(({ internal }) => !internal) ?? [];
+  const query = useQuery(overviewQuery);
+  const overview = query.data;
+  const faults = (overview?.faults ?? []).map((fault) => ({
+    code: fault.code,
+    severity: fault.severity,
+    title: fault.title,
+    text: `${fault.detail} ${fault.remedy}`,
+    action: <FaultAction fault={fault} />,
+  }));
+  const hasWarnings = overview !== undefined && overview.warnings.length > 0;
   return (
     <>
-      <h1>Overview</h1>
-      {cluster.isError && <ProblemNotice error={cluster.error} title="Could not load the cluster" />}
-      {cluster.isPending && <Loading what="the cluster" />}
-      {cluster.data !== undefined && (
-        <>
-          <dl className="facts">
-            <dt>Cluster</dt>
-            <dd className="mono">{cluster.data.id}</dd>
-            <dt>Server version</dt>
-            <dd>{cluster.data.version}</dd>
-            <dt>Topics</dt>
-            <dd>
-              {topics.data === undefined ? (
-                "…"
-              ) : (
-                <Link to="/topics">
-                  {formatCount(userTopics.length)}
-                  {topics.data.next !== null && "+"}
-                </Link>
-              )}
-            </dd>
-            <dt>Partitions</dt>
-            <dd>{topics.data === undefined ? "…" : formatCount(userTopics.reduce((sum, { partitions }) => sum + partitions, 0))}</dd>
-            <dt>Processors</dt>
-            <dd>
-              {processors.data === undefined ? (
-                "…"
-              ) : (
-                <Link to="/processors">{formatCount(processors.data.processors.length)}</Link>
-              )}
-            </dd>
-          </dl>
-          <h2>Nodes</h2>
-          <StatusProblem query={status} />
-          {status.isPending && <Loading what="the nodes" />}
-          {status.isSuccess && (
-            <p>
-              {headline(status.data)} <Link to="/brokers">Show details</Link>
-            </p>
-          )}
-          {status.data !== undefined && <Nodes status={status.data} />}
-        </>
+      <div className={hasWarnings && faults.length > 0 ? "split" : undefined}>
+        <div>
+          {/* An old answer must not keep saying that all is well. */}
+          <PageHead
+            title={query.isSuccess ? headline(query.data) : "Overview"}
+            documentTitle={["Overview"]}
+            summary={overview !== undefined && inventory(overview)}
+          />
+          <QueryState query={query} what="the overview">
+            <Link to="/brokers" className="button">
+              Show brokers
+            </Link>
+          </QueryState>
+          <Todo items={faults} />
+        </div>
+        {hasWarnings && faults.length > 0 && <Warnings overview={overview} />}
+      </div>
+      {overview?.topics === 0 && (
+        <Section title="No topics yet">
+          <FirstTopic />
+        </Section>
       )}
-      {topics.isError && <ProblemNotice error={topics.error} title="Could not load topics" />}
-      {processors.isError && <ProblemNotice error={processors.error} title="Could not load processors" />}
+      {overview !== undefined && overview.topics > 0 && <ClusterThroughput overview={overview} />}
+      {overview !== undefined && <BrokerRows overview={overview} />}
+      {hasWarnings && faults.length === 0 && <Warnings overview={overview} />}
     </>
   );
 }
 
-function Nodes({ status }: { status: ClusterStatus }) {
+function headline({ faults }: Overview): string {
+  const count = faults.filter(({ severity }) => severity !== "recovering").length;
+  if (count > 0) return `${formatQuantity(count, "fault needs", "faults need")} attention`;
+  return faults.length === 0 ? "All is well" : "The cluster is recovering";
+}
+
+function inventory({ topics, groups, processors, size_bytes }: Overview): string {
+  const counts = [formatQuantity(topics, "topic"), formatQuantity(groups, "group"), formatQuantity(processors, "processor")];
+  return `${counts.join(", ")}, ${formatBytes(size_bytes)} of data.`;
+}
+
+function ClusterThroughput({ overview }: { overview: Overview }) {
+  const { range } = route.useSearch();
+  const navigate = route.useNavigate();
+  const [zone] = useZone();
+  const history = useQuery({
+    queryKey: ["cluster", "history", range],
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/stats/history", { params: { query: { range } }, signal })),
+    placeholderData: keepPreviousData,
+    refetchInterval: 5000,
+  });
+  const start = history.data?.events.toSorted((a, b) => b.time - a.time)[0];
+  const event = start && {
+    time: start.time,
+    label: `Broker ${start.subject.name} started ${formatClock(start.time, zone, overview.sampled_at)}`,
+  };
   return (
-    <>
-      <Faults faults={status.faults} />
-      <Rows label="Nodes" headers={["ID", "State", "Roles", "Address", "Rack"]}>
-        {status.nodes.map((node) => (
-          <tr key={node.id} data-broker={node.broker === null ? undefined : node.id}>
-            <th scope="row">{node.id}</th>
-            <td>
-              <NodeState node={node} />
-            </td>
-            <td>{rolesText(node, status.quorum)}</td>
-            <td className="mono">{node.address ?? "–"}</td>
-            <td>{node.rack ?? "–"}</td>
-          </tr>
-        ))}
-      </Rows>
-    </>
+    <Throughput
+      now={overview}
+      history={history.data}
+      event={event}
+      range={range}
+      onRange={(chosen) => void navigate({ search: (before) => ({ ...before, range: chosen }), replace: true, resetScroll: false })}
+    >
+      <QueryState query={history} what="the history" />
+    </Throughput>
   );
 }

@@ -1,5 +1,5 @@
 // A modal dialog. The native element traps the focus and closes on Esc.
-import { type ReactNode, useEffect, useId, useRef } from "react";
+import { type ReactNode, useEffect, useId, useRef, useState } from "react";
 import { Icon } from "./Icon";
 
 interface DialogProps {
@@ -12,6 +12,14 @@ interface DialogProps {
 export function Dialog({ title, isLarge = false, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const heading = useId();
+  // The browser restores the focus only when the dialog closes, not when it is removed after a successful action.
+  const [opener] = useState(document.activeElement);
+  useEffect(
+    () => () => {
+      if (opener instanceof HTMLElement && document.activeElement === document.body) opener.focus({ preventScroll: true });
+    },
+    [opener],
+  );
   useEffect(() => {
     const dialog = element.current;
     if (dialog === null || dialog.open) return;
@@ -36,7 +44,6 @@ export function Dialog({ title, isLarge = false, onClose, children }: DialogProp
 export function DialogButtons({ children }: { children: ReactNode }) {
   return (
     <div className="controls">
-      {/* Closing the element, unlike removing it, returns the focus to the button that opened it. */}
       <button type="button" className="button" onClick={(event) => event.currentTarget.closest("dialog")?.close()}>
         Cancel
       </button>

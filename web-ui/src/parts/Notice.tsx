@@ -1,6 +1,6 @@
 // Notes, and the error, empty and loading states.
 import type { UseQueryResult } from "@tanstack/react-query";
-import type { ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import { ProblemError, errorMessage } from "../api/problem";
 import { Mark } from "./Mark";
 import { Time } from "./Time";
@@ -79,11 +79,15 @@ export function Fault({ error, title, onRetry, children }: ProblemProps & { onRe
 
 /** Shows that a query is loading or has failed. Data from before a failure stays on the page, so this gives its age. */
 export function QueryState({ query, what, children }: { query: UseQueryResult; what: string; children?: ReactNode }) {
-  if (query.error === null) return query.isPending ? <Loading what={what} /> : null;
+  // A query without data forgets its error during each new attempt, which would make the message flicker.
+  const [lastError, setLastError] = useState(query.error);
+  if (query.error !== null && query.error !== lastError) setLastError(query.error);
+  const error = query.isPending && query.errorUpdateCount > 0 ? lastError : query.error;
+  if (error === null) return query.isPending ? <Loading what={what} /> : null;
   const retry = () => void query.refetch();
   if (query.data === undefined) {
     return (
-      <Fault error={query.error} title={`Could not load ${what}`} onRetry={retry}>
+      <Fault error={error} title={`Could not load ${what}`} onRetry={retry}>
         {children}
       </Fault>
     );
@@ -96,7 +100,7 @@ export function QueryState({ query, what, children }: { query: UseQueryResult; w
   return (
     <Note tone="warn" role="alert" action={action}>
       <b>Could not refresh {what}.</b> The data shown is from <Time millis={query.dataUpdatedAt} />.
-      <Cause error={query.error} />
+      <Cause error={error} />
     </Note>
   );
 }

@@ -11,6 +11,8 @@ interface TypedConfirmationProps {
   failure: string;
   error: unknown;
   isPending: boolean;
+  /** False while the dialog does not yet show what would be lost. */
+  isReady?: boolean;
   onConfirm: () => void;
   onClose: () => void;
   /** One paragraph that says what is lost. */
@@ -19,11 +21,12 @@ interface TypedConfirmationProps {
 }
 
 export function TypedConfirmation(properties: TypedConfirmationProps) {
-  const { title, name, action, failure, error, isPending, onConfirm, onClose, children, details } = properties;
+  const { title, name, action, failure, error, isPending, isReady = true, onConfirm, onClose, children, details } = properties;
   const [typed, setTyped] = useState("");
+  const canConfirm = typed === name && isReady && !isPending;
   const submit = (event: FormEvent) => {
     event.preventDefault();
-    if (typed === name) onConfirm();
+    if (canConfirm) onConfirm();
   };
   return (
     <Dialog title={title} onClose={onClose}>
@@ -37,7 +40,7 @@ export function TypedConfirmation(properties: TypedConfirmationProps) {
         </Field>
         {error !== null && error !== undefined && <ProblemNotice error={error} title={failure} />}
         <DialogButtons>
-          <button type="submit" className="button danger" disabled={typed !== name || isPending}>
+          <button type="submit" className="button danger" disabled={!canConfirm}>
             {action}
           </button>
         </DialogButtons>

@@ -1,7 +1,10 @@
 // The frame around every page: navigation, time zone, theme and keyboard shortcuts.
+import { useQuery } from "@tanstack/react-query";
 import { Link, Outlet } from "@tanstack/react-router";
 import { Fragment, type MouseEvent, useCallback, useState } from "react";
 import { serverUrl } from "../api/client";
+import { overviewQuery } from "../brokers/queries";
+import { formatCount, formatQuantity } from "../format";
 import { Dialog } from "../parts/Dialog";
 import { Icon } from "../parts/Icon";
 import { changeSettings, type Theme, useSettings } from "../parts/settings";
@@ -54,14 +57,24 @@ export function Shell() {
 }
 
 function Navigation() {
+  const counts: Partial<Record<string, number>> = useQuery(overviewQuery).data?.attention ?? {};
   return (
     <nav className="nav" aria-label="Pages">
-      {PAGES.map(({ area, name, to }) => (
-        <Link key={area} to={to} activeOptions={{ exact: to === "/", includeSearch: false }}>
-          <Icon name={area} />
-          {name}
-        </Link>
-      ))}
+      {PAGES.map(({ area, name, to }) => {
+        const count = counts[area] ?? 0;
+        const description = count > 0 ? `${formatQuantity(count, "needs", "need")} attention` : undefined;
+        return (
+          <Link key={area} to={to} title={description} activeOptions={{ exact: to === "/", includeSearch: false }}>
+            <Icon name={area} />
+            {name}
+            {count > 0 && (
+              <span className="count" aria-hidden="true" data-attention={area}>
+                {formatCount(count)}
+              </span>
+            )}
+          </Link>
+        );
+      })}
     </nav>
   );
 }

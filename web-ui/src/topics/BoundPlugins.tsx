@@ -1,11 +1,11 @@
-// Badges for the serdes and the partitioner that the HTTP API applies to a topic.
+// Names the serdes and the partitioner that the HTTP API applies to a topic.
 import { useQuery } from "@tanstack/react-query";
 import { topicPluginsQuery } from "../processors/queries";
 
 const ROLES = [
-  ["key_serde", "key serde"],
-  ["value_serde", "value serde"],
-  ["partitioner", "partitioner"],
+  ["key_serde", "Key serde"],
+  ["value_serde", "Value serde"],
+  ["partitioner", "Partitioner"],
 ] as const;
 
 export function BoundPlugins({ topic }: { topic: string }) {
@@ -18,8 +18,8 @@ export function BoundPlugins({ topic }: { topic: string }) {
         return (
           digest !== undefined &&
           digest !== null && (
-            <span key={role} className="badge good" title={digest} data-role={role}>
-              {label} {digest.slice(0, 8)}
+            <span key={role} title={digest} data-role={role}>
+              {label}: <code>{digest.slice(0, 8)}</code>.{" "}
             </span>
           )
         );

@@ -1,60 +1,92 @@
-// The Configuration tab of a topic.
+// The Configuration tab of a topic. A key's editor opens below its row.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
-import { Empty, Loading, ProblemNotice } from "../parts/Notice";
+import { Check, Find } from "../parts/Controls";
+import { Empty, QueryState } from "../parts/Notice";
+import { type Column, Rows, sortRows } from "../parts/Rows";
+import { withCode } from "../parts/Todo";
+import { TopicPlugins } from "../processors/TopicPlugins";
+import { ConfigEditor } from "./ConfigEditor";
+import { type Config, isOverride, readableValue } from "./configs";
 import { configsQuery } from "./queries";
+import type { ConfigsSearch } from "./search";
 
 const route = getRouteApi("/topics/$topic/configs");
 
+/** These come first. The order does not depend on the values, so a row stays in place when it is saved. */
+const COMMON_KEYS = ["retention.ms", "retention.bytes", "cleanup.policy", "min.insync.replicas", "max.message.bytes"];
+
+const COLUMNS: Column<Config>[] = [
+  { header: "Key", className: "w20 lead", cell: ({ name }) => <span className="name">{name}</span> },
+  { header: "Value", className: "w15 wrap", cell: value },
+  { header: "Source", className: "fit under", before: "Source:", cell: source },
+  { header: "Description", className: "full quiet wrap", cell: ({ documentation }) => withCode(documentation ?? "") },
+];
+
 export function ConfigsPage() {
   const { topic } = route.useParams();
-  const { filter = "" } = route.useSearch();
+  const search = route.useSearch();
   const navigate = route.useNavigate();
-  const { data, error } = useQuery(configsQuery(topic));
-  if (error !== null) return <ProblemNotice error={error} title="Could not load the configuration" />;
-  if (data === undefined) return <Loading what="configuration" />;
-  const found = data.configs.filter(({ name }) => name.includes(filter.toLowerCase()));
+  const query = useQuery(configsQuery(topic));
+  const change = (part: ConfigsSearch) => void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
+  const close = () => {
+    document.getElementById(`edit-${search.edit}`)?.focus();
+    change({ edit: undefined });
+  };
+  const editButton = ({ name, read_only }: Config) =>
+    !read_only && (
+      <button
+        type="button"
+        id={`edit-${name}`}
+        className="button bare"
+        aria-label={`Edit ${name}`}
+        aria-expanded={search.edit === name}
+        onClick={() => change({ edit: search.edit === name ? undefined : name })}
+      >
+        Edit
+      </button>
+    );
+  const found = selectConfigs(query.data?.configs ?? [], search);
   return (
     <>
-      <input
-        type="search"
-        data-filter
-        aria-label="Filter by key"
-        placeholder="Filter by key ( / )"
-        value={filter}
-        onChange={(event) => void navigate({ search: { filter: event.target.value || undefined }, replace: true })}
-      />
-      {found.length === 0 ? (
-        <Empty>No keys match “{filter}”.</Empty>
-      ) : (
-        <div className="scroll" tabIndex={0} role="region" aria-label="Configuration keys">
-          <table className="stacked">
-            <thead>
-              <tr>
-                <th scope="col">Key</th>
-                <th scope="col">Value</th>
-                <th scope="col">Source</th>
-              </tr>
-            </thead>
-            <tbody>
-              {found.map((config) => (
-                <tr key={config.name}>
-                  <td className="wrap">
-                    <code>{config.name}</code>
-                    {config.documentation !== undefined && <div className="quiet">{config.documentation}</div>}
-                  </td>
-                  <td className="mono">{config.sensitive ? "(secret)" : (config.value ?? <i>none</i>)}</td>
-                  <td>
-                    <span className={config.source === "DEFAULT_CONFIG" ? "badge" : "badge warn"}>
-                      {config.source.toLowerCase().replaceAll("_", " ")}
-                    </span>
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
+      <div className="controls">
+        <Find label="Filter by key" value={search.filter} onChange={(filter) => change({ filter })} />
+        <Check
+          label="Only keys set on this topic"
+          checked={search.only === "overrides"}
+          onChange={(checked) => change({ only: checked ? "overrides" : undefined })}
+        />
+      </div>
+      <QueryState query={query} what="the configuration" />
+      {query.data !== undefined && found.length === 0 && (
+        <Empty onClear={() => change({ filter: undefined, only: undefined })}>No keys match the filter.</Empty>
       )}
+      {found.length > 0 && (
+        <Rows
+          label="Configuration keys"
+          columns={[...COLUMNS, { header: "Actions", headerContent: null, className: "fit under last", cell: editButton }]}
+          rows={found}
+          rowKey={({ name }) => name}
+          marks={({ name }) => ({ "data-config": name })}
+          below={(config) => config.name === search.edit && <ConfigEditor topic={topic} config={config} onClose={close} />}
+        />
+      )}
+      <TopicPlugins topic={topic} />
     </>
   );
+}
+
+function selectConfigs(configs: Config[], { filter = "", only }: ConfigsSearch): Config[] {
+  const found = configs.filter((config) => config.name.includes(filter.toLowerCase()) && (only === undefined || isOverride(config)));
+  return sortRows(found, ({ name }) => (COMMON_KEYS.includes(name) ? COMMON_KEYS.indexOf(name) : null), false);
+}
+
+function value(config: Config) {
+  if (config.value === null || config.value === "") return <span className="quiet">{config.sensitive ? "secret" : "none"}</span>;
+  return <span title={config.value}>{readableValue(config.name, config.value)}</span>;
+}
+
+function source(config: Config) {
+  if (isOverride(config)) return <b>this topic</b>;
+  return <span className="quiet">{config.source === "DEFAULT_CONFIG" ? "default" : "broker"}</span>;
 }

@@ -1,65 +1,92 @@
 // The Partitions tab of a topic.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
-import { Loading } from "../parts/Notice";
-import { formatCount } from "../time";
-import { topicQuery } from "./queries";
+import { useState } from "react";
+import type { Schemas } from "../api/client";
+import { formatCount } from "../format";
+import { largest } from "../parts/geometry";
+import { Marked } from "../parts/Mark";
+import { pageOf, Pager } from "../parts/Pager";
+import { Share } from "../parts/Quantities";
+import { type Column, Rows } from "../parts/Rows";
+import { AddPartitions } from "./AddPartitions";
+import { type TopicDetail, topicQuery } from "./queries";
+import { TrimMessages } from "./TrimMessages";
+
+type Partition = Schemas["PartitionDetail"];
+
+const PARTITIONS_PER_PAGE = 100;
 
 const route = getRouteApi("/topics/$topic/partitions");
 
 export function PartitionsPage() {
   const { topic } = route.useParams();
-  const { data } = useQuery(topicQuery(topic));
-  if (data === undefined) return <Loading what="partitions" />;
+  const search = route.useSearch();
+  const navigate = route.useNavigate();
+  const [dialog, setDialog] = useState<"add" | "trim" | null>(null);
+  const { data: detail } = useQuery(topicQuery(topic));
+  if (detail === undefined) return null;
+  const page = pageOf(detail.partitions, PARTITIONS_PER_PAGE, search.page);
   return (
-    <div className="scroll">
-      <table>
-        <thead>
-          <tr>
-            <th scope="col" className="number">
-              Partition
-            </th>
-            <th scope="col" className="number">
-              First offset
-            </th>
-            <th scope="col" className="number">
-              Next offset
-            </th>
-            <th scope="col" className="number">
-              Leader
-            </th>
-            <th scope="col" className="number">
-              Leader epoch
-            </th>
-            <th scope="col">Replicas</th>
-            <th scope="col">In sync</th>
-          </tr>
-        </thead>
-        <tbody>
-          {data.partitions.map((row) => (
-            <tr key={row.partition} data-partition={row.partition}>
-              <td className="number">
-                <Link to="/topics/$topic/messages" params={{ topic }} search={{ partition: row.partition }}>
-                  {row.partition}
-                </Link>
-              </td>
-              <td className="number">{formatCount(row.start)}</td>
-              <td className="number">{formatCount(row.end)}</td>
-              <td className="number">{row.leader ?? <span className="badge bad">none</span>}</td>
-              <td className="number">{row.leader_epoch ?? "–"}</td>
-              <td>{row.replicas.join(", ")}</td>
-              <td>
-                {row.isr.join(", ")}{" "}
-                {(row.leader === null || row.isr.length < row.replicas.length) && (
-                  <Link to="/brokers" search={{ topic }} className={row.leader === null ? "badge bad" : "badge warn"}>
-                    {row.leader === null ? "offline" : "under-replicated"}
-                  </Link>
-                )}
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
+    <>
+      {!detail.internal && (
+        <div className="controls">
+          <button type="button" className="button" onClick={() => setDialog("add")}>
+            Add partitions
+          </button>
+          <button type="button" className="button" onClick={() => setDialog("trim")}>
+            Trim messages
+          </button>
+        </div>
+      )}
+      <Rows
+        label="Partitions"
+        columns={columnsOf(detail)}
+        rows={page.rows}
+        rowKey={({ partition }) => partition}
+        marks={({ partition }) => ({ "data-partition": partition })}
+        below={({ compaction }) => compaction?.reason && <Marked tone="warn">Compaction failed: {compaction.reason}</Marked>}
+      />
+      <Pager page={page} onPage={(number) => void navigate({ search: { ...search, page: number } })} />
+      {dialog === "add" && <AddPartitions detail={detail} onClose={() => setDialog(null)} />}
+      {dialog === "trim" && <TrimMessages detail={detail} onClose={() => setDialog(null)} />}
+    </>
+  );
+}
+
+function messages({ start, end }: Partition): number | null {
+  return start === null || end === null ? null : end - start;
+}
+
+function columnsOf({ name: topic, partitions }: TopicDetail): Column<Partition>[] {
+  const messagesMax = largest(partitions.map(messages));
+  const link = ({ partition }: Partition) => (
+    <Link to="/topics/$topic/messages" params={{ topic }} search={{ partition }} className="name">
+      Partition {partition}
+    </Link>
+  );
+  return [
+    { header: "Name", cell: link },
+    { header: "Messages", className: "num", before: "messages", cell: (row) => formatCount(messages(row)) },
+    { header: "Share", headerContent: null, className: "fit wide", cell: (row) => <Share share={(messages(row) ?? 0) / messagesMax} /> },
+    { header: "First offset", className: "num under", before: "first", cell: ({ start }) => formatCount(start) },
+    { header: "Next offset", className: "num under", before: "next", cell: ({ end }) => formatCount(end) },
+    { header: "Leader", className: "num under last", before: "leader", cell: ({ leader }) => leader ?? "none" },
+    { header: "Leader epoch", className: "num extra", cell: ({ leader_epoch }) => leader_epoch ?? "–" },
+    { header: "Replicas", className: "num wide", cell: ({ replicas }) => replicas.join(", ") },
+    { header: "In sync", className: "num under", before: "in sync", cell: (row) => inSync(topic, row) },
+  ];
+}
+
+function inSync(topic: string, { leader, isr, replicas }: Partition) {
+  return (
+    <>
+      {isr.join(", ")}{" "}
+      {(leader === null || isr.length < replicas.length) && (
+        <Link to="/brokers" search={{ topic }}>
+          {leader === null ? <Marked tone="bad">offline</Marked> : <Marked tone="warn">under-replicated</Marked>}
+        </Link>
+      )}
+    </>
   );
 }

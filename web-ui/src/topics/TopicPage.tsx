@@ -1,57 +1,93 @@
-// The heading, plugins and tabs of a topic.
+// The head and the tabs of a topic.
 import { useQuery } from "@tanstack/react-query";
-import { getRouteApi, Link, Outlet } from "@tanstack/react-router";
+import { getRouteApi, Link, Outlet, useMatches, useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
-import { ProblemNotice } from "../parts/Notice";
-import { formatQuantity } from "../time";
+import { formatBytes, formatQuantity, formatRate } from "../format";
+import { messagesSearch } from "../messages/search";
+import { PageHead } from "../parts/Head";
+import { QueryState } from "../parts/Notice";
 import { BoundPlugins } from "./BoundPlugins";
+import { retentionText } from "./configs";
 import { DeleteTopic } from "./DeleteTopic";
-import { recordCount, topicQuery } from "./queries";
+import { recordCount, type TopicDetail, topicHistoryQuery, topicQuery } from "./queries";
 import { UnavailableNotice } from "./UnavailableNotice";
 
 const route = getRouteApi("/topics/$topic");
 
+const TABS = [
+  { name: "Messages", to: "/topics/$topic/messages" },
+  { name: "Partitions", to: "/topics/$topic/partitions" },
+  { name: "Usage", to: "/topics/$topic/usage" },
+  { name: "Configuration", to: "/topics/$topic/configs" },
+] as const;
+
 export function TopicPage() {
   const { topic } = route.useParams();
+  const navigate = useNavigate();
+  const tab = useMatches({ select: (matches) => TABS.find(({ to }) => to === matches.at(-1)?.routeId)?.name ?? "Messages" });
   const [isDeleting, setDeleting] = useState(false);
-  const detail = useQuery(topicQuery(topic));
+  const query = useQuery(topicQuery(topic));
+  const detail = query.data;
+  const produce = () =>
+    void navigate({
+      to: "/topics/$topic/messages",
+      params: { topic },
+      search: (before) => ({ ...messagesSearch(tab === "Messages" ? before : { zone: before.zone }), dialog: "produce" }),
+    });
   return (
     <>
-      <div className="row center">
-        <h1>
-          <Link to="/topics">Topics</Link> / {topic}
-        </h1>
-        {detail.data?.internal === true && <span className="badge">internal</span>}
-        {detail.data !== undefined && (
-          <span className="quiet">
-            {formatQuantity(detail.data.partitions.length, "partition")} · {formatQuantity(recordCount(detail.data), "offset")}
-          </span>
+      <PageHead title={topic} parent={<Link to="/topics">Topics</Link>} documentTitle={[topic, tab]} summary={detail && <Summary detail={detail} />}>
+        {detail?.internal === false && (
+          <>
+            <button type="button" className="button" onClick={produce}>
+              Produce
+            </button>
+            <button type="button" className="button" onClick={() => setDeleting(true)}>
+              Delete topic
+            </button>
+          </>
         )}
-        <BoundPlugins topic={topic} />
-        {detail.data?.internal === false && (
-          <button type="button" className="danger push" onClick={() => setDeleting(true)}>
-            Delete topic
-          </button>
-        )}
-      </div>
-      {detail.data !== undefined && (
-        <UnavailableNotice detail={detail.data}>
-          Counts and message lists are incomplete, and reading all partitions at once can fail.
-        </UnavailableNotice>
+      </PageHead>
+      <QueryState query={query} what="the topic">
+        <Link to="/topics" className="button">
+          Show all topics
+        </Link>
+      </QueryState>
+      {detail !== undefined && (
+        <>
+          <UnavailableNotice detail={detail}>
+            Counts and message lists are incomplete, and reading all partitions at once can fail.
+          </UnavailableNotice>
+          <nav className="tabs" aria-label="Topic tabs">
+            {TABS.map(({ name, to }) => (
+              <Link key={name} to={to} params={{ topic }} activeOptions={{ includeSearch: false }}>
+                {name}
+              </Link>
+            ))}
+          </nav>
+          <Outlet />
+        </>
       )}
-      <nav className="tabs" aria-label="Topic tabs">
-        <Link to="/topics/$topic/messages" params={{ topic }} activeOptions={{ includeSearch: false }}>
-          Messages
-        </Link>
-        <Link to="/topics/$topic/partitions" params={{ topic }} activeOptions={{ includeSearch: false }}>
-          Partitions
-        </Link>
-        <Link to="/topics/$topic/configs" params={{ topic }} activeOptions={{ includeSearch: false }}>
-          Configuration
-        </Link>
-      </nav>
-      {detail.isError ? <ProblemNotice error={detail.error} title="Could not load the topic" /> : <Outlet />}
       {isDeleting && <DeleteTopic topic={topic} onClose={() => setDeleting(false)} />}
+    </>
+  );
+}
+
+function Summary({ detail }: { detail: TopicDetail }) {
+  const stats = useQuery(topicHistoryQuery(detail.name)).data?.topic;
+  const count = recordCount(detail);
+  return (
+    <>
+      {detail.internal && "Internal topic. "}
+      {count > 0 && stats?.cleanup_policy?.includes("compact") && "Up to "}
+      {formatQuantity(count, "message")} in {formatQuantity(detail.partitions.length, "partition")}
+      {stats !== undefined && (
+        <span className="wide">
+          , {formatBytes(stats.size_bytes)}
+          {(stats.rate_in ?? 0) > 0 && `, ${formatRate(stats.rate_in)} new per second`}. Retention: {retentionText(stats)}
+        </span>
+      )}
+      . <BoundPlugins topic={detail.name} />
     </>
   );
 }

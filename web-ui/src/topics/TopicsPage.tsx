@@ -1,135 +1,96 @@
-// The topic list, loaded with one request.
+// The topic list. The node filters, sorts and pages it, so one request serves a cluster of any size.
 import { useQuery } from "@tanstack/react-query";
-import { getRouteApi, Link } from "@tanstack/react-router";
-import { useState } from "react";
-import { Empty, Loading, ProblemNotice } from "../parts/Notice";
-import { textOf } from "../search";
-import { formatCount, formatQuantity } from "../time";
+import { getRouteApi } from "@tanstack/react-router";
+import { formatBytes, formatCount, formatQuantity } from "../format";
+import { Check, Choice, Find } from "../parts/Controls";
+import { PageHead } from "../parts/Head";
+import { Empty, QueryState } from "../parts/Notice";
+import { Pager } from "../parts/Pager";
+import { Rows } from "../parts/Rows";
+import { topicColumns } from "./columns";
 import { CreateTopic } from "./CreateTopic";
-import { DeleteTopic } from "./DeleteTopic";
-import { TOPICS_MAX, topicsQuery } from "./queries";
-
-/** The number of rows shown until the user selects "Show all". */
-const INITIAL_ROWS_MAX = 500;
+import { FirstTopic } from "./FirstTopic";
+import { type TopicList, topicListQuery, TOPICS_PER_PAGE } from "./queries";
+import { topicOrder, type TopicsSearch } from "./search";
 
 const route = getRouteApi("/topics");
-
-export function topicsSearch(raw: Record<string, unknown>): { filter?: string; internal?: "shown"; all?: "shown" } {
-  return {
-    filter: textOf(raw, "filter"),
-    internal: raw.internal === "shown" ? "shown" : undefined,
-    all: raw.all === "shown" ? "shown" : undefined,
-  };
-}
 
 export function TopicsPage() {
   const search = route.useSearch();
   const navigate = route.useNavigate();
-  const [isCreating, setCreating] = useState(false);
-  const [topicToDelete, setTopicToDelete] = useState<string | null>(null);
-  const everything = useQuery(topicsQuery());
-  const isTruncated = everything.data !== undefined && everything.data.next !== null;
-  const filter = search.filter ?? "";
-  const byPrefix = useQuery({ ...topicsQuery(filter), enabled: isTruncated && filter !== "" });
-  const listed = (isTruncated && filter !== "" ? byPrefix.data : undefined) ?? everything.data;
-  const wanted = filter.toLowerCase();
-  const found = (listed?.topics ?? []).filter(
-    ({ name, internal }) => (!internal || search.internal === "shown") && name.toLowerCase().includes(wanted),
-  );
-  const shown = search.all === "shown" ? found : found.slice(0, INITIAL_ROWS_MAX);
-  const change = (part: Partial<typeof search>) =>
-    void navigate({ search: (before) => ({ ...before, ...part }), replace: true });
-
+  const query = useQuery(topicListQuery(search));
+  const list = query.data;
+  const change = (part: TopicsSearch) => void navigate({ search: (before) => ({ ...before, ...part }), replace: true });
+  const select = (part: TopicsSearch) => change({ page: undefined, ...part });
+  const isEmpty = list?.totals.topics === 0;
   return (
     <>
-      <div className="row center">
-        <h1>Topics</h1>
-        <button type="button" className="primary push" onClick={() => setCreating(true)}>
+      <PageHead title="Topics" summary={list !== undefined && summary(list)}>
+        <button type="button" className="button primary" onClick={() => change({ dialog: "create" })}>
           Create topic
         </button>
-      </div>
-      <div className="row center">
-        <input
-          type="search"
-          data-filter
-          aria-label="Filter by name"
-          placeholder="Filter by name ( / )"
-          value={filter}
-          onChange={(event) => change({ filter: event.target.value || undefined })}
-        />
-        <label className="check">
-          <input
-            type="checkbox"
-            checked={search.internal === "shown"}
-            onChange={(event) => change({ internal: event.target.checked ? "shown" : undefined })}
-          />
-          Show internal topics
-        </label>
-        <span className="quiet" role="status">
-          {listed !== undefined && formatQuantity(found.length, "topic")}
-        </span>
-      </div>
-      {everything.isError && <ProblemNotice error={everything.error} title="Could not load topics" />}
-      {everything.isPending && <Loading what="topics" />}
-      {isTruncated && (
-        <p className="quiet">
-          The cluster has more than {formatCount(TOPICS_MAX)} topics, so the filter matches name prefixes only.
-        </p>
-      )}
-      {listed !== undefined && found.length === 0 && (
-        <Empty>{filter === "" ? "No topics yet." : `No topics match “${filter}”.`}</Empty>
-      )}
-      {shown.length > 0 && (
-        <div className="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Name</th>
-                <th scope="col" className="number">
-                  Partitions
-                </th>
-                <th scope="col" className="number">
-                  Replicas
-                </th>
-                <th scope="col">
-                  <span className="hidden">Actions</span>
-                </th>
-              </tr>
-            </thead>
-            <tbody>
-              {shown.map((topic) => (
-                <tr key={topic.id} data-topic={topic.name}>
-                  <td className="wrap">
-                    <Link to="/topics/$topic/messages" params={{ topic: topic.name }}>
-                      {topic.name}
-                    </Link>{" "}
-                    {topic.internal && <span className="badge">internal</span>}
-                  </td>
-                  <td className="number">{formatCount(topic.partitions)}</td>
-                  <td className="number">{formatCount(topic.replication_factor)}</td>
-                  <td className="number">
-                    {!topic.internal && (
-                      <button type="button" aria-label={`Delete ${topic.name}`} onClick={() => setTopicToDelete(topic.name)}>
-                        Delete
-                      </button>
-                    )}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
-      {found.length > shown.length && (
-        <p className="row center">
-          {formatCount(found.length - shown.length)} more.
-          <button type="button" onClick={() => change({ all: "shown" })}>
-            Show all
-          </button>
-        </p>
-      )}
-      {isCreating && <CreateTopic onClose={() => setCreating(false)} />}
-      {topicToDelete !== null && <DeleteTopic topic={topicToDelete} onClose={() => setTopicToDelete(null)} />}
+      </PageHead>
+      {(!isEmpty || list.totals.internal > 0) && <Filters search={search} totals={list?.totals} onChange={select} />}
+      <QueryState query={query} what="topics" />
+      {isEmpty ? <FirstTopic /> : list !== undefined && <Topics search={search} list={list} onChange={select} />}
+      {search.dialog === "create" && <CreateTopic onClose={() => change({ dialog: undefined })} />}
+    </>
+  );
+}
+
+function summary({ totals: { topics, size_bytes, largest, largest_size_bytes } }: TopicList): string {
+  if (topics === 0) return "No topics yet. The first one appears here as soon as it exists.";
+  const total = `${formatQuantity(topics, "topic holds", "topics hold")} ${formatBytes(size_bytes)}.`;
+  if (topics === 1 || size_bytes === 0 || largest === null) return total;
+  return `${total} The largest is ${largest}, with ${Math.floor((100 * largest_size_bytes) / size_bytes)}%.`;
+}
+
+interface ViewProps {
+  search: TopicsSearch;
+  onChange: (part: TopicsSearch) => void;
+}
+
+function Filters({ search, totals, onChange }: ViewProps & { totals: TopicList["totals"] | undefined }) {
+  const counted = (label: string, count?: number) => (count === undefined ? label : `${label} (${formatCount(count)})`);
+  const options = [
+    [undefined, counted("All", totals?.topics)],
+    ["written", counted("Written in 24 h", totals?.written)],
+    ["unread", counted("Unread", totals?.unread)],
+  ] as const;
+  return (
+    <div className="controls">
+      <Find label="Filter by name" value={search.filter} onChange={(filter) => onChange({ filter })} />
+      <Choice label="Show" value={search.show} options={options} onChange={(show) => onChange({ show })} />
+      <Check
+        label={counted("Show internal topics", totals?.internal)}
+        checked={search.internal === "shown"}
+        onChange={(checked) => onChange({ internal: checked ? "shown" : undefined })}
+      />
+    </div>
+  );
+}
+
+function Topics({ search, list, onChange }: ViewProps & { list: TopicList }) {
+  if (list.topics.length === 0) {
+    return (
+      <Empty onClear={() => onChange({ filter: undefined, show: undefined })}>
+        {list.matched === 0 ? "No topics match the filter." : "The list ends before this page."}
+      </Empty>
+    );
+  }
+  const { sort, order } = topicOrder(search);
+  return (
+    <>
+      <Rows
+        label="Topics"
+        columns={topicColumns(list)}
+        rows={list.topics}
+        rowKey={({ name }) => name}
+        marks={({ name }) => ({ "data-topic": name })}
+        order={{ sort, descending: order === "desc" }}
+        onOrder={(chosen) => onChange({ sort: chosen.sort, order: chosen.descending ? "desc" : "asc" })}
+      />
+      <Pager page={{ number: search.page ?? 1, count: Math.ceil(list.matched / TOPICS_PER_PAGE) }} onPage={(page) => onChange({ page })} />
     </>
   );
 }

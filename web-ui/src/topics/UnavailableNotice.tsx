@@ -2,7 +2,7 @@
 import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { Note } from "../parts/Notice";
-import { formatCount } from "../time";
+import { formatCount } from "../format";
 import { type TopicDetail, unavailablePartitions } from "./queries";
 
 const NAMED_PARTITIONS_MAX = 10;

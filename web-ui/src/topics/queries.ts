@@ -1,6 +1,7 @@
 // API queries for topics.
-import { queryOptions } from "@tanstack/react-query";
+import { keepPreviousData, type QueryClient, queryOptions, useMutation, useQueryClient } from "@tanstack/react-query";
 import { responseBody, api, assertExact, type Schemas } from "../api/client";
+import { topicOrder, type TopicsSearch } from "./search";
 
 /** The largest number of topics in one response. */
 export const TOPICS_MAX = 10_000;
@@ -12,6 +13,24 @@ export function topicsQuery(prefix = "") {
     queryFn: ({ signal }) =>
       responseBody(api.GET("/api/v1/topics", { params: { query: { limit: TOPICS_MAX, prefix: prefix || undefined } }, signal })),
     refetchInterval: 10_000,
+  });
+}
+
+export type TopicList = Schemas["TopicStatsList"];
+export type TopicStats = Schemas["TopicStats"];
+
+export const TOPICS_PER_PAGE = 100;
+
+/** One page of topics with their statistics. */
+export function topicListQuery(search: TopicsSearch) {
+  const { filter, show, internal, page = 1 } = search;
+  const paging = { offset: (page - 1) * TOPICS_PER_PAGE, limit: TOPICS_PER_PAGE };
+  const query = { search: filter, show, internal: internal === "shown", ...topicOrder(search), ...paging };
+  return queryOptions({
+    queryKey: ["topics", query],
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/stats/topics", { params: { query }, signal })),
+    placeholderData: keepPreviousData,
+    refetchInterval: 3000,
   });
 }
 
@@ -34,10 +53,40 @@ export function topicQuery(topic: string) {
 
 export function configsQuery(topic: string) {
   return queryOptions({
-    queryKey: ["configs", topic],
+    queryKey: ["topic", topic, "configs"],
     queryFn: ({ signal }) =>
       responseBody(api.GET("/api/v1/topics/{topic}/configs", { params: { path: { topic } }, signal })),
+    refetchInterval: 5000,
   });
+}
+
+export function topicHistoryQuery(topic: string, range?: Schemas["HistoryRange"]) {
+  return queryOptions({
+    queryKey: ["topic", topic, "history", range],
+    queryFn: ({ signal }) =>
+      responseBody(api.GET("/api/v1/stats/topics/{topic}", { params: { path: { topic }, query: { range } }, signal })),
+    refetchInterval: 5000,
+  });
+}
+
+export function usageQuery(topic: string) {
+  return queryOptions({
+    queryKey: ["topic", topic, "usage"],
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/topics/{topic}/usage", { params: { path: { topic } }, signal })),
+    refetchInterval: 10_000,
+  });
+}
+
+/** Runs a change and then reloads the topic. It does so after a failure too, which can leave a part applied. */
+export function useTopicChange(topic: string, change: () => Promise<unknown>) {
+  const queries = useQueryClient();
+  return useMutation({ mutationFn: change, onSettled: () => queries.invalidateQueries({ queryKey: ["topic", topic] }) });
+}
+
+/** Drops what is cached under the name of a topic that was deleted or created. */
+export function forgetTopic(queries: QueryClient, topic: string): void {
+  queries.removeQueries({ queryKey: ["topic", topic] });
+  void queries.invalidateQueries({ queryKey: ["topics"] });
 }
 
 /** The number of offsets in all partitions. A compacted topic can have fewer records. */

@@ -1,24 +1,18 @@
 // The UI on three nodes.
-import assert from "node:assert/strict";
 import { Api } from "../api.js";
-import { accessibilityViolations } from "../browser.js";
 import { test } from "../fixtures.js";
+import { check, follow, VIEWPORTS } from "../journey.js";
 import { withCluster } from "../nodes.js";
 
-/** Holds back the next status, because a new fault would move the elements while axe measures them. */
-async function violationsBetweenPolls(page) {
-  let onPoll;
-  const violations = new Promise((resolve) => (onPoll = resolve)).then(() => accessibilityViolations(page));
-  await page.route(/cluster\/status/, async (route) => {
-    onPoll();
-    await Promise.allSettled([violations]);
-    await route.continue();
-  });
-  return violations;
+async function checkBothWidths(page, name, ready) {
+  for (const viewport of VIEWPORTS) {
+    await page.setViewportSize(viewport);
+    await check(page, name, ready);
+  }
 }
 
 test("a_killed_broker_is_shown_and_recovers", (browser) =>
-  withCluster(async ({ base, kill, start }) => {
+  withCluster(3, async ({ base, kill, start }) => {
     const api = new Api(base);
     for (const [name, factor] of Object.entries({ replicated: 3, single: 1 })) {
       await api.call("POST", "/api/v1/topics", JSON.stringify({ name, partitions: 3, replication_factor: factor }));
@@ -35,8 +29,14 @@ test("a_killed_broker_is_shown_and_recovers", (browser) =>
     await page.locator(`[data-node="${victim}"][data-node-state="fenced"]`).waitFor();
     await page.locator('[data-fault="offline_partitions"]').getByText(`Start broker ${victim}.`).waitFor();
     await replicas(victim, "3 down").waitFor();
-    assert.deepEqual(await violationsBetweenPolls(page), []);
-    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth));
+    await checkBothWidths(page, "brokers", page.locator("[data-fault]"));
+    await follow(page, "Overview");
+    await checkBothWidths(page, "degraded-overview", page.getByRole("link", { name: /under-replicated, [1-9]\d* offline/ }));
+    await follow(page, "Topics");
+    await page.locator('[data-topic="replicated"]').getByText("3 under-replicated").waitFor();
+    await page.locator('[data-topic="single"]').getByText("1 offline").waitFor();
+    await follow(page, "Brokers");
+    await replicas(victim, "3 down").waitFor();
 
     await page.getByRole("link", { name: "single", exact: true }).press("Enter");
     await page.waitForURL(/topic=single/);
@@ -50,6 +50,5 @@ test("a_killed_broker_is_shown_and_recovers", (browser) =>
     await page.getByRole("button", { name: "Elect preferred leaders" }).click();
     await page.getByText("Every partition has its preferred leader.").waitFor();
     await replicas(victim, "1 leading, 2 in sync").waitFor();
-    await page.unrouteAll({ behavior: "ignoreErrors" });
     await page.close();
   }));

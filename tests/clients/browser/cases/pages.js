@@ -1,112 +1,62 @@
-// The main workflows of each page.
+// What all pages share: keyboard shortcuts, preferences, error pages, widths and assets.
 import assert from "node:assert/strict";
-import { accessibilityViolations } from "../browser.js";
-import { api, base, row, test } from "../fixtures.js";
-
-test("a_topic_is_created_and_deleted", async (browser) => {
-  const page = await browser.page("topics");
-  const name = `created-${crypto.randomUUID().slice(0, 8)}`;
-  await page.getByRole("button", { name: "Create topic" }).click();
-  await page.getByLabel("Name", { exact: true }).fill(name);
-  await page.getByLabel("Partitions").fill("3");
-  await page.getByLabel("Configuration").fill("cleanup.policy=compact");
-  await page.getByRole("button", { name: "Create", exact: true }).click();
-  await page.waitForURL(`**/ui/topics/${name}/messages`);
-  await page.getByText("No messages.").waitFor();
-  await page.getByRole("link", { name: "Partitions" }).click();
-  await page.locator('tr[data-partition="2"]').waitFor();
-  assert.equal(await page.locator("tr[data-partition]").count(), 3);
-  await page.getByRole("link", { name: "Configuration" }).click();
-  await page.getByLabel("Filter by key").fill("cleanup.policy");
-  await page.getByRole("row", { name: /cleanup\.policy.*compact.*dynamic topic config/ }).waitFor();
-
-  await page.getByRole("button", { name: "Delete topic" }).click();
-  const dialog = page.getByRole("dialog");
-  await dialog.getByLabel(/Type .* to confirm/).fill("something else");
-  assert.ok(await dialog.getByRole("button", { name: "Delete topic" }).isDisabled());
-  await dialog.getByLabel(/Type .* to confirm/).fill(name);
-  await dialog.getByRole("button", { name: "Delete topic" }).click();
-  await page.waitForURL("**/ui/topics");
-  await page.getByRole("heading", { name: "Topics" }).waitFor();
-  await page.locator(`[data-topic="${name}"]`).waitFor({ state: "detached" });
-});
-
-test("server_errors_show_their_problem_code", async (browser) => {
-  const taken = await api.topic();
-  const page = await browser.page("topics");
-  await page.getByRole("button", { name: "Create topic" }).click();
-  await page.getByLabel("Name", { exact: true }).fill(taken);
-  await page.getByRole("button", { name: "Create", exact: true }).click();
-  const alert = page.getByRole("alert");
-  await alert.getByText("topic_already_exists", { exact: true }).waitFor();
-  await page.goto(`${base}/ui/topics/there-is-no-such-topic/messages`);
-  await page.getByRole("alert").getByText("unknown_topic_or_partition", { exact: true }).waitFor();
-});
+import { api, base, test } from "../fixtures.js";
+import { check, checkLayout, follow, journey, press } from "../journey.js";
 
 test("keyboard_shortcuts_navigate", async (browser) => {
   const topic = await api.topic();
-  await api.write(topic, '{"value":1}', '{"value":2}');
   const page = await browser.page("");
-  await page.getByRole("heading", { name: "Overview" }).waitFor();
-  await page.locator("tr[data-broker]").first().waitFor();
-  await page.keyboard.press("g");
-  await page.keyboard.press("t");
-  await page.waitForURL("**/ui/topics");
-  await page.getByRole("heading", { name: "Topics" }).waitFor();
-  await page.keyboard.press("/");
-  await page.keyboard.type(topic);
-  await page.waitForURL(`**/ui/topics?filter=${topic}`);
-  await page.locator(`[data-topic="${topic}"] a`).click();
-  await row(page, "0:1").waitFor();
-  await row(page, "0:0").focus();
-  await page.keyboard.press("j");
-  await page.locator('[role=row][data-id="0:1"]:focus').waitFor();
-  await page.keyboard.press("Enter");
-  await page.locator('[data-payload="value"]').waitFor();
-  await page.keyboard.press("Escape");
-  await page.locator('[data-payload="value"]').waitFor({ state: "detached" });
+  await page.locator("tr[data-broker]").waitFor();
+  for (const [keys, name] of Object.entries({ gg: "Groups", gp: "Processors", gb: "Brokers", go: "Overview", gt: "Topics" })) {
+    await page.keyboard.type(keys);
+    await page.waitForFunction((title) => document.title === title, `${name} · Millstream`);
+  }
   await page.keyboard.press("?");
-  await page.getByRole("dialog", { name: "Keyboard shortcuts" }).waitFor();
+  await check(page, "shortcuts", page.getByRole("dialog", { name: "Keyboard shortcuts" }));
   await page.keyboard.press("Escape");
-  await page.getByRole("dialog", { name: "Keyboard shortcuts" }).waitFor({ state: "detached" });
+  await page.locator("dialog").waitFor({ state: "detached" });
+  await page.keyboard.type(`/${topic}`);
+  await page.waitForURL(`**/ui/topics?filter=${topic}`);
+  await page.getByRole("link", { name: topic }).press("Enter");
+  await page.waitForURL(`**/ui/topics/${topic}/messages`);
 });
 
-test("pages_are_accessible_in_both_themes", async (browser) => {
-  const topic = await api.topic(2);
-  await api.write(topic, '{"key":"k","value":{"a":1},"headers":[{"name":"h","value":"v"}]}', '{"key":"k","value":null}');
-  const { records } = JSON.parse(await api.call("GET", `/api/v1/topics/${topic}/records`));
-  const messageId = `${records[0].partition}:${records[0].offset}`;
-  const opened = (role, name) => (page) => page.getByRole(role, { name }).first();
-  const pages = [
-    ["", (page) => page.locator("tr[data-broker]").first()],
-    ["topics", (page) => page.locator(`[data-topic="${topic}"]`)],
-    ["topics?filter=no-such-name", (page) => page.getByText(/No topics match/)],
-    [`topics/${topic}/messages?open=${messageId}`, (page) => page.locator('[data-payload="value"]')],
-    [`topics/${topic}/messages?from=live`, (page) => page.locator('[data-stream="open"]')],
-    [`topics/${topic}/partitions`, (page) => page.locator("tr[data-partition]").first()],
-    [`topics/${topic}/configs`, opened("row", /cleanup\.policy/)],
-    ["topics/there-is-no-such-topic/messages", opened("alert", "")],
-    ["processors", opened("region", "Modules")],
-    [`brokers?topic=${topic}`, opened("region", "Partitions")],
-    ["nowhere", (page) => page.getByRole("heading", { name: "Page not found" })],
-  ];
-  const found = [];
-  for (const theme of ["light", "dark"]) {
-    for (const [path, seen] of pages) {
-      const page = await browser.page(path);
-      await page.emulateMedia({ colorScheme: theme });
-      await seen(page).waitFor();
-      found.push(...(await accessibilityViolations(page)).map((line) => `${theme} ${path}: ${line}`));
-      await page.close();
+journey("an_unknown_url_leads_back_and_the_theme_is_kept", async ({ open, isPhone }) => {
+  const page = await open("nowhere");
+  await check(page, "not-found", page.getByRole("heading", { name: "Page not found" }));
+  const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const systemBackground = await background();
+  await page.getByLabel("Theme").selectOption(isPhone ? "light" : "dark");
+  await page.reload();
+  await follow(page, "Go to the overview");
+  await page.locator("[data-broker]").waitFor();
+  assert.notEqual(await background(), systemBackground);
+});
+
+test("a_list_that_fails_to_load_can_be_retried", async (browser) => {
+  await api.topic();
+  // Without polling, only the button can load the list.
+  await browser.context.addInitScript(() => (window.setInterval = () => 0));
+  await browser.context.route(/stats\/topics/, (route) => route.fulfill({ status: 502, body: "Bad Gateway" }));
+  const page = await browser.page("topics");
+  await check(page, "failed-list", page.getByRole("alert").getByText("status 502"));
+  await browser.context.unroute(/stats\/topics/);
+  await press(page, "Try again");
+  await page.locator("[data-topic]").first().waitFor();
+});
+
+test("long_names_fit_every_width", async (browser) => {
+  const topic = await api.topic(1, crypto.randomUUID().replaceAll("-", "").repeat(7));
+  const page = await browser.page("");
+  const tabs = ["partitions", "usage", "configs"].map((tab) => `topics/${topic}/${tab}`);
+  for (const [index, path] of ["", "topics", "brokers", `brokers?topic=${topic}`, ...tabs].entries()) {
+    await page.goto(`${base}/ui/${path}`);
+    // The narrowest width of each layout, and a wide screen.
+    for (const width of [390, 761, 1100, 1600]) {
+      await page.setViewportSize({ width, height: 800 });
+      await checkLayout(page, `long-names-${index}`, page.locator("tbody tr, .chart"));
     }
-    const page = await browser.page(`topics/${topic}/messages`);
-    await page.emulateMedia({ colorScheme: theme });
-    await page.getByRole("button", { name: "Produce" }).click();
-    await page.getByRole("dialog").waitFor();
-    found.push(...(await accessibilityViolations(page)).map((line) => `${theme} produce: ${line}`));
-    await page.close();
   }
-  assert.deepEqual(found, []);
 });
 
 test("assets_are_compressed_cached_and_have_a_security_policy", async () => {

@@ -1,0 +1,21 @@
+// The link from a fault to the page where it can be examined or fixed.
+import { Link, linkOptions } from "@tanstack/react-router";
+import type { Schemas } from "../api/client";
+
+export function FaultAction({ fault }: { fault: Schemas["Fault"] }) {
+  const [label, options] = destination(fault);
+  return (
+    <Link {...options} className="button">
+      {label}
+    </Link>
+  );
+}
+
+function destination({ code, partitions, subject: { kind, name } }: Schemas["Fault"]) {
+  if (code === "disk_filling") return ["Show largest topics", linkOptions({ to: "/topics", search: { internal: "shown" } })] as const;
+  if (kind === "group") return ["Open group", linkOptions({ to: "/groups/$group", params: { group: name } })] as const;
+  if (kind === "processor") return ["Open processor", linkOptions({ to: "/processors/$processor", params: { processor: name } })] as const;
+  if (kind === "topic") return ["Open topic", linkOptions({ to: "/topics/$topic/partitions", params: { topic: name } })] as const;
+  if (partitions.length === 0) return ["Show brokers", linkOptions({ to: "/brokers" })] as const;
+  return ["Show partitions", linkOptions({ to: "/brokers", search: { only: "degraded", view: "list" }, hash: "partitions" })] as const;
+}

@@ -1,0 +1,86 @@
+// The Usage tab of a topic: its groups and processors, and its throughput and size over time.
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { getRouteApi, Link } from "@tanstack/react-router";
+import type { Schemas } from "../api/client";
+import { useBootstrap } from "../brokers/queries";
+import { formatBytes, formatCount } from "../format";
+import { shellWord, Starts } from "../parts/Copy";
+import { Section } from "../parts/Head";
+import { Note, QueryState } from "../parts/Notice";
+import { pageOf, Pager } from "../parts/Pager";
+import { type Column, Rows, sortRows } from "../parts/Rows";
+import { spanOf, Throughput } from "../parts/Throughput";
+import { TimeChart } from "../parts/TimeChart";
+import { topicHistoryQuery, usageQuery } from "./queries";
+import { INCOMPLETE_TEXT, ROLE_TEXTS } from "./UsersNote";
+
+const GROUPS_PER_PAGE = 20;
+
+const route = getRouteApi("/topics/$topic/usage");
+
+const GROUP_COLUMNS: Column<Schemas["TopicReader"]>[] = [
+  {
+    header: "Group",
+    className: "w45",
+    cell: ({ group }) => (
+      <Link to="/groups/$group" params={{ group }} className="name">
+        {group}
+      </Link>
+    ),
+  },
+  { header: "State", cell: ({ state }) => state },
+  { header: "Members", className: "num under", before: "members", cell: ({ members }) => formatCount(members) },
+  { header: "Lag in this topic", className: "num under last", before: "lag", cell: ({ lag }) => formatCount(lag) },
+];
+
+const PROCESSOR_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
+  {
+    header: "Processor",
+    className: "w45",
+    cell: ({ name }) => (
+      <Link to="/processors/$processor" params={{ processor: name }} className="name">
+        {name}
+      </Link>
+    ),
+  },
+  { header: "Role", className: "under", cell: ({ role }) => ROLE_TEXTS[role] },
+];
+
+export function UsagePage() {
+  const { topic } = route.useParams();
+  const search = route.useSearch();
+  const navigate = route.useNavigate();
+  const change = (part: typeof search) => void navigate({ search: { ...search, ...part }, replace: true, resetScroll: false });
+  const usage = useQuery(usageQuery(topic));
+  const history = useQuery({ ...topicHistoryQuery(topic, search.range), placeholderData: keepPreviousData });
+  const { groups = [], processors = [], complete } = usage.data ?? {};
+  const page = pageOf(sortRows(groups, ({ lag }) => lag, true), GROUPS_PER_PAGE, search.page);
+  const command = `millstream topic consume --bootstrap ${shellWord(useBootstrap())} --group my-group -- ${shellWord(topic)}`;
+  return (
+    <>
+      <QueryState query={usage} what="the groups and processors" />
+      {complete === false && <Note tone="warn">{INCOMPLETE_TEXT}</Note>}
+      {complete === true && groups.length + processors.length === 0 && (
+        <Starts starts={[{ title: "No group or processor uses this topic", text: "This command reads it as a group.", command }]} />
+      )}
+      {groups.length > 0 && <Rows label="Groups" columns={GROUP_COLUMNS} rows={page.rows} rowKey={({ group }) => group} />}
+      <Pager page={page} onPage={(number) => change({ page: number })} />
+      {processors.length > 0 && (
+        <Rows label="Processors" columns={PROCESSOR_COLUMNS} rows={processors} rowKey={({ name, role }) => `${name} ${role}`} />
+      )}
+      <Throughput now={history.data?.topic} history={history.data} range={search.range} onRange={(range) => change({ range })}>
+        <QueryState query={history} what="the history" />
+      </Throughput>
+      {history.data !== undefined && <Size history={history.data} />}
+    </>
+  );
+}
+
+function Size({ history: { topic, axis, size_bytes: values } }: { history: Schemas["TopicHistory"] }) {
+  const replicas = topic.replication_factor > 1 ? `, ${formatBytes(topic.disk_bytes)} with all replicas` : "";
+  return (
+    <Section title="Size on disk" summary={`${formatBytes(topic.size_bytes)}${replicas}`}>
+      <TimeChart label="Size" {...spanOf(axis)} series={[{ name: "on disk", tone: "out", values }]} isBytes height="6.5rem" />
+    </Section>
+  );
+}

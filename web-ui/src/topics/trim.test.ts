@@ -1,0 +1,20 @@
+import { expect, it } from "vitest";
+import { planTrim } from "./trim";
+
+const PARTITIONS = [
+  { partition: 0, start: 2, end: 10 },
+  { partition: 1, start: 6, end: 6 },
+];
+
+it("names the offset of every partition that loses messages", () => {
+  expect(planTrim(PARTITIONS, "")).toEqual({ partitions: [{ partition: 0, before: 10 }], messages: 8 });
+  expect(planTrim(PARTITIONS, "5")).toEqual({ partitions: [{ partition: 0, before: 5 }], messages: 3 });
+});
+
+it.each(["7", "-1", "1e1", " "])("deletes nothing before the invalid offset %j", (offset) => {
+  expect(planTrim(PARTITIONS, offset)).toEqual({ partitions: [], messages: 0, error: expect.any(String) });
+});
+
+it("deletes nothing while a partition is unavailable", () => {
+  expect(planTrim([...PARTITIONS, { partition: 2, start: null, end: null }], "").partitions).toEqual([]);
+});
