@@ -220,3 +220,18 @@ def wiped_voter_that_founds_again_stays_out_of_the_first_quorum(cluster, _admin)
     wiped.start()
     equal(Error.INVALID_VOTER_KEY, announce_leader(cluster, wiped, leader, before.epoch + 5), "the answer")
     equal(1, quorum.led_by(wiped).epoch, "the epoch of the second quorum")
+
+
+@scenario
+def removal_that_depends_on_a_voter_that_just_died_is_refused(cluster, admin):
+    nodes = cluster.form(combined=3)
+    for node in nodes:
+        quorum.wait_caught_up(cluster, node)
+    leader = quorum.leader(cluster)
+    dead, leaving = (it for it in nodes if it is not leader)
+    dead.kill()
+    # After this commit, no fetch of the dead voter is still on its way.
+    admin.create("before", [leader.id])
+    fields = {"ClusterId": cluster.id, "VoterId": leaving.id, "VoterDirectoryId": quorum.directory_id(leaving)}
+    assert leader.call_controller("remove_raft_voter", 0, **fields)["ErrorCode"], "the voter was removed"
+    quorum.expect_voters(cluster, nodes)

@@ -59,6 +59,19 @@ def throttle_on_either_side_holds_back_only_its_topic(cluster, admin):
 
 
 @scenario
+def leader_does_not_throttle_a_follower_that_producers_wait_for(cluster, admin):
+    _, follower = cluster.form(combined=1, brokers=1, settings=SMALL_FETCHES)
+    topic = admin.create("blocked", [1, 2])
+    admin.throttle(topic, CRAWL, ["leader"])
+    follower.stop()
+    topic.write(*VALUES)
+    admin.configure("topics", topic.name, {"min.insync.replicas": 2})
+    follower.start()
+    topic.wait_in_sync()
+    topic.expect_stored([follower], VALUES)
+
+
+@scenario
 def cancelled_reassignment_restores_the_replicas(cluster, admin):
     *_, target = cluster.form(combined=1, brokers=2, settings=SMALL_FETCHES)
     topic = filled(admin, "cancelled", [1, 2])

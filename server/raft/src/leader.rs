@@ -84,7 +84,7 @@ impl Leader {
             }
         }
         if high_watermark.is_some() {
-            self.changes.poll(local, step);
+            self.changes.poll(&self.replicas, local, step);
             if !local.may_stand(step.log) {
                 return Some(Transition::Resigned);
             }

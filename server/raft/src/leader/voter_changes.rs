@@ -27,6 +27,9 @@ struct Pending {
     voters: VoterSet,
     /// The address of a new voter that must respond before the change is appended.
     probing: Option<Address>,
+    /// When a removal was requested. It is appended once a majority of the remaining voters has fetched since. A voter
+    /// that has just died still looks caught up, and the quorum would stop until it returns.
+    unconfirmed_since: Option<Monotonic>,
     /// The request that waits for the change, and its deadline.
     caller: Option<(Caller, Monotonic)>,
     awaits_commit: bool,
@@ -52,6 +55,7 @@ impl VoterChanges {
                 "another change of the voters is in progress".to_owned(),
             ));
         }
+        let unconfirmed_since = matches!(change, VoterChange::Remove(_)).then_some(step.now);
         let (voters, probing, timeout, awaits_commit) = match change {
             VoterChange::Add {
                 voter,
@@ -75,12 +79,13 @@ impl VoterChanges {
                 (with(current, voter), None, WAIT_MAX, false)
             }
         };
-        if probing.is_none() && voters != *current {
+        if probing.is_none() && unconfirmed_since.is_none() && voters != *current {
             append(&voters, step);
         }
         self.pending = Some(Pending {
             voters,
             probing,
+            unconfirmed_since,
             caller: Some((caller, step.now.plus(timeout))),
             awaits_commit,
         });
@@ -88,10 +93,22 @@ impl VoterChanges {
     }
 
     /// Call this only after a record of the epoch is committed.
-    pub(super) fn poll(&mut self, local: &mut Local, step: &mut Step<'_>) {
+    pub(super) fn poll(&mut self, replicas: &Replicas, local: &mut Local, step: &mut Step<'_>) {
         let Some(pending) = &mut self.pending else {
             return self.update_own_entry(local, step);
         };
+        if let Some(since) = pending.unconfirmed_since {
+            let has_fetched =
+                |key| key == local.key() || replicas.get(key, step.log, step.now).last_fetch > Some(since);
+            if pending.voters.has_majority(|voter| has_fetched(voter.key)) {
+                pending.unconfirmed_since = None;
+                append(&pending.voters, step);
+            } else if local.is_due(since.plus(local.options.tuning.fetch_timeout), step.now) {
+                let reason = "no majority of the remaining voters is running; nothing was changed".to_owned();
+                self.finish(ErrorCode::RequestTimedOut, Body::Reason(reason), local, step);
+            }
+            return;
+        }
         let is_appended = pending.voters == *step.log.voters();
         if is_appended && (!pending.awaits_commit || local.uncommitted_change(step.log).is_none()) {
             return self.finish(ErrorCode::None, Body::None, local, step);
@@ -122,6 +139,7 @@ impl VoterChanges {
             self.pending = Some(Pending {
                 voters,
                 probing: None,
+                unconfirmed_since: None,
                 caller: None,
                 awaits_commit: false,
             });

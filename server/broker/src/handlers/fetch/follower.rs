@@ -92,7 +92,11 @@ fn read_partition(workers: &Workers, fetch: &FollowerFetch, read: &SessionRead) 
         Ok(partition) => partition,
         Err(refusal) => return Some((Fetched::Refused(refusal.code), false)),
     };
-    let is_limited = partition.throttles().as_leader && !partition.assignment().in_sync.contains(&fetch.follower.id);
+    // Below `min.insync.replicas`, producers wait for a follower to catch up.
+    let is_limited = partition.throttles().as_leader && {
+        let assignment = partition.assignment();
+        assignment.has_enough_in_sync() && !assignment.in_sync.contains(&fetch.follower.id)
+    };
     let rate = is_limited
         .then(|| broker.settings().replication.leader_throttle_bytes_per_second)
         .flatten();

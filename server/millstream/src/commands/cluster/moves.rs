@@ -80,7 +80,7 @@ pub(crate) struct MovesArgs {
     /// Wait until the moves are complete, then remove the throttles of all topics that are not moving.
     #[arg(long)]
     wait: bool,
-    /// Return the partitions to their original replicas.
+    /// Return the partitions to their original brokers. The preferred leader may differ.
     #[arg(long, conflicts_with = "wait")]
     cancel: bool,
     #[command(flatten)]
