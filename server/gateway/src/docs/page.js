@@ -90,7 +90,10 @@ function matches(groups, text) {
 
 function operationPage(operation, schemas, state) {
   const title = element("h1", {}, element("a", { href: "#" }, "HTTP API"), ` ${operation.summary}`);
-  const bodies = Object.entries(operation.requestBody?.content ?? {}).flatMap(([type, { schema }]) => [element("h3", {}, type), schemas.fieldList(schema)]);
+  const bodies = Object.entries(operation.requestBody?.content ?? {}).flatMap(([type, { schema }]) => [
+    element("h3", {}, type),
+    schemas.fieldList(schema) || markdown(schemas.resolve(schema).description),
+  ]);
   const responses = Object.entries(operation.responses).map((entry) => responseRow(entry, schemas));
   const reference = [
     bodies.length > 0 && section("Request body", markdown(operation.requestBody.description), bodies),
@@ -121,7 +124,7 @@ function tryOut(operation, schemas, state) {
   async function send(request) {
     // Unlike `disabled`, this keeps the keyboard focus on the button.
     form.send.ariaDisabled = "true";
-    response.status.scrollIntoView({ block: "center" });
+    response.status.scrollIntoView({ block: "nearest" });
     await response.send(request);
     form.send.ariaDisabled = null;
   }

@@ -6,6 +6,8 @@ const API_ROOT = new URL(".", location.href).href.slice(0, -1);
 // These only add data. Every other change needs a confirmation, so a new operation is safe by default.
 const ADDITIVE = new Set(["create_topic", "produce", "upload_module"]);
 const EXAMPLE_LINE_LENGTH_MAX = 60;
+// OpenAPI 3.1 cannot describe the lines of a stream.
+const NDJSON_LINE = { $ref: "#/components/schemas/NewRecord" };
 
 const quote = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 const select = (values) => element("select", {}, values.map((value) => element("option", { value: String(value) }, String(value) || "(not set)")));
@@ -24,7 +26,8 @@ export class RequestForm {
     this.command = element("pre", { "data-curl": "" });
     this.send = element("button", { class: "primary" }, "Send");
     const rows = this.parameters.map(row);
-    if (this.accept.length > 1) rows.push(row({ name: "accept", in: "header", input: this.accept }));
+    // Other operations choose their response type by a parameter or by the body.
+    if ([...this.accept].some(({ value }) => value === "text/event-stream")) rows.push(row({ name: "accept", in: "header", input: this.accept }));
     if (this.contentType.length > 1) rows.push(row({ name: "content-type", in: "header", input: this.contentType }));
     const body = this.contentType.value && [element("h3", {}, "Body"), this.text, this.file];
     const controls = element("div", { class: "controls" }, this.send, copyButton(this.command));
@@ -74,8 +77,9 @@ export class RequestForm {
     this.file.required = type !== "" && this.text.hidden;
     this.file.hidden = !this.file.required;
     if (this.text.hidden) return;
-    const { schema, example = this.schemas.example(schema) } = this.operation.requestBody.content[type];
-    const line = typeof example === "string" ? example : JSON.stringify(example);
+    const { schema } = this.operation.requestBody.content[type];
+    const example = this.schemas.example(type.endsWith("ndjson") ? NDJSON_LINE : schema);
+    const line = JSON.stringify(example);
     const isOneLine = type.endsWith("ndjson") || line.length <= EXAMPLE_LINE_LENGTH_MAX;
     this.text.value = isOneLine ? line : JSON.stringify(example, null, 2);
     this.text.rows = this.text.value.split("\n").length + 3;

@@ -76,6 +76,9 @@ test("docs: the curl command sends what was typed, and a response stays text", a
   await field(page, "Body").fill(JSON.stringify({ records: [{ value }] }, null, 1));
   await press(page, "Copy curl command");
   await promisify(execFile)("sh", ["-c", await page.evaluate(() => navigator.clipboard.readText())]);
+  await field(page, "content-type").selectOption("application/x-ndjson");
+  await press(page, "Send");
+  await shown(page, /"written":[1-9]/);
   await visit(page, `consume?topic=${topic}`);
   await press(page, "Send");
   await status(page, "200 OK in");
