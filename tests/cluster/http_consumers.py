@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import itertools
 import json
+import random
 import threading
 
 from cluster import until, until_equal
@@ -142,3 +143,37 @@ def v3_shows_a_running_reassignment(cluster, admin):
     equal(([2], [1]), (move["adding_replicas"], move["removing_replicas"]), "the replicas that move")
     for parent in (path, path.replace("moving", "-")):
         equal([move], first.api("GET", f"{parent}/partitions/-/reassignment")["data"], "the list")
+
+
+def work(nodes, name, processed, stop):
+    """Polls and commits through random brokers. It discards some responses, and sometimes leaves the group."""
+    path = f"groups/churn/consumers/{name}"
+    while not stop.wait(0.02):
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            status, text = random.choice(nodes).request("POST", f"{path}/poll", {"topics": ["jobs"], "limit": 5})
+            if random.random() < 0.005:
+                random.choice(nodes).request("DELETE", path)
+            elif status == 200 and random.random() < 0.8:
+                processed.extend(record["value"] for record in json.loads(text)["records"])
+                random.choice(nodes).request("POST", f"{path}/commit", {})
+
+
+@extended_scenario
+def no_record_is_skipped_while_members_and_nodes_come_and_go(cluster, admin):
+    first, *others = nodes = prepare(cluster, admin)
+    topic = admin.create("jobs", partitions=6, replication_factor=3)
+    first.api("POST", "topics/jobs/records", {"records": [{"key": str(n), "value": n} for n in range(5000)]})
+    processed, stop = [], threading.Event()
+    for name in "abcd":
+        threading.Thread(target=work, args=[nodes, name, processed, stop], daemon=True).start()
+    for turn, node in enumerate(others * 2, start=1):
+        until(lambda goal=turn * 1000: len(set(processed)) >= goal, "the group makes progress")
+        if turn == 3:
+            node.stop()
+        else:
+            node.kill()
+        node.start()
+        topic.wait_in_sync()
+    until_equal(5000, lambda: len(set(processed)), "the number of processed records")
+    until_equal(0, lambda: first.api("GET", "groups/churn")["lag"], "the lag")
+    stop.set()
