@@ -53,10 +53,6 @@ export function formatRate(rate: number | null): string {
   return formatCount(rate !== null && rate >= 10 ? Math.round(rate) : rate);
 }
 
-export function formatByteRate(rate: number | null): string {
-  return rate === null ? "–" : `${formatBytes(rate)}/s`;
-}
-
 /** A measured duration, rounded down to a unit of which it has at least two: `90 s`, `42 min`, `3 d`. */
 export function formatSpan(millis: number | null): string {
   if (millis === null) return "–";

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from "vitest";
-import { fieldOfTime, formatBytes, formatDuration, formatTime, timeOfField } from "./time";
+import { formatBytes, formatDuration } from "./format";
+import { fieldOfTime, formatTime, timeOfField } from "./time";
 
 const before = process.env.TZ;
 afterEach(() => {

@@ -67,5 +67,3 @@ export function timeOfField(text: string, zone: Zone): Millis | null {
   // Date.parse takes February 30 for a day in March.
   return Number.isFinite(millis) && new Date(date).toISOString().startsWith(date) ? millis : null;
 }
-
-export { formatBytes, formatCount, formatDuration, formatQuantity } from "./format";

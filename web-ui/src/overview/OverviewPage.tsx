@@ -3,7 +3,7 @@ import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { api, responseBody } from "../api/client";
 import { type Overview, overviewQuery } from "../brokers/queries";
-import { formatBytes, formatQuantity } from "../format";
+import { formatQuantity } from "../format";
 import { formatClock } from "../parts/geometry";
 import { PageHead, Section } from "../parts/Head";
 import { QueryState } from "../parts/Notice";
@@ -65,9 +65,9 @@ function headline({ faults }: Overview): string {
   return faults.length === 0 ? "All is well" : "The cluster is recovering";
 }
 
-function inventory({ topics, groups, processors, size_bytes }: Overview): string {
+function inventory({ topics, groups, processors }: Overview): string {
   const counts = [formatQuantity(topics, "topic"), formatQuantity(groups, "group"), formatQuantity(processors, "processor")];
-  return `${counts.join(", ")}, ${formatBytes(size_bytes)} of data.`;
+  return `${counts.join(", ")}.`;
 }
 
 function ClusterThroughput({ overview }: { overview: Overview }) {

@@ -15,7 +15,7 @@ export function Warnings({ overview: { warnings, sampled_at } }: { overview: Ove
     <li key={index}>
       <time title={formatTime(time, zone)}>{formatClock(time, zone, sampled_at)}</time>
       <span>
-        {!message.includes(subject.name) && <b>{subject.kind === "broker" ? `Broker ${subject.name}` : subject.name}: </b>}
+        {prefix(subject, message)}
         {message}
         {count > 1 && <span className="quiet"> ({formatCount(count)} times)</span>}
       </span>
@@ -35,4 +35,10 @@ export function Warnings({ overview: { warnings, sampled_at } }: { overview: Ove
       </div>
     </Section>
   );
+}
+
+/** Names the subject, unless the message does. */
+function prefix({ kind, name }: Schemas["Subject"], message: string) {
+  const label = kind === "broker" ? `Broker ${name}` : name;
+  return !message.includes(label) && <b>{label}: </b>;
 }

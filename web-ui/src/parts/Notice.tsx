@@ -86,8 +86,9 @@ export function QueryState({ query, what, children }: { query: UseQueryResult; w
   if (error === null) return query.isPending ? <Loading what={what} /> : null;
   const retry = () => void query.refetch();
   if (query.data === undefined) {
+    const isMissing = error instanceof ProblemError && error.problem.status === 404;
     return (
-      <Fault error={error} title={`Could not load ${what}`} onRetry={retry}>
+      <Fault error={error} title={`Could not ${isMissing ? "find" : "load"} ${what}`} onRetry={retry}>
         {children}
       </Fault>
     );

@@ -4,7 +4,7 @@ import type { Schemas } from "../api/client";
 import { formatRate } from "../format";
 import { oneOf } from "../search";
 import { Choice } from "./Controls";
-import type { Samples } from "./geometry";
+import { largest, type Samples } from "./geometry";
 import { Section } from "./Head";
 import { type Series, SeriesKey, TimeChart } from "./TimeChart";
 
@@ -59,11 +59,14 @@ export function Throughput({ now, history, range, onRange, event, children }: Th
       )}
     </>
   );
+  const isIdle = series.every(({ values }) => largest(values) === 0);
   const choice = <Choice label="Time range" value={range ?? history?.axis.range} options={RANGES} onChange={onRange} />;
   return (
     <Section title="Messages per second" summary={legend} actions={choice}>
       {children}
-      {history !== undefined && <TimeChart label="Messages per second" {...spanOf(history.axis)} series={series} event={event} />}
+      {history !== undefined && (
+        <TimeChart label="Messages per second" {...spanOf(history.axis)} series={series} event={event} height={isIdle ? "3rem" : undefined} />
+      )}
     </Section>
   );
 }

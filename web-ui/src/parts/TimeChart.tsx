@@ -98,7 +98,7 @@ export function TimeAxis({ from, to, end = "now" }: { from: number; to: number; 
         // A label near an end would leave the axis or cover the last label.
         if (share < 0.04 || share > 0.9) return null;
         return (
-          <span key={time} className={share < 0.1 || share > 0.78 ? "wide" : undefined} style={{ left: percent(share) }}>
+          <span key={time} className={share < 0.1 || share > 0.75 ? "wide" : undefined} style={{ left: percent(share) }}>
             {label}
           </span>
         );

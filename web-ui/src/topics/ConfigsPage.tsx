@@ -2,6 +2,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { Check, Find } from "../parts/Controls";
+import { Section } from "../parts/Head";
 import { Empty, QueryState } from "../parts/Notice";
 import { type Column, Rows, sortRows } from "../parts/Rows";
 import { withCode } from "../parts/Todo";
@@ -17,14 +18,23 @@ const route = getRouteApi("/topics/$topic/configs");
 const COMMON_KEYS = ["retention.ms", "retention.bytes", "cleanup.policy", "min.insync.replicas", "max.message.bytes"];
 
 const COLUMNS: Column<Config>[] = [
-  { header: "Key", className: "w20 lead", cell: ({ name }) => <span className="name">{name}</span> },
-  { header: "Value", className: "w15 wrap", cell: value },
+  { header: "Key", className: "w30", cell: ({ name }) => <span className="name">{name}</span> },
+  { header: "Value", className: "w20 wrap", cell: value },
   { header: "Source", className: "fit under", before: "Source:", cell: source },
   { header: "Description", className: "full quiet wrap", cell: ({ documentation }) => withCode(documentation ?? "") },
 ];
 
 export function ConfigsPage() {
   const { topic } = route.useParams();
+  return (
+    <>
+      <TopicPlugins topic={topic} />
+      <Keys topic={topic} />
+    </>
+  );
+}
+
+function Keys({ topic }: { topic: string }) {
   const search = route.useSearch();
   const navigate = route.useNavigate();
   const query = useQuery(configsQuery(topic));
@@ -48,7 +58,7 @@ export function ConfigsPage() {
     );
   const found = selectConfigs(query.data?.configs ?? [], search);
   return (
-    <>
+    <Section title="Keys">
       <div className="controls">
         <Find label="Filter by key" value={search.filter} onChange={(filter) => change({ filter })} />
         <Check
@@ -71,8 +81,7 @@ export function ConfigsPage() {
           below={(config) => config.name === search.edit && <ConfigEditor topic={topic} config={config} onClose={close} />}
         />
       )}
-      <TopicPlugins topic={topic} />
-    </>
+    </Section>
   );
 }
 

@@ -21,6 +21,7 @@ const route = getRouteApi("/topics/$topic/usage");
 const GROUP_COLUMNS: Column<Schemas["TopicReader"]>[] = [
   {
     header: "Group",
+    before: "Group",
     className: "w45",
     cell: ({ group }) => (
       <Link to="/groups/$group" params={{ group }} className="name">
@@ -36,6 +37,7 @@ const GROUP_COLUMNS: Column<Schemas["TopicReader"]>[] = [
 const PROCESSOR_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
   {
     header: "Processor",
+    before: "Processor",
     className: "w45",
     cell: ({ name }) => (
       <Link to="/processors/$processor" params={{ processor: name }} className="name">
