@@ -13,6 +13,18 @@ export default defineConfig({
     // The Content Security Policy forbids data: URLs for scripts and styles.
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
+    rolldownOptions: {
+      output: {
+        // Without groups, every module that two pages share becomes a file of its own. The libraries are separate so
+        // that they stay cached across upgrades.
+        codeSplitting: {
+          groups: [
+            { name: "libraries", test: /node_modules\/(?!uplot)/ },
+            { name: "shared", test: /web-ui\/src\/(parts\/|json\/|\w+\/(queries|search)\.ts|units\.ts)/ },
+          ],
+        },
+      },
+    },
   },
   server: {
     host: "127.0.0.1",

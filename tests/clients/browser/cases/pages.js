@@ -1,6 +1,6 @@
 // What all pages share: keyboard shortcuts, preferences, error pages, widths and assets.
 import assert from "node:assert/strict";
-import { api, base, test } from "../fixtures.js";
+import { api, base, row, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
 
 test("keyboard_shortcuts_navigate", async (browser) => {
@@ -77,4 +77,16 @@ test("assets_are_compressed_cached_and_have_a_security_policy", async () => {
   assert.equal((await fetch(`${base}/ui/assets/gone.js`)).status, 404);
   const root = await fetch(`${base}/`, { redirect: "manual" });
   assert.deepEqual([root.status, new URL(root.headers.get("location"), root.url).href], [307, `${base}/ui/`]);
+});
+
+test("a_first_visit_to_the_largest_page_loads_at_most_180_kb", async (browser) => {
+  const topic = await api.topic();
+  await api.write(topic, '{"value":1}');
+  const page = await browser.page(`topics/${topic}/messages`);
+  await row(page, "0:0").waitFor();
+  const sizes = await page.evaluate(() =>
+    performance.getEntries().flatMap(({ name, encodedBodySize }) => (name.includes("/ui/") ? encodedBodySize : [])),
+  );
+  const bytes = sizes.reduce((sum, size) => sum + size, 0);
+  assert.ok(bytes > 0 && bytes <= 180_000, `${bytes} bytes`);
 });
