@@ -210,7 +210,8 @@ def v2_errors_have_their_codes():
     refused(403, "GET", path, host="other.example")
     for content_type in ("", "text/plain", "application/xml", "application/vnd.kafka.v1+json", f"{V2}, text/plain"):
         refused(415, "POST", path, one, content_type=content_type)
-    refused(40002, "POST", "/topics/__millstream_deployments", one)
+    for internal in ("__millstream_deployments", "__millstream_requests", "__consumer_offsets"):
+        refused(40002, "POST", f"/topics/{internal}", one)
     refused(40401, "GET", "/topics/http-absent")
     refused(40402, "POST", f"{path}/partitions/1", one)
     for embedded in ("avro", "protobuf", "jsonschema"):

@@ -11,7 +11,6 @@ use model::{PartitionIndex, TopicName, TopicPartition};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::routes::parameters::{Caller, topic_name};
-use crate::routes::topics::is_deployment_topic;
 
 pub(super) struct Call {
     pub(super) gateway: Gateway,
@@ -58,7 +57,7 @@ impl Call {
     /// Lists topics without the internal ones, as the REST Proxy does.
     pub(super) async fn listed_topics(&self) -> Result<Vec<Topic>, Problem> {
         let mut topics = self.client().list_topics(&self.context).await?;
-        topics.retain(|topic| !topic.internal && !is_deployment_topic(&topic.name));
+        topics.retain(|topic| !topic.internal && !is_internal(&topic.name));
         Ok(topics)
     }
 
@@ -95,4 +94,9 @@ pub(super) fn unknown_partition(topic: &TopicName, index: impl std::fmt::Display
         "unknown_partition",
         format!("topic {topic} has no partition {index}"),
     )
+}
+
+/// Whether the name is reserved for the cluster's own data. Metadata marks only Kafka's topics as internal.
+pub(super) fn is_internal(topic: &TopicName) -> bool {
+    topic.as_str().starts_with("__millstream_") || topic.as_str() == "__consumer_offsets"
 }

@@ -9,11 +9,10 @@ use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::call::Call;
+use super::call::{Call, is_internal};
 use crate::format::Format;
 use crate::problem::Problem;
 use crate::routes::outgoing::{Outgoing, WriteFormats};
-use crate::routes::topics::is_deployment_topic;
 use crate::streaming_produce::Drafted;
 
 /// Maximum headers per record.
@@ -87,7 +86,7 @@ pub(super) fn no_schema_registry() -> Problem {
 
 /// Refuses a topic that holds the node's own data.
 pub(super) fn changeable(topic: TopicName) -> Result<TopicName, Problem> {
-    if is_deployment_topic(&topic) || topic.as_str() == "__consumer_offsets" {
+    if is_internal(&topic) {
         let detail = format!("topic {topic} is internal and cannot be changed through this API");
         return Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail));
     }

@@ -18,8 +18,8 @@ use crate::bodies::SmallBody;
 use crate::fields::parsed;
 use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
+use crate::routes::rest_proxy::call::is_internal;
 use crate::routes::rest_proxy::writing::changeable;
-use crate::routes::topics::is_deployment_topic;
 
 /// Without an authorizer, every operation on a topic is allowed.
 const OPERATIONS: [&str; 8] = [
@@ -149,7 +149,7 @@ fn described(scope: &Scope, topic: &Topic, details: &Details) -> Value {
     // A moving partition lists both its old and its new replicas.
     let factor = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
     let mut document = document(scope, &topic.name, topic.partitions.len(), factor.unwrap_or(0));
-    document["is_internal"] = (topic.internal || is_deployment_topic(&topic.name)).into();
+    document["is_internal"] = (topic.internal || is_internal(&topic.name)).into();
     if details.include_authorized_operations {
         document["authorized_operations"] = json!(OPERATIONS);
     }
