@@ -162,7 +162,8 @@ class Sweep:
             begun = LINE.match(line)
             if begun:
                 made[begun["thread"], begun["name"]] += 1
-                if data_directory in line:
+                # The history is saved on a timer, so its calls would not recur in the rounds.
+                if data_directory in line and "/history.json" not in line:
                     call = call_of[begun["name"]]
                     count[call] += 1
                     numbers[call].add(made[begun["thread"], begun["name"]])

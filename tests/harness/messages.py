@@ -73,6 +73,10 @@ class Codec:
         header = struct.pack(">hhih4s", int(self.request.options["key"]), self.version, 1, 4, b"test")
         return header + bytes(self.flexible) + self._write(self.request, self.request.kind, fields)
 
+    def encode_response(self, fields):
+        """The bytes after the correlation id."""
+        return bytes(self.flexible and self.api != "api_versions") + self._write(self.response, self.response.kind, fields)
+
     def decode_response(self, frame):
         stream = io.BytesIO(frame[4:])
         if self.api != "api_versions":

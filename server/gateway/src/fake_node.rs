@@ -1,6 +1,7 @@
 //! An in-memory node for tests, with minimal Metadata, Produce, ListOffsets, Fetch and admin APIs.
 
 pub(crate) mod admin;
+mod groups;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use model::ErrorCode;
 use model::record_batch::{BatchHeader, DecompressionLimit, Record, records};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
+use protocol::messages::describe_log_dirs_response::DescribeLogDirsResponse;
 use protocol::messages::fetch_request::FetchRequest;
 use protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
 use protocol::messages::init_producer_id_response::InitProducerIdResponse;
@@ -50,6 +52,7 @@ pub(crate) struct FakeNode {
     topics: Mutex<BTreeMap<String, Vec<Log>>>,
     created: Mutex<Vec<admin::Created>>,
     appended: Notify,
+    pub(crate) requests: Mutex<Vec<ApiKey>>,
     /// How many fetches began to wait for records.
     polls: watch::Sender<usize>,
 }
@@ -72,12 +75,17 @@ impl FakeNode {
             ApiVersionRange::plain(ApiKey::CreatePartitions, 2..=3),
             ApiVersionRange::plain(ApiKey::DescribeConfigs, 3..=4),
             ApiVersionRange::plain(ApiKey::DescribeCluster, 0..=0),
+            ApiVersionRange::plain(ApiKey::DescribeLogDirs, 4..=4),
+            ApiVersionRange::plain(ApiKey::ListGroups, 4..=4),
+            ApiVersionRange::plain(ApiKey::DescribeGroups, 5..=5),
+            ApiVersionRange::plain(ApiKey::OffsetFetch, 8..=8),
         ];
         Arc::new(FakeNode {
             versions: versions.to_vec(),
             topics: Mutex::new(topics.collect()),
             created: Mutex::default(),
             appended: Notify::new(),
+            requests: Mutex::default(),
             polls: watch::Sender::new(0),
         })
     }
@@ -86,6 +94,13 @@ impl FakeNode {
     pub(crate) async fn polled(&self, count: usize) {
         let mut polls = self.polls.subscribe();
         polls.wait_for(|polls| *polls >= count).await.unwrap();
+    }
+
+    pub(crate) fn add_topic(&self, name: &str, partitions: usize) {
+        self.topics
+            .lock()
+            .unwrap()
+            .insert(name.to_owned(), vec![Log::default(); partitions]);
     }
 
     pub(crate) fn delete_topic(&self, name: &str) {
@@ -298,6 +313,7 @@ impl Dispatch for FakeNode {
     }
 
     fn dispatch(self: Arc<Self>, _: RequestContext, request: Request) -> DispatchFuture {
+        self.requests.lock().unwrap().push(request.api_key());
         Box::pin(async move {
             match request {
                 Request::Metadata(request) => Answer::now(self.metadata(&request)),
@@ -313,6 +329,10 @@ impl Dispatch for FakeNode {
                 Request::CreatePartitions(request) => Answer::now(self.create_partitions(&request)),
                 Request::DescribeConfigs(request) => Answer::now(self.describe_configs(&request)),
                 Request::DescribeCluster(_) => Answer::now(FakeNode::describe_cluster()),
+                Request::DescribeLogDirs(_) => Answer::now(DescribeLogDirsResponse::default()),
+                Request::ListGroups(_) => Answer::now(groups::list(self.topics.lock().unwrap().keys())),
+                Request::DescribeGroups(request) => Answer::now(groups::describe(request)),
+                Request::OffsetFetch(request) => Answer::now(groups::offsets(request)),
                 _ => Answer::Close,
             }
         })

@@ -22,8 +22,9 @@ use crate::stats::Stats;
 
 const HEADER: &[u8] = b"{\"format\":1}\n";
 const JSON_BYTES_MAX: u64 = 512 << 20;
-/// The pause between saves doubles from the first one up to a minute for each [`ENTRIES_PER_MINUTE`] topics and groups.
+/// The pause between saves doubles from this up to a minute.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
+/// So many topics and groups add another minute to the pause.
 const ENTRIES_PER_MINUTE: usize = 2000;
 /// Below this, the logs need the space.
 const FREE_BYTES_MIN: u64 = 256 << 20;
@@ -111,7 +112,12 @@ impl HistoryFile {
         drop(stats);
         let has_warned = self.has_failed().await;
         let minutes = 1 + (copy.topics.by_name.len() + copy.groups.by_name.len()) / ENTRIES_PER_MINUTE;
-        self.pause = (self.pause * 2).min(Duration::from_mins(minutes as u64));
+        let pause_max = Duration::from_mins(minutes as u64);
+        self.pause = if minutes == 1 {
+            pause_max.min(self.pause * 2)
+        } else {
+            pause_max
+        };
         (self.saved_at, self.is_dirty) = (Instant::now(), false);
         self.saving = Some(spawn_blocking(move || {
             let Err(error) = replace(&path, &copy) else {

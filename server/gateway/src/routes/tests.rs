@@ -2,6 +2,7 @@
 
 mod coded_records;
 mod deployments;
+mod lists;
 mod proxies;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -225,7 +226,7 @@ async fn every_change_wants_a_content_type_that_no_page_can_send_unasked() {
 #[tokio::test]
 async fn what_the_node_does_not_serve_is_a_problem_with_kafkas_word_for_it() {
     let server = TestServer::open(Limits::default()).await;
-    let (status, head, body) = server.call("GET", "/api/v1/groups", "", "").await;
+    let (status, head, body) = server.call("GET", "/api/v1/cluster/voters", "", "").await;
     assert_eq!(status, 501, "{body}");
     assert!(head.contains("content-type: application/problem+json"), "{head}");
     let problem: serde_json::Value = serde_json::from_str(&body).unwrap();

@@ -70,6 +70,7 @@ pub(crate) struct GroupFigures {
     pub(crate) rate_read: Meter,
     trend_written: TrendMeter,
     trend_read: TrendMeter,
+    /// When its offsets last moved without members.
     advanced_at: Option<i64>,
 }
 
@@ -233,11 +234,8 @@ impl GroupFigures {
 
     /// Returns the records written and read since the previous sample.
     fn observe(&mut self, found: &GroupSample, topics: &mut Topics, tick: Tick) -> (Option<i64>, Option<i64>) {
-        let is_reading = self.members() + found.description.members.len() > 0
-            || self
-                .advanced_at
-                .is_some_and(|time| tick.now - time <= COMMIT_DISTANCE_MS_MAX);
         self.move_positions(found, tick);
+        let is_reading = self.is_reading(found, tick.now);
         if self.description.as_ref() != Some(&found.description) {
             self.description = Some(found.description.clone());
         }
@@ -289,9 +287,19 @@ impl GroupFigures {
             }
         });
         self.positions = positions.collect();
-        if self.positions.iter().any(|it| it.advance > Some(0)) {
-            self.advanced_at = Some(tick.now);
+    }
+
+    /// Tells reading from a reset. Both can move the offsets of a group without members, but only reading goes on.
+    fn is_reading(&mut self, found: &GroupSample, now: i64) -> bool {
+        if self.members() + found.description.members.len() > 0 {
+            self.advanced_at = None;
+            return true;
         }
+        self.positions.iter().any(|it| it.advance > Some(0))
+            && self
+                .advanced_at
+                .replace(now)
+                .is_some_and(|time| now - time <= COMMIT_DISTANCE_MS_MAX)
     }
 
     fn list_topics(&mut self, found: &GroupSample, topics: &mut Topics) {

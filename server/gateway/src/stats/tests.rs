@@ -1,1 +1,329 @@
+//! Scripts of samples, and what the statistics make of them.
 
+use client::Node;
+use client::admin::{
+    BrokerState, GroupDescription, GroupMemberDescription, GroupSample, LogDirectory, PartitionState, ReplicaLog,
+};
+use model::{BrokerId, GroupId, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
+
+use super::faults::{Fault, Severity};
+use super::groups::{GroupFigures, LagTrend};
+use super::meter::{DAY_MS, HOUR_MS};
+use super::series::{COARSE, Series};
+use super::*;
+
+const START: i64 = 20_000 * DAY_MS - 1;
+const STEP_MS: i64 = 10_000;
+const BROKER: BrokerId = BrokerId::new(1);
+
+/// One broker, on which group `g` reads topic `t`.
+#[derive(Default)]
+struct Script {
+    stats: Stats,
+    elapsed_ms: i64,
+    topic_id: Uuid,
+    end: i64,
+    committed: i64,
+    members: usize,
+    free_bytes: u64,
+    is_down: bool,
+}
+
+fn partition() -> TopicPartition {
+    TopicPartition {
+        topic: TopicName::new("t").unwrap(),
+        partition: PartitionIndex::new(0),
+    }
+}
+
+impl Script {
+    fn new() -> Self {
+        let mut script = Script {
+            members: 3,
+            free_bytes: 100_000_000_000,
+            ..Script::default()
+        };
+        script.observe(&script.sample());
+        script
+    }
+
+    /// Writes and reads so many records a second.
+    fn run(&mut self, length_ms: i64, written: i64, read: i64) {
+        for _ in 0..length_ms / STEP_MS {
+            self.elapsed_ms += STEP_MS;
+            self.end += written * STEP_MS / 1000;
+            self.committed += read * STEP_MS / 1000;
+            self.observe(&self.sample());
+        }
+    }
+
+    fn observe(&mut self, sample: &ClusterSample) {
+        let clock = Monotonic::from_millis(self.elapsed_ms as u64);
+        self.stats.observe(sample, Some(&[]), START + self.elapsed_ms, clock);
+    }
+
+    fn restart(&mut self) {
+        self.stats = serde_json::from_slice(&serde_json::to_vec(&self.stats).unwrap()).unwrap();
+    }
+
+    fn sample(&self) -> ClusterSample {
+        let mut sample = ClusterSample::default();
+        let disk = LogDirectory {
+            path: "/data".into(),
+            offline: false,
+            total_bytes: Some(1 << 40),
+            usable_bytes: Some(self.free_bytes),
+        };
+        let node = Node {
+            id: BROKER,
+            host: "h".into(),
+            port: 1,
+            rack: None,
+        };
+        sample.state.brokers.insert(
+            BROKER,
+            BrokerState {
+                node,
+                fenced: false,
+                directories: (!self.is_down).then(|| vec![disk]),
+            },
+        );
+        sample.state.topic_ids.insert(partition().topic, self.topic_id);
+        let mut state = PartitionState {
+            leader: Some(BROKER),
+            ..PartitionState::default()
+        };
+        if !self.is_down {
+            state.logs.insert(
+                BROKER,
+                ReplicaLog {
+                    size_bytes: 5_000_000,
+                    lag: 0,
+                },
+            );
+            sample.starts.insert(partition(), Offset::ZERO);
+            sample.ends.insert(partition(), Offset::new(self.end));
+            sample.groups.extend([self.group_sample("g")]);
+            sample.has_all_groups = true;
+        }
+        sample.state.partitions.insert(partition(), state);
+        sample
+    }
+
+    fn group_sample(&self, name: &str) -> (GroupId, GroupSample) {
+        let id = GroupId::new(name).unwrap();
+        let members = (0..self.members).map(|number| GroupMemberDescription {
+            id: number.to_string(),
+            instance_id: None,
+            client_id: String::new(),
+            client_host: String::new(),
+            assignment: [].into(),
+        });
+        let description = GroupDescription {
+            id: id.clone(),
+            state: "Stable".into(),
+            protocol_type: String::new(),
+            assignor: String::new(),
+            coordinator: None,
+            members: members.collect(),
+        };
+        (
+            id,
+            GroupSample {
+                description,
+                committed: vec![(partition(), Offset::new(self.committed))],
+            },
+        )
+    }
+
+    fn topic(&self) -> &topics::Topic {
+        &self.stats.topics.by_name["t"]
+    }
+
+    fn group(&mut self) -> &mut GroupFigures {
+        &mut self.stats.groups.by_name.get_mut("g").unwrap().current
+    }
+
+    fn fault(&self, code: &str) -> Option<Fault> {
+        let faults = self.stats.faults.with_groups(&self.stats.groups, self.stats.sampled_at);
+        faults.into_iter().find(|it| it.code == code)
+    }
+
+    /// One word for each step since the first known one.
+    fn shown(&self, series: &Series) -> String {
+        let points = series
+            .points(self.stats.axis(COARSE, HistoryRange::TenMinutes, HistoryRange::Day))
+            .0;
+        let words = points
+            .into_iter()
+            .skip_while(Option::is_none)
+            .map(|it| it.map_or("-".to_owned(), |it| it.to_string()));
+        words.collect::<Vec<_>>().join(" ")
+    }
+}
+
+#[test]
+fn outages_restarts_and_truncations_leave_gaps_and_no_spikes() {
+    let mut script = Script::new();
+    script.run(STEP_MS, 50, 20);
+    script.is_down = true;
+    script.run(STEP_MS, 50, 20);
+    assert_eq!(
+        (script.topic().current.messages, script.topic().rate_in.rate()),
+        (None, None)
+    );
+    assert_eq!((script.group().lag, script.group().state()), (None, "Unknown"));
+    script.is_down = false;
+    script.run(2 * STEP_MS, 50, 20);
+    script.restart();
+    script.run(2 * STEP_MS, 50, 20);
+    (script.end, script.committed) = (0, 0);
+    script.run(2 * STEP_MS, 50, 20);
+    assert_eq!(script.shown(&script.topic().in_history), "50 - - 50 - 50 - 50");
+    assert_eq!(
+        script.shown(&script.stats.groups.by_name["g"].read_history),
+        "20 - - 20 - 20 - 20"
+    );
+    assert_eq!(script.stats.brokers.rate_out.rate(), Some(20.0));
+    script.run(MINUTE_MS, 0, 0);
+    assert_eq!(script.topic().rate_in.rate(), Some(0.0));
+    assert_eq!(script.topic().last_write, Some(script.stats.sampled_at - MINUTE_MS));
+}
+
+#[test]
+fn a_recreated_topic_and_another_cluster_start_a_new_history() {
+    let mut script = Script::new();
+    script.run(MINUTE_MS, 50, 0);
+    (script.topic_id, script.end) = (Uuid::ONE, 0);
+    script.run(STEP_MS, 7, 0);
+    assert_eq!(script.shown(&script.topic().in_history), "7");
+    let mut sample = script.sample();
+    sample.state.id = "another".into();
+    script.observe(&sample);
+    assert!(script.stats.brokers.in_history.is_empty());
+}
+
+#[test]
+fn a_reset_does_not_count_as_reading_but_commits_without_members_do() {
+    let mut script = Script::new();
+    script.run(STEP_MS, 1000, 5);
+    script.members = 0;
+    script.run(STEP_MS, 1000, 0);
+    script.committed = script.end;
+    script.run(STEP_MS, 1000, 0);
+    script.run(STEP_MS, 1000, 9);
+    assert_eq!(script.shown(&script.topic().out_history), "5 0 0 9");
+}
+
+#[test]
+fn a_group_falls_behind_catches_up_stalls_and_is_abandoned() {
+    let mut script = Script::new();
+    script.run(MINUTE_MS, 100, 100);
+    assert_eq!(
+        (script.group().lag_ms, script.group().trend()),
+        (Some(0), LagTrend::KeepingUp)
+    );
+    script.members = 1;
+    script.run(21 * MINUTE_MS, 100, 50);
+    assert_eq!(script.group().trend(), LagTrend::FallingBehind);
+    let fault = script.fault("groups_behind").unwrap();
+    assert_eq!(
+        [fault.title, fault.detail],
+        ["Group g is 10 minutes behind", "It has 1 of its former 3 members."]
+    );
+    script.run(5 * MINUTE_MS, 100, 200);
+    assert_eq!(script.group().catch_up_ms(), Some(330_000));
+    assert_eq!(script.fault("groups_behind").unwrap().severity, Severity::Recovering);
+    script.run(5 * MINUTE_MS, 100, 100);
+    assert_eq!(script.group().trend(), LagTrend::Steady);
+    script.run(5 * MINUTE_MS, 100, 0);
+    assert_eq!(
+        script.fault("groups_behind").unwrap().detail,
+        "Its members commit no progress."
+    );
+    (script.members, script.elapsed_ms) = (0, script.elapsed_ms + DAY_MS);
+    script.run(STEP_MS, 100, 0);
+    assert!(script.group().is_behind() && script.fault("groups_behind").is_none());
+}
+
+#[test]
+fn an_old_event_time_does_not_make_a_group_late() {
+    let mut script = Script::new();
+    script.run(STEP_MS, 100, 0);
+    script.group().learn(&partition(), 0, Some(1), START + STEP_MS);
+    assert_eq!(script.group().lag_ms, Some(9990));
+    // Without earlier samples, the timestamp is all there is.
+    script.restart();
+    script.run(STEP_MS, 100, 0);
+    assert_eq!(
+        (script.group().lag_ms, script.group().positions[0].waiting.wanted()),
+        (None, Some(0))
+    );
+    script.group().learn(&partition(), 0, Some(START), START + 2 * STEP_MS);
+    assert_eq!(script.group().lag_ms, Some(2 * STEP_MS));
+}
+
+#[test]
+fn a_filling_disk_is_announced_once_and_not_on_a_short_burst() {
+    let mut script = Script::new();
+    for minute in 1..=60 {
+        script.free_bytes -= 100_000_000;
+        script.run(MINUTE_MS, 0, 0);
+        assert_eq!(script.fault("disk_filling").is_some(), minute >= 30);
+    }
+    let fault = script.fault("disk_filling").unwrap();
+    assert_eq!(fault.title, "A disk of broker 1 will be full in about 15 hours");
+    assert_eq!(
+        fault.detail,
+        "The file system of /data fills by 6.0 GB an hour. The broker's largest topic is t with 5.0 MB."
+    );
+    assert_eq!(
+        script
+            .stats
+            .events
+            .iter()
+            .filter(|it| it.message.contains("full"))
+            .count(),
+        1
+    );
+    script.run(6 * HOUR_MS, 0, 0);
+    assert!(script.fault("disk_filling").is_none());
+}
+
+#[test]
+fn histories_and_events_are_bounded() {
+    let mut script = Script::new();
+    for members in [1, 0] {
+        script.members = members;
+        let mut sample = script.sample();
+        sample
+            .groups
+            .extend((0..groups::HISTORIES_MAX).map(|number| script.group_sample(&number.to_string())));
+        let names = (0..topics::HISTORIES_MAX).map(|number| TopicName::new(&number.to_string()).unwrap());
+        sample.state.topic_ids.extend(names.map(|name| (name, Uuid::ONE)));
+        script.observe(&sample);
+    }
+    let Stats {
+        topics, groups, events, ..
+    } = &script.stats;
+    assert_eq!(
+        topics.by_name.values().filter(|it| it.size_history.is_empty()).count(),
+        1
+    );
+    assert_eq!(
+        groups.by_name.values().filter(|it| it.lag_history.is_empty()).count(),
+        1
+    );
+    assert_eq!(
+        events
+            .iter()
+            .filter(|it| it.code == events::EventCode::MembersLeft)
+            .count(),
+        50
+    );
+    script.run(STEP_MS, 0, 0);
+    assert_eq!(
+        (script.stats.topics.by_name.len(), script.stats.groups.by_name.len()),
+        (1, 1)
+    );
+}

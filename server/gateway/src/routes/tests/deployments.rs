@@ -71,7 +71,7 @@ async fn a_module_is_there_when_its_upload_is_answered_and_is_written_once() {
     );
     let expected = serde_json::json!({
         "sha256": digest, "size": module.len(), "world": "window-aggregator", "name": "delays", "version": "1.0.0",
-        "doc": "A double.", "parameters": [],
+        "doc": "A double.", "parameters": [], "used_by": {"processors": [], "topics": []},
     });
     let (_, all) = server.json("GET", "modules", "").await;
     assert_eq!(all, serde_json::json!({"modules": [expected]}));
