@@ -208,7 +208,7 @@ def main():
             await_complete(node.start(), options.topics, options.groups)
             assert json.loads(get(node, "stats/topics"))["spark_axis"]["range"] == "1d", "the history was not loaded"
             report(node, options.seconds)
-            print(f"Stop with saving the history: {timed_ms(node.stop):.0f} ms, {file.stat().st_size / 1e6:.1f} MB")
+            print(f"History file: {file.stat().st_size / 1e6:.1f} MB")
         except Exception as error:
             error.add_note(node.log_tail(10))
             raise

@@ -253,7 +253,10 @@ impl GroupFigures {
                 let Some(log) = topic.add_read(position.partition.partition, count) else {
                     continue;
                 };
-                (written, read) = (known_sum([written, log.written]), known_sum([read, count]));
+                // The two rates are compared, so they must cover the same partitions and times.
+                if count.is_some() && log.written.is_some() {
+                    (written, read) = (known_sum([written, log.written]), known_sum([read, count]));
+                }
                 if let Some((start, end)) = log.start.zip(log.end) {
                     position.lag = Some((end - position.committed).max(0));
                     position.waiting.observe(position.committed.max(start), end, tick.now);

@@ -247,6 +247,15 @@ fn a_group_falls_behind_catches_up_stalls_and_is_abandoned() {
 }
 
 #[test]
+fn records_written_before_a_group_existed_do_not_count_in_its_trend() {
+    let mut script = Script::new();
+    script.stats.groups.by_name.clear();
+    script.run(STEP_MS, 300, 0);
+    script.run(2 * MINUTE_MS, 8, 12);
+    assert_eq!(script.group().trend(), LagTrend::CatchingUp);
+}
+
+#[test]
 fn an_old_event_time_does_not_make_a_group_late() {
     let mut script = Script::new();
     script.run(STEP_MS, 100, 0);
