@@ -82,8 +82,8 @@ function usePage(logs: Logs) {
 function Paging({ view }: { view: ScanView }) {
   const { search, change } = useMessagesRoute();
   const { limit = PAGE_SIZE_DEFAULT } = search;
-  // While a page loads, the view still has the cursor of the page before.
-  const { newer, older } = neighbors(search, view.phase === "loading" ? null : view.next);
+  // The end of a page is not known while it fills.
+  const { newer, older } = neighbors(search, view.phase === "loading" || view.phase === "searching" ? null : view.next);
   const goTo = (page: Neighbor) => page && (() => change({ ...FIRST_PAGE, ...page }));
   const isFirst = search.cursor === undefined && search.back === undefined;
   if (isFirst && view.next === null && (newer ?? older) === null && search.limit === undefined) return null;

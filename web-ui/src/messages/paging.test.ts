@@ -17,8 +17,8 @@ async function requests(search: MessagesSearch, logs: Logs): Promise<URL[]> {
 
 it.each([
   [undefined, "0:9,2:3"],
-  ["earliest", "0:5,2:0"],
-  ["offset:4", "0:5,2:3"],
+  ["earliest", "0:0,2:0"],
+  ["offset:4", "0:4,2:4"],
 ])("from=%s skips a partition without a leader", async (from, cursor) => {
   const ranges = [
     { partition: 0, start: 5, end: 9 },

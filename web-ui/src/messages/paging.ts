@@ -38,13 +38,14 @@ export function isLatest(search: MessagesSearch): boolean {
 function positionOf({ from, cursor, partition }: MessagesSearch, logs: Logs): { from?: string; cursor?: string } {
   if (cursor !== undefined) return { cursor };
   const [kind, argument] = startOf(from);
-  const everyPartitionAt = (offset: number) => ({
-    cursor: cursorAt(logs.ranges.map((log) => ({ ...log, start: Math.min(Math.max(offset, log.start), log.end) }))),
+  // The server moves an offset outside a log to its nearest end.
+  const everyPartitionAt = (offset: number | "end") => ({
+    cursor: cursorAt(logs.ranges.map((log) => ({ ...log, start: offset === "end" ? log.end : offset }))),
   });
   // The API takes an offset for one partition only.
   if (kind === "offset" && partition === undefined) return everyPartitionAt(Number(argument));
   // A cursor leaves out the partitions without a leader, which would fail the whole request.
-  if (logs.isPartial && kind !== "time") return everyPartitionAt(kind === "last" ? Number.POSITIVE_INFINITY : 0);
+  if (logs.isPartial && kind !== "time") return everyPartitionAt(kind === "last" ? "end" : 0);
   return { from };
 }
 
