@@ -31,6 +31,7 @@ export function ConditionForm({ onRemove }: { onRemove: () => void }) {
   };
   const submit = (event: FormEvent) => {
     event.preventDefault();
+    setShowsHelp(false);
     change({ ...FIRST_PAGE, filter: text.trim() || undefined });
   };
   const remove = () => {

@@ -19,14 +19,14 @@ export function PagedMessages({ logs }: { logs: Logs }) {
   const { phase, rows, progress } = view;
   const hasMessages = logs.ranges.some(({ start, end }) => start < end);
   const isEmptyTopic = !hasMessages && !logs.isPartial && search.partition === undefined && rows.length === 0;
+  const failedAtOnce = phase === "failed" && progress.records === 0;
   return (
     <div data-search={phase}>
-      {hasMessages && !logs.isPartial && <TimeStrip view={view} />}
-      {isEmptyTopic ? (
-        <EmptyTopic wasWritten={logs.ranges.some(({ end }) => end > 0)} />
-      ) : (
+      {hasMessages && !logs.isPartial && !failedAtOnce && <TimeStrip view={view} />}
+      {isEmptyTopic && <EmptyTopic wasWritten={logs.ranges.some(({ end }) => end > 0)} />}
+      {!isEmptyTopic && !failedAtOnce && (
         <div className="controls list-status">
-          <ScanStatus view={view} onStop={scan.stop} onResume={scan.resume} onReload={reload} />
+          <ScanStatus view={view} isPartial={logs.isPartial} onStop={scan.stop} onResume={scan.resume} onReload={reload} />
           <ListActions />
         </div>
       )}
@@ -86,7 +86,7 @@ function Paging({ view }: { view: ScanView }) {
   const { newer, older } = neighbors(search, view.phase === "loading" || view.phase === "searching" ? null : view.next);
   const goTo = (page: Neighbor) => page && (() => change({ ...FIRST_PAGE, ...page }));
   const isFirst = search.cursor === undefined && search.back === undefined;
-  if (isFirst && view.next === null && (newer ?? older) === null && search.limit === undefined) return null;
+  if (isFirst && view.next === null && (newer ?? older) === null && view.rows.length <= Math.min(...PAGE_SIZES)) return null;
   const pages: PageButton[] = [
     ["Newer", goTo(newer)],
     ["Older", goTo(older)],

@@ -15,19 +15,21 @@ const FORECAST_MS_MIN = 2000;
 
 interface ScanStatusProps {
   view: ScanView;
+  /** Some partitions have no leader. */
+  isPartial: boolean;
   onStop: () => void;
   onResume: () => void;
   onReload: () => void;
 }
 
-export function ScanStatus({ view, onStop, onResume, onReload }: ScanStatusProps) {
+export function ScanStatus({ view, isPartial, onStop, onResume, onReload }: ScanStatusProps) {
   const { search } = useMessagesRoute();
   const isRunning = view.phase === "searching" || (view.phase === "loading" && isFiltered(search));
   const [label, action] = isRunning ? ["Stop", onStop] : view.phase === "stopped" ? ["Continue", onResume] : ["Reload", onReload];
   return (
     <>
       <p role="status" aria-busy={isRunning}>
-        {isFiltered(search) ? <SearchSummary view={view} /> : <PageSummary view={view} />}
+        {isFiltered(search) ? <SearchSummary view={view} isPartial={isPartial} /> : <PageSummary view={view} />}
       </p>
       <button type="button" className={view.phase === "stopped" ? "button" : "button bare"} onClick={action}>
         {isRunning && <Icon name="stop" />}
@@ -48,7 +50,7 @@ function PageSummary({ view: { phase, rows } }: { view: ScanView }) {
   );
 }
 
-function SearchSummary({ view }: { view: ScanView }) {
+function SearchSummary({ view, isPartial }: { view: ScanView; isPartial: boolean }) {
   const { search } = useMessagesRoute();
   const [zone] = useZone();
   const [now] = useState(Date.now);
@@ -63,7 +65,10 @@ function SearchSummary({ view }: { view: ScanView }) {
         reached !== null &&
         isDate(reached) &&
         `, ${readOrder(search) === "newest" ? "back" : "up"} to ${formatClock(Number(reached), zone, now)}`}
-      . <span className="quiet">{outlook(view)}</span>
+      .{" "}
+      <span className="quiet">
+        {isPartial && view.phase === "done" ? "Partitions without a leader were skipped." : outlook(view)}
+      </span>
     </>
   );
 }

@@ -37,10 +37,11 @@ journey("messages_are_found_by_text_and_condition_and_shared_as_a_link", async (
   if (isPhone) await press(page, "Options");
   await press(page, "Add condition");
   await press(page, "Examples");
+  await check(page, "messages-examples", page.getByRole("definition"));
   await press(page, 'headers["source"] == "web"');
   await page.keyboard.type(" && value.amount <");
   await page.keyboard.press("Enter");
-  await check(page, "messages-condition", page.getByRole("alert").getByText("invalid_filter"));
+  await checkLayout(page, "messages-condition", page.getByRole("alert").getByText("invalid_filter"));
   await page.keyboard.type(" 50");
   await page.keyboard.press("Enter");
   await expectOrders(page, [44, 30, 16, 2]);
