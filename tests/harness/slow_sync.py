@@ -10,7 +10,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = HERE / "slow_sync.c"
-LIBRARY = HERE.parent / ".cache" / "slow_sync.so"
+LIBRARY = (HERE.parent / ".cache" / "slow_sync.so").resolve()
 
 
 def build():
