@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { api } from "./fixtures.js";
 
 const TARGET = process.env.CARGO_TARGET_DIR ?? join(import.meta.dirname, "../../../target");
-const BINARY = process.env.MILLSTREAM || join(TARGET, "release/millstream");
+export const BINARY = process.env.MILLSTREAM || join(TARGET, "release/millstream");
 const run = promisify(execFile);
 
 async function command(group, topic) {

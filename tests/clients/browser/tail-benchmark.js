@@ -46,7 +46,10 @@ async function measureMessages(browser, perSecond, search = {}) {
 /** The worst case for the page: every result is a new window. */
 function windowResult(n) {
   const start = Math.floor(n / RESULT_KEYS) * 60_000;
-  const headers = Object.entries({ start, end: start + 60_000, kind: "update" }).map(([name, value]) => ({ name: `window.${name}`, value: String(value) }));
+  const headers = Object.entries({ start, end: start + 60_000, kind: "update" }).map(([name, value]) => ({
+    name: `window.${name}`,
+    value: String(value),
+  }));
   return JSON.stringify({ key: `sensor-${n % RESULT_KEYS}`, value: { count: n % 97, minimum: n % 13, average: n / 8 }, headers });
 }
 

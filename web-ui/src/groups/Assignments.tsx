@@ -9,13 +9,12 @@ import { Marked } from "../parts/Mark";
 import { Empty } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { Rail } from "../parts/Quantities";
-import { TimeAxis } from "../parts/TimeChart";
 import { type GroupDetail, type PartitionLag, ROWS_PER_PAGE } from "./queries";
+import { formatDelay } from "./trend";
 
 /** The shortest time axis. On it, a lag of a few seconds does not look alarming. */
 const AXIS_MS_MIN = 300_000;
-const AXIS_HEADROOM = 1.25;
-const NUMBER_HEADERS = ["Behind", "Lag", "Committed offset", "End offset", "Consumed/s"];
+const NUMBER_HEADERS = { Behind: "num", Lag: "num", "Committed offset": "num", "End offset": "num", "Consumed/s": "num extra" };
 
 interface Assignment {
   /** Null for the partitions that no member has. */
@@ -37,18 +36,18 @@ interface AssignmentsProps {
 }
 
 export function Assignments({ detail, page: wanted, onPage }: AssignmentsProps) {
-  const { partitions, assignor, coordinator, sampled_at: now } = detail;
+  const { partitions, assignor, coordinator } = detail;
   // A member without partitions still needs a place on a page.
   const lines = assignmentsOf(detail).flatMap((assignment) =>
     (assignment.partitions.length === 0 ? [null] : assignment.partitions).map((partition) => ({ assignment, partition })),
   );
   const page = pageOf(lines, ROWS_PER_PAGE, wanted);
-  const axisMs = Math.max(AXIS_MS_MIN, AXIS_HEADROOM * largest(partitions.map(({ lag_ms: lagMs }) => lagMs)));
+  const axisMs = Math.max(AXIS_MS_MIN, largest(partitions.map(({ lag_ms: lagMs }) => lagMs)));
   const facts = [assignor !== "" && `Assignor: ${assignor}.`, coordinator !== null && `Coordinator: broker ${coordinator}.`];
   if (lines.length === 0) return <Empty>This group has no members and no committed offsets.</Empty>;
   return (
     <Section title={formatQuantity(partitions.length, "partition")} summary={facts.filter(Boolean).join(" ")}>
-      <table className="rows" aria-label="Partitions by member">
+      <table className="rows assignments" aria-label="Partitions by member">
         <thead>
           <tr>
             <th scope="col">Topic</th>
@@ -57,10 +56,13 @@ export function Assignments({ detail, page: wanted, onPage }: AssignmentsProps) 
             </th>
             <th scope="col" className="w30">
               <span className="hidden">Position in time</span>
-              <TimeAxis from={now - axisMs} to={now} />
+              <span className="axis-ends">
+                <span>{formatSpan(axisMs)} ago</span>
+                <span>now</span>
+              </span>
             </th>
-            {NUMBER_HEADERS.map((header) => (
-              <th key={header} scope="col" className="num">
+            {Object.entries(NUMBER_HEADERS).map(([header, className]) => (
+              <th key={header} scope="col" className={className}>
                 {header}
               </th>
             ))}
@@ -85,21 +87,28 @@ function sum(values: (number | null)[]): number | null {
   return values.reduce((total, value) => (value === null ? total : (total ?? 0) + value), null);
 }
 
+export function MemberName({ member }: { member: Pick<Schemas["Member"], "id" | "client_id" | "client_host"> }) {
+  // Kafka writes a host as `/10.0.4.17`.
+  const host = member.client_host.replace(/^\//, "");
+  return (
+    <>
+      {member.client_id} <span className="quiet">at {host}</span> <code className="quiet extra">{member.id}</code>
+    </>
+  );
+}
+
 function MemberRow({ member, partitions }: Assignment) {
   return (
     <tr className="band" data-member={member?.id}>
       <th scope="row" colSpan={4} className="wrap">
-        {member === null ? "Unassigned" : member.client_id}{" "}
-        <span className="quiet">
-          {member?.client_host}
-          {partitions.length === 0 && ", no partitions"} <code className="wide">{member?.id}</code>
-        </span>
+        {member === null ? "Unassigned" : <MemberName member={member} />}
+        {partitions.length === 0 && <span className="quiet"> has no partitions</span>}
       </th>
       <td className="num" data-before="lag">
         {formatCount(sum(partitions.map(({ lag }) => lag)))}
       </td>
       <td className="wide" colSpan={2} />
-      <td className="num wide">{formatRate(sum(partitions.map(({ rate_read: rate }) => rate)))}</td>
+      <td className="num extra">{formatRate(sum(partitions.map(({ rate_read: rate }) => rate)))}</td>
     </tr>
   );
 }
@@ -115,7 +124,7 @@ function PartitionRow({ row, axisMs }: { row: PartitionLag; axisMs: number }) {
         {partition}
       </td>
       <td className="full">{lagMs !== null && <Rail at={1 - lagMs / axisMs} />}</td>
-      <td className="num under nowrap">{lag !== 0 && formatSpan(lagMs)}</td>
+      <td className="num under nowrap">{lag !== 0 && formatDelay(lagMs)}</td>
       <td className="num under" data-before="lag">
         {formatCount(lag)}
       </td>
@@ -123,7 +132,7 @@ function PartitionRow({ row, axisMs }: { row: PartitionLag; axisMs: number }) {
         <CommittedOffset {...row} />
       </td>
       <td className="num wide">{formatCount(end)}</td>
-      <td className="num wide">{formatRate(row.rate_read)}</td>
+      <td className="num extra">{formatRate(row.rate_read)}</td>
     </tr>
   );
 }

@@ -6,7 +6,13 @@ import { Dialog } from "../parts/Dialog";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
 import { deleteGroup, type GroupStats } from "./queries";
 
-export function DeleteGroup({ group: { group, members, topic_count: topics }, onClose }: { group: GroupStats; onClose: () => void }) {
+export function DeleteGroup({
+  group: { group, members, topic_count: topics },
+  onClose,
+}: {
+  group: GroupStats;
+  onClose: () => void;
+}) {
   const queries = useQueryClient();
   const navigate = useNavigate();
   const deleting = useMutation({
@@ -36,8 +42,8 @@ export function DeleteGroup({ group: { group, members, topic_count: topics }, on
       onConfirm={() => deleting.mutate()}
       onClose={onClose}
     >
-      This deletes the group's committed offsets for {formatQuantity(topics, "topic")}. The messages are kept. A consumer that joins
-      later starts from its <code>auto.offset.reset</code> position.
+      This deletes the group's committed offsets for {formatQuantity(topics, "topic")}. The messages are kept. A consumer that
+      joins later starts from its <code>auto.offset.reset</code> position.
     </TypedConfirmation>
   );
 }

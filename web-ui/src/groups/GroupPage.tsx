@@ -7,9 +7,10 @@ import { Choice } from "../parts/Controls";
 import { formatClock } from "../parts/geometry";
 import { PageHead, Section } from "../parts/Head";
 import { QueryState } from "../parts/Notice";
+import { RANGES } from "../parts/Throughput";
 import { SeriesKey, TimeChart } from "../parts/TimeChart";
 import { useZone } from "../parts/zone";
-import { Assignments } from "./Assignments";
+import { Assignments, MemberName } from "./Assignments";
 import { DeleteGroup } from "./DeleteGroup";
 import { type GroupDetail, groupQuery, type GroupStats } from "./queries";
 import type { GroupSearch } from "./search";
@@ -18,13 +19,6 @@ import { trendOf } from "./trend";
 const route = getRouteApi("/groups/$group");
 
 const CHART_HEIGHT = "6.5rem";
-const RANGES = [
-  ["10m", "10 min"],
-  ["1h", "1 h"],
-  ["3h", "3 h"],
-  ["1d", "1 d"],
-  ["7d", "7 d"],
-] as const;
 
 export function GroupPage() {
   const { group } = route.useParams();
@@ -36,7 +30,12 @@ export function GroupPage() {
   const change = (part: GroupSearch) => void navigate({ search: (before) => ({ ...before, ...part }), resetScroll: false });
   return (
     <>
-      <PageHead title={group} parent={<Link to="/groups">Groups</Link>} documentTitle={[group, "Groups"]} summary={data && <Summary group={data.group} />}>
+      <PageHead
+        title={group}
+        parent={<Link to="/groups">Groups</Link>}
+        documentTitle={[group, "Groups"]}
+        summary={data && <Summary group={data.group} />}
+      >
         {data !== undefined && (
           <>
             <Link className="button" to="/groups/$group/reset" params={{ group }}>
@@ -71,11 +70,11 @@ function Summary({ group }: { group: GroupStats }) {
     <span data-group={group.group} data-group-state={group.state} data-members={group.members} data-lag={group.lag ?? undefined}>
       {group.behind && (
         <b className={remedy === undefined ? undefined : "warn"}>
-          {formatSpan(group.lag_ms)} behind{group.trend !== "unknown" && ` and ${text}`}.{" "}
+          {formatSpan(group.lag_ms)} behind{group.trend !== "unknown" && `, ${text}`}.{" "}
         </b>
       )}
-      {group.state}, {formatQuantity(group.members, "member")}
-      {!group.behind && group.trend !== "unknown" && `, ${text}`}. {remedy}
+      {remedy} State: {group.state}, {formatQuantity(group.members, "member")}
+      {!group.behind && group.trend !== "unknown" && `, ${text}`}.
     </span>
   );
 }
@@ -89,9 +88,12 @@ interface ChartsProps {
 function Charts({ detail, range, onRange }: ChartsProps) {
   const { group, axis, sampled_at: now } = detail;
   const { members, members_before: before, members_left_at: leftAt } = group;
-  const event = before === null || leftAt === null ? undefined : { time: leftAt, label: `${formatQuantity(before - members, "member")} left` };
+  const event =
+    before === null || leftAt === null
+      ? undefined
+      : { time: leftAt, label: `${formatQuantity(before - members, "member")} left` };
   const frame = { from: axis.start, to: now, height: CHART_HEIGHT, event };
-  const shown = range ?? RANGES.find(([value]) => value === axis.range)?.[0];
+  const choice = <Choice label="Time range" value={range ?? axis.range} options={RANGES} onChange={onRange} />;
   const rates = (
     <>
       <SeriesKey tone="in" />
@@ -101,8 +103,13 @@ function Charts({ detail, range, onRange }: ChartsProps) {
   );
   return (
     <div className="group-charts">
-      <Section title="Lag" summary={group.lag === null ? "Unknown" : formatQuantity(group.lag, "message")} actions={<Choice label="Time range" value={shown} options={RANGES} onChange={onRange} />}>
-        <TimeChart label="Lag" {...frame} series={[{ name: "messages", values: detail.lag, tone: group.behind ? "late" : "out" }]} format={formatCount} />
+      <Section title="Lag" summary={group.lag === null ? "Unknown" : formatQuantity(group.lag, "message")} actions={choice}>
+        <TimeChart
+          label="Lag"
+          {...frame}
+          series={[{ name: "messages", values: detail.lag, tone: group.behind ? "late" : "out" }]}
+          format={formatCount}
+        />
       </Section>
       <Section title="Messages per second" summary={rates}>
         <TimeChart
@@ -123,11 +130,11 @@ function Departed({ detail }: { detail: GroupDetail }) {
   return (
     <Section title="Members that left">
       <ol className="log">
-        {detail.departed.map(({ id, client_id: client, client_host: host, left_at: leftAt }) => (
-          <li key={`${leftAt} ${id}`}>
+        {detail.departed.map(({ left_at: leftAt, ...member }) => (
+          <li key={`${leftAt} ${member.id}`}>
             <time>{formatClock(leftAt, zone, detail.sampled_at)}</time>
             <span className="wrap">
-              {client} <span className="quiet">{host}</span> <code className="quiet wide">{id}</code>
+              <MemberName member={member} />
             </span>
           </li>
         ))}

@@ -16,7 +16,7 @@ import { type Column, Rows } from "../parts/Rows";
 import { topicsQuery } from "../topics/queries";
 import { type GroupStats, groupsQuery, orderOf, ROWS_PER_PAGE } from "./queries";
 import type { GroupsSearch, Sort } from "./search";
-import { trendOf } from "./trend";
+import { formatDelay, trendOf } from "./trend";
 
 const route = getRouteApi("/groups");
 
@@ -62,7 +62,8 @@ function FirstGroup() {
 function GroupList({ list: { groups, totals, matched, spark_axis: axis } }: { list: Schemas["GroupStatsList"] }) {
   const search = route.useSearch();
   const navigate = route.useNavigate();
-  const change = (part: GroupsSearch, replace = false) => void navigate({ search: (before) => ({ ...before, page: undefined, ...part }), replace });
+  const change = (part: GroupsSearch, replace = false) =>
+    void navigate({ search: (before) => ({ ...before, page: undefined, ...part }), replace });
   return (
     <>
       <div className="controls">
@@ -93,11 +94,16 @@ function GroupList({ list: { groups, totals, matched, spark_axis: axis } }: { li
               "data-members": members,
               "data-lag": lag ?? undefined,
             })}
-            below={({ group }) => NAMES_WITHOUT_URL.has(group) && "A URL cannot hold this name. Use the command line to manage the group."}
+            below={({ group }) =>
+              NAMES_WITHOUT_URL.has(group) && "A URL cannot hold this name. Use the command line to manage the group."
+            }
             order={orderOf(search)}
             onOrder={({ sort, descending }) => change({ sort, descending: descending ? "yes" : undefined })}
           />
-          <Pager page={{ number: search.page ?? 1, count: Math.ceil(matched / ROWS_PER_PAGE) }} onPage={(page) => change({ page })} />
+          <Pager
+            page={{ number: search.page ?? 1, count: Math.ceil(matched / ROWS_PER_PAGE) }}
+            onPage={(page) => change({ page })}
+          />
         </>
       )}
     </>
@@ -114,7 +120,7 @@ function columnsOf(axis: Schemas["TimeAxis"]): Column<GroupStats, Sort>[] {
       className: "wide extra w15",
       cell: ({ spark, behind }) => <Spark values={spark} isLate={behind} />,
     },
-    { header: "Trend", className: "under", cell: trendCell },
+    { header: "Trend", className: "under nowrap", cell: trendCell },
     { header: "Topics", className: "wide", cell: topicsCell },
     { header: "State", sort: "state", className: "under last", cell: ({ state }) => state },
     { header: "Members", sort: "members", className: "num wide nowrap", cell: membersCell },
@@ -132,7 +138,7 @@ function nameCell({ group }: GroupStats) {
 
 function delayCell(group: GroupStats) {
   if (group.lag === 0) return null;
-  const text = formatSpan(group.lag_ms);
+  const text = formatDelay(group.lag_ms);
   if (trendOf(group).remedy !== undefined) return <b className="warn">{text}</b>;
   return group.behind ? text : <span className="quiet">{text}</span>;
 }

@@ -22,7 +22,11 @@ interface ResetControlsProps {
   onChange: (part: ResetSearch) => void;
 }
 
-export function ResetControls({ search: { to = "earliest", value, topic, partition }, partitions, onChange }: ResetControlsProps) {
+export function ResetControls({
+  search: { to = "earliest", value, topic, partition },
+  partitions,
+  onChange,
+}: ResetControlsProps) {
   const [zone] = useZone();
   // The URL can name a topic or partition that the group has no offset for. The controls must show it too.
   const topics = new Set(partitions.map((row) => row.topic).concat(topic ?? []));
@@ -36,12 +40,20 @@ export function ResetControls({ search: { to = "earliest", value, topic, partiti
       {(to === "offset" || to === "shift") && (
         <label key={to} className="field">
           {to === "offset" ? "New offset" : "Shift by"}
-          <input size={14} autoComplete="off" defaultValue={value} onChange={(event) => onChange({ value: event.target.value })} />
+          <input
+            size={14}
+            autoComplete="off"
+            defaultValue={value}
+            onChange={(event) => onChange({ value: event.target.value })}
+          />
         </label>
       )}
       <label className="field">
         Topic
-        <select value={topic ?? ""} onChange={(event) => onChange({ topic: event.target.value || undefined, partition: undefined })}>
+        <select
+          value={topic ?? ""}
+          onChange={(event) => onChange({ topic: event.target.value || undefined, partition: undefined })}
+        >
           <option value="">all</option>
           {Array.from(topics, (name) => (
             <option key={name}>{name}</option>
@@ -51,7 +63,10 @@ export function ResetControls({ search: { to = "earliest", value, topic, partiti
       {topic !== undefined && (
         <label className="field">
           Partition
-          <select value={partition ?? ""} onChange={({ target }) => onChange({ partition: target.value === "" ? undefined : Number(target.value) })}>
+          <select
+            value={partition ?? ""}
+            onChange={({ target }) => onChange({ partition: target.value === "" ? undefined : Number(target.value) })}
+          >
             <option value="">all</option>
             {Array.from(numbers, (number) => (
               <option key={number}>{number}</option>
@@ -67,7 +82,15 @@ function startOfHour(): number {
   return Math.floor(Date.now() / HOUR_MS) * HOUR_MS;
 }
 
-function TimeTarget({ initial, zone, onChange }: { initial: string | undefined; zone: Zone; onChange: ResetControlsProps["onChange"] }) {
+function TimeTarget({
+  initial,
+  zone,
+  onChange,
+}: {
+  initial: string | undefined;
+  zone: Zone;
+  onChange: ResetControlsProps["onChange"];
+}) {
   const millis = parseMillis(initial);
   const [text, setText] = useState(millis === null ? "" : fieldOfTime(millis, zone));
   const change = (typed: string) => {

@@ -24,7 +24,8 @@ export function ResetPage() {
   const navigate = route.useNavigate();
   const detail = useQuery(groupQuery(group));
   const request = requestOf(search);
-  const change = (part: ResetSearch) => void navigate({ search: (before) => ({ ...before, page: undefined, ...part }), replace: true });
+  const change = (part: ResetSearch) =>
+    void navigate({ search: (before) => ({ ...before, page: undefined, ...part }), replace: true });
   const parent = (
     <>
       <Link to="/groups">Groups</Link>{" "}

@@ -46,7 +46,9 @@ function columnsOf(lagMax: number): Column<Change>[] {
       <span>end</span>
     </span>
   );
-  const rail = ({ old, new: next, end }: Change) => <Rail at={1 - (end - (old ?? next)) / lagMax} to={1 - (end - next) / lagMax} />;
+  const rail = ({ old, new: next, end }: Change) => (
+    <Rail at={1 - (end - (old ?? next)) / lagMax} to={1 - (end - next) / lagMax} />
+  );
   return [
     { header: "Topic", className: "wrap", cell: ({ topic }) => topic },
     { header: "Partition", className: "num fit", before: "partition", cell: ({ partition }) => partition },

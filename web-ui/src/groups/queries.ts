@@ -40,7 +40,8 @@ export function groupsQuery(search: GroupsSearch) {
 export function groupQuery(group: string, range?: GroupSearch["range"]) {
   return queryOptions({
     queryKey: ["group", group, range],
-    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/stats/groups/{group}", { params: { path: { group }, query: { range } }, signal })),
+    queryFn: ({ signal }) =>
+      responseBody(api.GET("/api/v1/stats/groups/{group}", { params: { path: { group }, query: { range } }, signal })),
     placeholderData: (previous) => (previous?.group.group === group ? previous : undefined),
     refetchInterval: DETAIL_POLL_MS,
   });

@@ -9,7 +9,12 @@ it.each(["", " ", "1e3", "0x10", "1.5", "1,5", "-1", "9007199254740993"])("%j is
 it("a request carries only the value of its target", () => {
   expect(requestOf({ value: "7" })).toEqual({ to: "earliest" });
   expect(requestOf({ to: "offset", value: " 30,858,234" })).toEqual({ to: "offset", offset: 30_858_234 });
-  expect(requestOf({ to: "shift", value: "-5", topic: "t", partition: 0 })).toEqual({ to: "shift", shift: -5, topic: "t", partitions: [0] });
+  expect(requestOf({ to: "shift", value: "-5", topic: "t", partition: 0 })).toEqual({
+    to: "shift",
+    shift: -5,
+    topic: "t",
+    partitions: [0],
+  });
 });
 
 it("the effect names both directions, and a first commit", () => {

@@ -19,6 +19,9 @@ export function requestOf({ to = "earliest", value = "", topic, partition }: Res
 export function effectOf({ skipped, repeated, partitions }: Pick<Reset, "skipped" | "repeated" | "partitions">): string | null {
   const changed = partitions.filter((change) => change.old !== change.new).length;
   if (changed === 0) return null;
-  const effects = [skipped > 0 && `skip ${formatQuantity(skipped, "message")}`, repeated > 0 && `read ${formatQuantity(repeated, "message")} again`];
+  const effects = [
+    skipped > 0 && `skip ${formatQuantity(skipped, "message")}`,
+    repeated > 0 && `read ${formatQuantity(repeated, "message")} again`,
+  ];
   return effects.filter(Boolean).join(" and ") || `get ${formatQuantity(changed, "new offset")}`;
 }

@@ -1,4 +1,5 @@
 // The query parameters of the group pages.
+import { type Range, rangeSearch } from "../parts/Throughput";
 import { countOf, oneOf, textOf } from "../search";
 
 const SORTS = ["name", "lag", "lag_ms", "members", "state"] as const;
@@ -24,16 +25,14 @@ export function groupsSearch(raw: Record<string, unknown>): GroupsSearch {
   };
 }
 
-const RANGES = ["10m", "1h", "3h", "1d", "7d"] as const;
-
 export interface GroupSearch {
   /** If absent, the server picks the range. */
-  range?: (typeof RANGES)[number];
+  range?: Range;
   page?: number;
 }
 
 export function groupSearch(raw: Record<string, unknown>): GroupSearch {
-  return { range: oneOf(raw, "range", RANGES), page: countOf(raw, "page") || undefined };
+  return { ...rangeSearch(raw), page: countOf(raw, "page") || undefined };
 }
 
 const TARGETS = ["earliest", "latest", "time", "offset", "shift"] as const;

@@ -2,6 +2,11 @@
 import { formatSpan } from "../format";
 import type { GroupStats } from "./queries";
 
+/** Lag is sampled, so a delay is not known to the millisecond. */
+export function formatDelay(millis: number | null): string {
+  return millis !== null && millis < 2000 ? "< 2 s" : formatSpan(millis);
+}
+
 export interface Trend {
   text: string;
   /** Present if the group will not catch up by itself. */
@@ -18,7 +23,7 @@ export function trendOf(group: Pick<GroupStats, "trend" | "behind" | "members" |
     case "steady":
       return { text: "not catching up", remedy: capacity };
     case "falling_behind":
-      return { text: "falling behind", remedy: capacity };
+      return { text: "lag growing", remedy: capacity };
     case "stalled":
       return group.members === 0
         ? { text: "not consuming", remedy: "Start its consumers, or delete the group if it is unused." }

@@ -18,7 +18,11 @@ interface MessageLinkProps {
 
 export function MessageLink({ at: { topic, partition, offset }, children }: MessageLinkProps) {
   return (
-    <Link to="/topics/$topic/messages" params={{ topic }} search={{ partition, from: `offset:${offset}`, open: `${partition}:${offset}` }}>
+    <Link
+      to="/topics/$topic/messages"
+      params={{ topic }}
+      search={{ partition, from: `offset:${offset}`, open: `${partition}:${offset}` }}
+    >
       {children ?? `partition ${partition}, offset ${formatCount(offset)}`}
     </Link>
   );

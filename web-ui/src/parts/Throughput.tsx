@@ -10,7 +10,7 @@ import { type Series, SeriesKey, TimeChart } from "./TimeChart";
 
 export type Range = Schemas["HistoryRange"];
 
-const RANGES: [Range, string][] = [
+export const RANGES: [Range, string][] = [
   ["10m", "10 min"],
   ["1h", "Hour"],
   ["3h", "3 hours"],

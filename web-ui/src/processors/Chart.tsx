@@ -39,15 +39,23 @@ export function Chart({ resultKey, view, field, onField, onClose }: ChartProps) 
   return (
     <figure ref={figure} className="result-chart">
       <figcaption className="controls">
-        <h2>{resultKey} by window</h2>
+        <h2>{resultKey || "(empty)"}</h2>
         <FieldSelect fields={fields} value={shown} onChange={onField} />
         <button type="button" className="button bare push" aria-label="Close the chart" onClick={onClose}>
           <Icon name="close" />
         </button>
       </figcaption>
-      {origin !== null && <p className="quiet">The window start times are outside the supported date range. The axis shows milliseconds after {String(origin)}.</p>}
+      {origin !== null && (
+        <p className="quiet">
+          The window start times are outside the supported date range. The axis shows milliseconds after {String(origin)}.
+        </p>
+      )}
       {omitted > 0 && <p className="quiet">Not plotted: {formatQuantity(omitted, "window")} whose start is not a date.</p>}
-      {shown === undefined ? <p className="quiet">This key has no numeric result to plot.</p> : <Canvas field={shown} points={points} hasDates={origin === null} />}
+      {shown === undefined ? (
+        <p className="quiet">This key has no numeric result to plot.</p>
+      ) : (
+        <Canvas field={shown} points={points} hasDates={origin === null} />
+      )}
     </figure>
   );
 }
@@ -75,7 +83,7 @@ function Canvas({ field, points, hasDates }: { field: string; points: Series["po
     if (Plot === null || element === null) return;
     element.style.colorScheme = colorScheme;
     const { color, accentColor: accent } = getComputedStyle(element);
-    const axis = { stroke: color, grid: { stroke: `color-mix(in srgb, ${color} 15%, transparent)` } };
+    const axis = { stroke: color, grid: { width: 1, stroke: `color-mix(in srgb, ${color} 15%, transparent)` } };
     const created = new Plot(
       {
         width: element.clientWidth,
@@ -83,7 +91,10 @@ function Canvas({ field, points, hasDates }: { field: string; points: Series["po
         tzDate: (seconds) => (zone === "utc" ? Plot.tzDate(new Date(seconds * 1000), "Etc/UTC") : new Date(seconds * 1000)),
         fmtDate: (template) => Plot.fmtDate(isoTemplate(template)),
         scales: { x: { time: hasDates, range: ({ data }, min, max) => axisRange(data[0], min, max) } },
-        axes: [{ ...axis, space: 80 }, { ...axis, size: (_, labels) => axisWidth(labels) }],
+        axes: [
+          { ...axis, space: 80 },
+          { ...axis, size: (_, labels) => axisWidth(labels) },
+        ],
         series: [{ label: "Window start" }, { label: field, stroke: accent, width: 2, points: { show: true } }],
       },
       [[], []],

@@ -6,6 +6,7 @@ import { MessageLink } from "../parts/Links";
 import { Empty, QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { useProcessor } from "./current";
+import { briefReason } from "./describe";
 import { Excerpt } from "./Excerpt";
 import { rejectionsQuery } from "./queries";
 import { Redrive } from "./Redrive";
@@ -20,19 +21,39 @@ const COLUMNS: Column<DeadLetter>[] = [
   { header: "Key", className: "wide mono wrap", cell: ({ record }) => record.key },
   { header: "Value", className: "w30 full", cell: ({ record }) => <Excerpt record={record} /> },
   { header: "Version", className: "num fit wide", cell: ({ version }) => version },
-  { header: "Source", className: "fit under", before: "Source:", cell: ({ source }) => (source === null ? "–" : <MessageLink at={source} />) },
-  { header: "Dead letter", headerContent: null, className: "fit under last", cell: ({ record }) => <MessageLink at={record}>Open</MessageLink> },
+  {
+    header: "Source",
+    className: "fit under",
+    before: "Source:",
+    cell: ({ source }) => (source === null ? "–" : <MessageLink at={source} />),
+  },
+  {
+    header: "Dead letter",
+    headerContent: null,
+    className: "fit under last",
+    cell: ({ record }) => <MessageLink at={record}>Open</MessageLink>,
+  },
 ];
 
 export function DeadLettersPage() {
   const query = useQuery(rejectionsQuery(useProcessor().name));
   const { data } = query;
   return (
-    <Section title="Latest dead letters" summary={data && <PendingSummary rejections={data} />} actions={<Redrive pending={data?.pending ?? 0} />}>
+    <Section
+      title="Latest dead letters"
+      summary={data && <PendingSummary rejections={data} />}
+      actions={data && <Redrive rejections={data} />}
+    >
       <QueryState query={query} what="the dead letters" />
       {data?.latest.length === 0 && <Empty>A rejected record is listed here until you redrive it.</Empty>}
       {data !== undefined && data.latest.length > 0 && (
-        <Rows label="Dead letters" columns={COLUMNS} rows={data.latest} rowKey={idOf} marks={(letter) => ({ "data-dead-letter": idOf(letter) })} />
+        <Rows
+          label="Dead letters"
+          columns={COLUMNS}
+          rows={data.latest}
+          rowKey={idOf}
+          marks={(letter) => ({ "data-dead-letter": idOf(letter) })}
+        />
       )}
     </Section>
   );
@@ -41,7 +62,8 @@ export function DeadLettersPage() {
 function reasonCell({ reason, kind, redriven }: DeadLetter) {
   return (
     <>
-      {reason} {kind === "result" && <span className="quiet">(a result)</span>} {redriven && <span className="quiet">(after a redrive)</span>}
+      {briefReason(reason)} {kind === "result" && <span className="quiet">(a result)</span>}{" "}
+      {redriven && <span className="quiet">(after a redrive)</span>}
     </>
   );
 }

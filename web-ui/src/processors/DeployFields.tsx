@@ -4,6 +4,7 @@ import { type ComponentProps, useId } from "react";
 import { formatDuration } from "../format";
 import { Field } from "../parts/Field";
 import { NameList } from "../parts/Links";
+import { ProblemNotice } from "../parts/Notice";
 import { TimeInput } from "../parts/TimeInput";
 import { topicsQuery } from "../topics/queries";
 import { parseDuration } from "../units";
@@ -15,7 +16,20 @@ interface FormProps {
   form: { draft: Draft; errors: Errors; set: (part: Partial<Draft>) => void };
 }
 
-export function ModuleSelect({ form: { draft, errors, set } }: FormProps) {
+export function NewProcessorFields({ form }: FormProps) {
+  return (
+    <>
+      <div className="form">
+        <TextField form={form} field="name" label="Processor name" />
+        <ModuleSelect form={form} />
+      </div>
+      <TopicFields form={form} />
+      <WindowFields form={form} />
+    </>
+  );
+}
+
+function ModuleSelect({ form: { draft, errors, set } }: FormProps) {
   const modules = useQuery(modulesQuery).data?.modules.filter(isDeployable) ?? [];
   const select = (digest: string) => {
     const module = modules.find(({ sha256 }) => sha256 === digest) ?? draft.module;
@@ -32,7 +46,7 @@ export function ModuleSelect({ form: { draft, errors, set } }: FormProps) {
   );
 }
 
-export function TopicFields({ form }: FormProps) {
+function TopicFields({ form }: FormProps) {
   const { draft, set } = form;
   const topics = useQuery(topicsQuery()).data?.topics.filter(({ internal }) => !internal);
   const topicList = useId();
@@ -53,7 +67,9 @@ export function TopicFields({ form }: FormProps) {
       />
       {(draft.from === "offset" || draft.from === "time") && (
         <Field label={draft.from === "offset" ? "Offset" : "Time (UTC)"}>
-          {(control) => <FromInput {...control} value={draft.fromValue} onChange={(event) => set({ fromValue: event.target.value })} />}
+          {(control) => (
+            <FromInput {...control} value={draft.fromValue} onChange={(event) => set({ fromValue: event.target.value })} />
+          )}
         </Field>
       )}
       <TextField form={form} field="output" label="Output topic" list={topicList} hint="Created if it does not exist" />
@@ -61,22 +77,52 @@ export function TopicFields({ form }: FormProps) {
   );
 }
 
-export function WindowFields({ form }: FormProps) {
+function WindowFields({ form }: FormProps) {
   return (
     <div className="form">
       <SelectField form={form} field="windowType" label="Window" options={{ tumbling: "tumbling", hopping: "hopping" }} />
       <DurationField form={form} field="size" label="Size" hint="For example 30s, 15 min or 1h 30m" />
-      {form.draft.windowType === "hopping" && <DurationField form={form} field="advance" label="Advance" hint="The time between window starts" />}
-      <DurationField form={form} field="grace" label="Grace period" placeholder="0" hint="How long a window waits after its end" />
-      <SelectField form={form} field="emit" label="Emit" options={{ update: "an update after each record", final: "one final result" }} />
+      {form.draft.windowType === "hopping" && (
+        <DurationField form={form} field="advance" label="Advance" hint="The time between window starts" />
+      )}
       <DurationField
         form={form}
-        field="maxFuture"
-        label="Future event time limit"
-        placeholder="grace period + 1 min"
-        hint="Records further ahead of the clock are rejected. Enter “none” for no limit."
+        field="grace"
+        label="Grace period"
+        placeholder="0"
+        hint="How long a window waits after its end"
       />
+      <SelectField form={form} field="emit" label="Emit" options={{ update: "every update", final: "one final result" }} />
+      <FutureLimit form={form} />
     </div>
+  );
+}
+
+function FutureLimit({ form }: FormProps) {
+  const hint = "Records further ahead of the clock are rejected. Enter “none” for no limit.";
+  return (
+    <DurationField form={form} field="maxFuture" label="Future event time limit" placeholder="grace period + 1 min" hint={hint} />
+  );
+}
+
+/** The fields that can change while the state is kept. */
+export function EditableFields({ form }: FormProps) {
+  const fixed = ["name", "input", "from", "windowType", "size", "advance", "grace", "emit"] as const;
+  const faults = fixed.map((field) => FIELD_NAMES[field]).filter((name) => form.errors.has(name));
+  return (
+    <>
+      <p className="quiet">The state is kept. To change the input, the window or what is emitted, deploy a new processor.</p>
+      {faults.map((name) => (
+        <ProblemNotice key={name} error={form.errors.get(name)} title={`The processor's ${name} is not accepted`} />
+      ))}
+      <div className="form">
+        <div className="whole">
+          <ModuleSelect form={form} />
+        </div>
+        <TextField form={form} field="output" label="Output topic" hint="Created if it does not exist" />
+        <FutureLimit form={form} />
+      </div>
+    </>
   );
 }
 
@@ -94,21 +140,35 @@ export function ModuleParameters({ form: { draft, errors, set } }: FormProps) {
           </span>
         )}
       </div>
-      <ParameterFields parameters={draft.module.parameters} config={draft.config} errors={errors} fields={fields} onChange={(config) => set({ config })} />
+      <ParameterFields
+        parameters={draft.module.parameters}
+        config={draft.config}
+        errors={errors}
+        fields={fields}
+        onChange={(config) => set({ config })}
+      />
     </div>
   );
 }
 
-interface TextFieldProps extends FormProps, Pick<ComponentProps<"input">, "list" | "readOnly" | "placeholder"> {
+interface TextFieldProps extends FormProps, Pick<ComponentProps<"input">, "list" | "placeholder"> {
   field: "name" | "input" | "output" | "size" | "advance" | "grace" | "maxFuture";
   label: string;
   hint?: string;
 }
 
-export function TextField({ form: { draft, errors, set }, field, label, hint, ...input }: TextFieldProps) {
+function TextField({ form: { draft, errors, set }, field, label, hint, ...input }: TextFieldProps) {
   return (
     <Field label={label} hint={hint} error={errors.get(FIELD_NAMES[field])}>
-      {(control) => <input {...control} {...input} autoComplete="off" value={draft[field]} onChange={(event) => set({ [field]: event.target.value })} />}
+      {(control) => (
+        <input
+          {...control}
+          {...input}
+          autoComplete="off"
+          value={draft[field]}
+          onChange={(event) => set({ [field]: event.target.value })}
+        />
+      )}
     </Field>
   );
 }

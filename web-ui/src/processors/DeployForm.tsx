@@ -6,7 +6,7 @@ import { api, responseBody } from "../api/client";
 import { ProblemError } from "../api/problem";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { ProblemNotice } from "../parts/Notice";
-import { ModuleParameters, ModuleSelect, TextField, TopicFields, WindowFields } from "./DeployFields";
+import { EditableFields, ModuleParameters, NewProcessorFields } from "./DeployFields";
 import { type Module, type Processor, processorStatsQuery, type Spec } from "./queries";
 import { type Draft, draftOf, type Errors, FIELD_NAMES, newDraft, specOf } from "./spec";
 
@@ -26,7 +26,8 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
   const queries = useQueryClient();
   const navigate = useNavigate();
   const deploying = useMutation({
-    mutationFn: (body: Spec) => responseBody(api.PUT("/api/v1/processors/{name}", { params: { path: { name: draft.name } }, body })),
+    mutationFn: (body: Spec) =>
+      responseBody(api.PUT("/api/v1/processors/{name}", { params: { path: { name: draft.name } }, body })),
     onSuccess: async ({ name }) => {
       await queries.invalidateQueries();
       if (isNew) await navigate({ to: "/processors/$processor", params: { processor: name } });
@@ -52,14 +53,11 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
   return (
     <Dialog title={isNew ? "Deploy a processor" : `Edit ${current.name}`} isLarge onClose={onClose}>
       <form ref={element} className="deploy" onSubmit={submit} noValidate>
-        <div className="form">
-          <TextField form={form} field="name" label="Processor name" readOnly={!isNew} />
-          <ModuleSelect form={form} />
-        </div>
-        <TopicFields form={form} />
-        <WindowFields form={form} />
+        {isNew ? <NewProcessorFields form={form} /> : <EditableFields form={form} />}
         {draft.module.parameters.length > 0 && <ModuleParameters form={form} />}
-        {deploying.isError && errors.size === 0 && <ProblemNotice error={deploying.error} title="Could not deploy the processor" />}
+        {deploying.isError && errors.size === 0 && (
+          <ProblemNotice error={deploying.error} title="Could not deploy the processor" />
+        )}
         <DialogButtons>
           <button type="submit" className="button primary" disabled={deploying.isPending || existing.isLoading}>
             {isNew ? "Deploy processor" : "Save changes"}

@@ -1,6 +1,14 @@
 // Selects the numeric field of the results that a chart shows.
 
-export function FieldSelect({ fields, value, onChange }: { fields: string[]; value: string | undefined; onChange: (field: string) => void }) {
+export function FieldSelect({
+  fields,
+  value,
+  onChange,
+}: {
+  fields: string[];
+  value: string | undefined;
+  onChange: (field: string) => void;
+}) {
   if (fields.length === 0) return null;
   return (
     <label className="field result-field">

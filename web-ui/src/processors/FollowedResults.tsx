@@ -40,7 +40,13 @@ export function FollowedResults(properties: FollowedResultsProps) {
   return <Stream {...properties} detail={detail.data} />;
 }
 
-function Stream({ topic, windowsMax, backlogMax = Number.POSITIVE_INFINITY, detail, children }: FollowedResultsProps & { detail: TopicDetail }) {
+function Stream({
+  topic,
+  windowsMax,
+  backlogMax = Number.POSITIVE_INFINITY,
+  detail,
+  children,
+}: FollowedResultsProps & { detail: TopicDetail }) {
   const [{ results, url, isPartial }] = useState(() => {
     const logs = detail.partitions.map(({ partition, start, end }) => ({ partition, start: start ?? 0, end: end ?? 0 }));
     const depth = Math.ceil(backlogMax / logs.filter(({ start, end }) => start < end).length);

@@ -1,7 +1,7 @@
 // The latest windows of a processor's most active keys.
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useMemo } from "react";
-import { formatCount, formatQuantity } from "../format";
+import { formatCount } from "../format";
 import { Find } from "../parts/Controls";
 import { Section } from "../parts/Head";
 import { Empty, Loading } from "../parts/Notice";
@@ -26,12 +26,21 @@ const route = getRouteApi("/processors/$processor/");
 const LATEST_RESULTS_MAX = 10_000;
 const KEYS_MAX = 8;
 const FIELD_COLUMNS_MAX = 3;
-const DECIMAL = new Intl.NumberFormat("en", { maximumFractionDigits: 2, maximumSignificantDigits: 3, roundingPriority: "morePrecision" });
+const DECIMAL = new Intl.NumberFormat("en", {
+  maximumFractionDigits: 2,
+  maximumSignificantDigits: 3,
+  roundingPriority: "morePrecision",
+});
 
 export function LatestWindows({ tasks }: { tasks: Task[] }) {
   const processor = useProcessor();
   return (
-    <FollowedResults key={processor.output} topic={processor.output} windowsMax={LATEST_RESULTS_MAX} backlogMax={LATEST_RESULTS_MAX}>
+    <FollowedResults
+      key={processor.output}
+      topic={processor.output}
+      windowsMax={LATEST_RESULTS_MAX}
+      backlogMax={LATEST_RESULTS_MAX}
+    >
       {(followed) => {
         if (followed.view.results.length > 0) return <Windows {...followed} tasks={tasks} />;
         return followed.view.isCaughtUp ? <NoResults processor={processor} /> : <Loading what="the results" />;
@@ -44,7 +53,8 @@ function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }
   const { name, window, emit } = useProcessor();
   const { filter, chart, field: wanted } = route.useSearch();
   const navigate = route.useNavigate();
-  const change = (part: WindowsSearch) => void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
+  const change = (part: WindowsSearch) =>
+    void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
   const select = useMemo(() => searchSelector({ filter, sort: "window" }), [filter]);
   const results = select(view);
   const stepMs = window.advance_ms ?? window.size_ms;
@@ -73,14 +83,17 @@ function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }
             label="Latest windows by key"
             columns={[
               keyColumn(selected, (key) => change({ chart: key })),
-              ...(field === undefined ? [TEXT_COLUMN] : [barsColumn(scale, selected, Number(newest.start) + stepMs, stepMs), ...fieldColumns(field, fields)]),
+              ...(field === undefined
+                ? [TEXT_COLUMN]
+                : [barsColumn(scale, selected, Number(newest.start) + stepMs, stepMs), ...fieldColumns(field, fields)]),
             ]}
             rows={shown}
             rowKey={({ key }) => key}
             marks={({ key }) => ({ "data-window-key": key })}
           />
-          <p className="quiet">
-            {formatCount(shown.length)} of {formatQuantity(rows.length, "key")}. The newest window starts at <Time millis={newest.start} />.{" "}
+          <p className="footnote">
+            {rows.length > shown.length && `${shown.length} of ${formatCount(rows.length)} keys. `}
+            The newest window starts at <Time millis={newest.start} />.{" "}
             {(isPartial || view.droppedWindows > 0) && "Older results are left out. "}
             <Link to="/processors/$processor/results" params={{ processor: name }} search={{ filter }}>
               All windows
@@ -106,7 +119,11 @@ function extentOf(rows: KeyBars[], field: string | undefined): { min: number; ma
   return { min, max: min === max ? 1 : max };
 }
 
-const TEXT_COLUMN: Column<KeyBars> = { header: "Latest result", className: "full mono wrap", cell: ({ latest }) => latest.value ?? "null" };
+const TEXT_COLUMN: Column<KeyBars> = {
+  header: "Latest result",
+  className: "full mono wrap",
+  cell: ({ latest }) => latest.value ?? "null",
+};
 
 function keyColumn(selected: string | undefined, onSelect: (key: string) => void): Column<KeyBars> {
   const cell = ({ key }: KeyBars) => (

@@ -45,7 +45,8 @@ export function LogsPage() {
     return () => stop.abort();
   }, [ring, name]);
   const shown = view.rows.filter((entry) => isShown(entry, level));
-  const setLevel = (chosen: Level) => void navigate({ search: (before) => ({ ...before, level: chosen === "trace" ? undefined : chosen }), replace: true });
+  const setLevel = (chosen: Level) =>
+    void navigate({ search: (before) => ({ ...before, level: chosen === "trace" ? undefined : chosen }), replace: true });
   return (
     <>
       <div className="controls">

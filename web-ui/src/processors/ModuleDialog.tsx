@@ -39,7 +39,10 @@ export function ModuleDialog({ module, onClose }: { module: Module; onClose: () 
               <code>{name}</code>
             </dt>
             <dd>
-              {doc} <span className="quiet">{[required && "required", secret && "secret", fallback && `default: ${fallback}`].filter(Boolean).join(", ")}</span>
+              {doc}{" "}
+              <span className="quiet">
+                {[required && "required", secret && "secret", fallback && `default: ${fallback}`].filter(Boolean).join(", ")}
+              </span>
             </dd>
           </Fragment>
         ))}

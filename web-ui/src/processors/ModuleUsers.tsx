@@ -7,7 +7,7 @@ export function ModuleUsers({ module }: { module: Module }) {
   const { processors, topics } = module.used_by;
   if (processors.length + topics.length === 0) return <span className="quiet">nothing</span>;
   return (
-    <span className="wrap">
+    <span className="module-users wrap">
       <NameList names={processors}>
         {(processor) => (
           <Link to="/processors/$processor" params={{ processor }}>

@@ -11,7 +11,6 @@ import { isDeployable, type Module, modulesQuery, uploadModule } from "./queries
 
 const COLUMNS: Column<Module>[] = [
   { header: "Name", className: "w20", cell: nameCell },
-  { header: "Kind", className: "wide extra nowrap", cell: ({ world }) => world },
   { header: "Description", className: "full wrap", cell: ({ doc }) => doc },
   { header: "Used by", className: "w20 under", before: "Used by", cell: (module) => <ModuleUsers module={module} /> },
   { header: "Size", className: "num wide nowrap", cell: ({ size }) => formatBytes(size) },
@@ -42,7 +41,11 @@ export function Modules() {
   );
   return (
     <div className="modules" data-drop="module" data-over={isOver}>
-      <Section title="Modules" summary="WebAssembly components for processors and topics. Drop a file on this page to upload it." actions={picker}>
+      <Section
+        title="Modules"
+        summary="WebAssembly components for processors and topics. Drop a file on this page to upload it."
+        actions={picker}
+      >
         {uploading.isPending && <Note>Uploading and compiling…</Note>}
         {uploading.isSuccess && (
           <Note>
@@ -57,7 +60,13 @@ export function Modules() {
           </Empty>
         )}
         {modules !== undefined && modules.length > 0 && (
-          <Rows label="Uploaded modules" columns={COLUMNS} rows={modules} rowKey={({ sha256 }) => sha256} marks={({ sha256 }) => ({ "data-module": sha256 })} />
+          <Rows
+            label="Uploaded modules"
+            columns={COLUMNS}
+            rows={modules}
+            rowKey={({ sha256 }) => sha256}
+            marks={({ sha256 }) => ({ "data-module": sha256 })}
+          />
         )}
       </Section>
     </div>
@@ -76,7 +85,8 @@ function useDroppedFile(onFile: (file: File) => void): boolean {
       const [file] = event.dataTransfer.files;
       if (event.type === "drop" && file !== undefined) onFile(file);
     };
-    for (const type of ["dragover", "dragleave", "drop"] as const) document.addEventListener(type, handle, { signal: stop.signal });
+    for (const type of ["dragover", "dragleave", "drop"] as const)
+      document.addEventListener(type, handle, { signal: stop.signal });
     return () => stop.abort();
   }, [onFile]);
   return isOver;

@@ -32,21 +32,33 @@ export function ProcessorPage() {
   const module = useModule(processor?.module);
   const queries = useQueryClient();
   const pausing = useMutation({
-    mutationFn: (action: "pause" | "resume") => responseBody(api.POST(`/api/v1/processors/{name}/${action}`, { params: { path: { name } }, body: {} })),
+    mutationFn: (action: "pause" | "resume") =>
+      responseBody(api.POST(`/api/v1/processors/{name}/${action}`, { params: { path: { name } }, body: {} })),
     onSettled: () => queries.invalidateQueries(),
   });
   const state = (status ?? processor)?.state;
   const isStopped = state === "paused" || state === "failed";
-  const setEdit = (value: "yes" | undefined) => void navigate({ to: ".", search: (before: object) => ({ ...before, edit: value }), replace: true });
+  const setEdit = (value: "yes" | undefined) =>
+    void navigate({ to: ".", search: (before: object) => ({ ...before, edit: value }), replace: true });
   return (
     <>
-      <PageHead title={name} parent={<Link to="/processors">Processors</Link>} documentTitle={[tab, name, "Processors"]} summary={status && <Summary status={status} />}>
+      <PageHead
+        title={name}
+        parent={<Link to="/processors">Processors</Link>}
+        documentTitle={[tab, name, "Processors"]}
+        summary={status && <Summary status={status} />}
+      >
         {processor !== undefined && (
           <>
             <button type="button" className="button" disabled={module === undefined} onClick={() => setEdit("yes")}>
               Edit
             </button>
-            <button type="button" className="button" disabled={pausing.isPending} onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}>
+            <button
+              type="button"
+              className="button"
+              disabled={pausing.isPending}
+              onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}
+            >
               {isStopped ? "Resume" : "Pause"}
             </button>
           </>
@@ -69,7 +81,9 @@ export function ProcessorPage() {
             ))}
           </nav>
           <Outlet />
-          {edit === "yes" && module !== undefined && <DeployForm module={module} current={processor} onClose={() => setEdit(undefined)} />}
+          {edit === "yes" && module !== undefined && (
+            <DeployForm module={module} current={processor} onClose={() => setEdit(undefined)} />
+          )}
         </CurrentProcessor>
       )}
     </>
@@ -80,7 +94,8 @@ function Summary({ status }: { status: Status }) {
   const lag = lagOf(status);
   return (
     <>
-      Version {status.version} is <StateBadge state={status.state} />. Lag: <span data-lag={lag ?? undefined}>{formatCount(lag)}</span>.
+      Version {status.version} is <StateBadge state={status.state} />. Lag:&nbsp;
+      <span data-lag={lag ?? undefined}>{formatCount(lag)}</span>.
     </>
   );
 }

@@ -32,11 +32,14 @@ export function ProcessorsPage() {
   const deployable = modules.filter(isDeployable);
   const deploying = deployable.find(({ sha256 }) => sha256 === search.deploy);
   const opened = modules.find(({ sha256 }) => sha256 === search.module);
-  const change = (part: ProcessorsSearch) => void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
+  const change = (part: ProcessorsSearch) =>
+    void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
   return (
     <>
       <PageHead title="Processors" summary={data && summaryOf(data.processors)}>
-        {data?.processors.length !== 0 && <Find label="Filter by name" value={search.filter} onChange={(filter) => change({ filter })} />}
+        {data?.processors.length !== 0 && (
+          <Find label="Filter by name" value={search.filter} onChange={(filter) => change({ filter })} />
+        )}
         {deployable.length > 0 && (
           <button type="button" className="button primary" onClick={() => change({ deploy: deployable[0]?.sha256 })}>
             Deploy a processor
@@ -44,7 +47,9 @@ export function ProcessorsPage() {
         )}
       </PageHead>
       <QueryState query={query} what="processors" />
-      {data !== undefined && <ProcessorList list={data} filter={search.filter ?? ""} onClear={() => change({ filter: undefined })} />}
+      {data !== undefined && (
+        <ProcessorList list={data} filter={search.filter ?? ""} onClear={() => change({ filter: undefined })} />
+      )}
       <Modules />
       {deploying !== undefined && <DeployForm module={deploying} onClose={() => change({ deploy: undefined })} />}
       {opened !== undefined && <ModuleDialog module={opened} onClose={() => change({ module: undefined })} />}
@@ -95,9 +100,13 @@ function columnsOf(axis: Schemas["TimeAxis"]): Column<ProcessorStats>[] {
     { header: "State", cell: ({ status }) => <StateBadge state={status.state} /> },
     { header: "Input", className: "wide", cell: ({ processor }) => <TopicLink topic={processor.input} /> },
     { header: "Output", className: "wide extra", cell: ({ processor }) => <TopicLink topic={processor.output} /> },
-    { header: `Input, last ${formatSpan(axis.points * axis.step_ms)}`, className: "wide extra w15", cell: ({ spark }) => <Spark values={spark} /> },
+    {
+      header: `Input, last ${formatSpan(axis.points * axis.step_ms)}`,
+      className: "wide extra w15",
+      cell: ({ spark }) => <Spark values={spark} />,
+    },
     { header: "Records/s", className: "num under", unit: "records/s", cell: (row) => formatRate(row.rate_in) },
-    { header: "Results/s", className: "num wide", cell: (row) => formatRate(row.rate_out) },
+    { header: "Results/s", className: "num wide extra", cell: (row) => formatRate(row.rate_out) },
     { header: "Lag", className: "num wide", cell: ({ lag }) => formatCount(lag) },
     { header: "Rejected, 24 h", className: "num under", unit: "rejected", cell: rejectedCell },
     { header: "Late, 24 h", className: "num under", unit: "late", cell: (row) => formatCount(row.late_day) },

@@ -1,45 +1,48 @@
 // The button and dialog that send a processor's dead letters through it again.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useEffect, useRef, useState } from "react";
-import { api, responseBody, type Schemas } from "../api/client";
+import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { usageQuery } from "../topics/queries";
 import { useProcessor } from "./current";
 import { redrive } from "./queries";
 
+type Rejections = Schemas["Rejections"];
 type Progress = Schemas["Redriven"];
 
 const GROUP_NAMES_MAX = 5;
 
-export function Redrive({ pending }: { pending: number }) {
+export function Redrive({ rejections }: { rejections: Rejections }) {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      {(pending > 0 || isOpen) && (
+      {(rejections.pending > 0 || isOpen) && (
         <button type="button" className="button" onClick={() => setOpen(true)}>
           Redrive
         </button>
       )}
-      {isOpen && <RedriveDialog pending={pending} onClose={() => setOpen(false)} />}
+      {isOpen && <RedriveDialog rejections={rejections} onClose={() => setOpen(false)} />}
     </>
   );
 }
 
-function RedriveDialog({ pending, onClose }: { pending: number; onClose: () => void }) {
+function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejections: Rejections; onClose: () => void }) {
   const { name, input, version } = useProcessor();
   const { sending, progress } = useRedrive(name);
-  const usage = useQuery({
-    queryKey: ["redrive-readers", input],
-    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/topics/{topic}/usage", { params: { path: { topic: input } }, signal })),
-    gcTime: 0,
-  });
+  const usage = useQuery({ ...usageQuery(input), refetchOnMount: "always" });
   return (
     <Dialog title="Redrive dead letters" onClose={onClose}>
       <p>
-        This copies the rejected records to the end of <b className="wrap">{input}</b>, where version {version} of this processor reads
-        them. Other processors ignore the copies. A record whose window has closed counts as late.
+        This copies the rejected records to the end of <b className="wrap">{input}</b>, where version {version} of this processor
+        reads them. Other processors ignore the copies. A record whose window has closed counts as late.
       </p>
+      {sending.isIdle && latest.some((letter) => letter.version === version) && (
+        <Note tone="warn">
+          Records that version {version} rejected will probably be rejected again. Edit the processor first.
+        </Note>
+      )}
       <QueryState query={usage} what="the topic's consumer groups" />
       {usage.data !== undefined && <Readers usage={usage.data} />}
       {progress !== null && <Note>{progressText(progress)}</Note>}
@@ -52,7 +55,12 @@ function RedriveDialog({ pending, onClose }: { pending: number; onClose: () => v
         </form>
       ) : (
         <DialogButtons>
-          <button type="button" className="button primary" disabled={sending.isPending || usage.isPending} onClick={() => sending.mutate(pending)}>
+          <button
+            type="button"
+            className="button primary"
+            disabled={sending.isPending || !usage.isFetchedAfterMount}
+            onClick={() => sending.mutate(pending)}
+          >
             Redrive {formatQuantity(pending, "dead letter")}
           </button>
         </DialogButtons>
@@ -105,7 +113,8 @@ function progressText({ sent, skipped, remaining, held }: Progress): string {
     `Sent ${formatQuantity(sent, "record")}.`,
     skipped > 0 && `Skipped ${formatCount(skipped)}: results, duplicates and incomplete records cannot be redriven.`,
     remaining > 0 && `${formatCount(remaining)} remaining.`,
-    held > 0 && `Held back ${formatCount(held)}, because this version rejected a redriven record again. Edit the processor first.`,
+    held > 0 &&
+      `Held back ${formatCount(held)}, because this version rejected a redriven record again. Edit the processor first.`,
   ];
   return sentences.filter(Boolean).join(" ");
 }

@@ -7,6 +7,7 @@ import { MessageLink, TopicLink } from "../parts/Links";
 import { QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { useProcessor } from "./current";
+import { briefReason } from "./describe";
 import { Excerpt } from "./Excerpt";
 import { rejectionsQuery } from "./queries";
 import { Redrive } from "./Redrive";
@@ -25,17 +26,22 @@ interface Reason {
 const COLUMNS: Column<Reason>[] = [
   { header: "Count", className: "num fit", cell: ({ count }) => formatCount(count) },
   { header: "Outcome", className: "fit grow", cell: ({ outcome }) => OUTCOMES[outcome] },
-  { header: "Reason", className: "full wrap", cell: ({ reason }) => reason },
+  { header: "Reason", className: "full wrap", cell: ({ reason }) => briefReason(reason) },
   { header: "Example", className: "w30 full", cell: ({ example }) => example && <Excerpt record={example} /> },
   { header: "Source", className: "fit under", cell: ({ example, source }) => example && <MessageLink at={source ?? example} /> },
 ];
 
 export function Rejections() {
-  const query = useQuery(rejectionsQuery(useProcessor().name));
+  const { name, window } = useProcessor();
+  const query = useQuery(rejectionsQuery(name));
   const { data } = query;
   const reasons = data === undefined ? [] : reasonsOf(data);
   return (
-    <Section title="Rejected and late records" summary={data && <PendingSummary rejections={data} />} actions={<Redrive pending={data?.pending ?? 0} />}>
+    <Section
+      title="Rejected and late records"
+      summary={data && <PendingSummary rejections={data} />}
+      actions={data && <Redrive rejections={data} />}
+    >
       <QueryState query={query} what="the rejected records" />
       {reasons.length > 0 && (
         <Rows
@@ -47,7 +53,10 @@ export function Rejections() {
         />
       )}
       {data !== undefined && data.scanned < data.pending && (
-        <p className="quiet">The counts cover the latest {formatQuantity(data.scanned, "dead letter")}.</p>
+        <p className="footnote">The counts cover the latest {formatQuantity(data.scanned, "dead letter")}.</p>
+      )}
+      {data !== undefined && data.late.count > 0 && window.type === "hopping" && (
+        <p className="footnote">A late record counts once for each window that it missed.</p>
       )}
     </Section>
   );
@@ -56,7 +65,8 @@ export function Rejections() {
 export function PendingSummary({ rejections: { pending, dead_letter_topic: topic } }: { rejections: Schemas["Rejections"] }) {
   return (
     <span data-pending={pending}>
-      {pending === 0 ? "No dead letters are" : formatQuantity(pending, "dead letter is", "dead letters are")} waiting in <TopicLink topic={topic} />.
+      {pending === 0 ? "No dead letters are" : formatQuantity(pending, "dead letter is", "dead letters are")} waiting in{" "}
+      <TopicLink topic={topic} />.
     </span>
   );
 }
@@ -65,7 +75,13 @@ function reasonsOf({ reasons, late, null_keys: nullKeys }: Schemas["Rejections"]
   const skipped = (outcome: Reason["outcome"], { count, reason, examples }: Schemas["SkippedRows"]): Reason[] =>
     count === 0 ? [] : [{ outcome, reason, count, example: examples[0] }];
   return [
-    ...reasons.map(({ reason, count, example }): Reason => ({ outcome: "rejected", reason, count, example: example.record, source: example.source })),
+    ...reasons.map(({ reason, count, example }): Reason => ({
+      outcome: "rejected",
+      reason,
+      count,
+      example: example.record,
+      source: example.source,
+    })),
     ...skipped("late", late),
     ...skipped("null_key", nullKeys),
   ];

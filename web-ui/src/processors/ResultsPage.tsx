@@ -39,9 +39,11 @@ function LiveResults({ view: live, state }: Followed) {
   const select = useMemo(() => searchSelector({ sort, descending, filter }), [sort, descending, filter]);
   const found = select(view);
   const page = pageOf(found, ROWS_PER_PAGE, search.page);
-  const change = (part: ResultsSearch, replace = false) => void navigate({ search: (before) => ({ ...before, ...part }), replace });
+  const change = (part: ResultsSearch, replace = false) =>
+    void navigate({ search: (before) => ({ ...before, ...part }), replace });
   // A new chart scrolls itself into view. For the open one, the router scrolls to the top.
-  const showChart = (chart: string) => void navigate({ search: (before) => ({ ...before, chart }), resetScroll: chart === search.chart });
+  const showChart = (chart: string) =>
+    void navigate({ search: (before) => ({ ...before, chart }), resetScroll: chart === search.chart });
   return (
     <div
       data-results={view.isCaughtUp ? "caught-up" : "reading"}

@@ -60,8 +60,8 @@ function columnsOf(zone: Zone, freshAfter: number, onKey: (key: string) => void)
     );
   return [
     { header: "Key", sort: "key", className: "w15", cell: keyCell },
-    { header: "Window start", sort: "window", className: "w20 under", cell: ({ start }) => formatTime(start, zone) },
-    { header: "Window end", className: "w20 wide extra", cell: ({ end }) => formatTime(end, zone) },
+    { header: "Window start", sort: "window", className: "w20 mono under", cell: ({ start }) => formatTime(start, zone) },
+    { header: "Window end", className: "w20 mono wide extra", cell: ({ end }) => formatTime(end, zone) },
     { header: "Value", sort: "value", className: "full mono wrap", cell: valueCell },
     { header: "Kind", sort: "kind", className: "fit quiet", cell: ({ kind }) => kind },
     { header: "Updates", sort: "updates", className: "num fit wide", cell: ({ updates }) => formatCount(updates) },

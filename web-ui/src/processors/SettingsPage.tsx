@@ -61,7 +61,8 @@ function DeleteProcessor({ name, onClose }: { name: string; onClose: () => void 
   const queries = useQueryClient();
   const navigate = useNavigate();
   const deleting = useMutation({
-    mutationFn: () => responseBody(api.DELETE("/api/v1/processors/{name}", { params: { path: { name }, query: { keep_state: keepsState } } })),
+    mutationFn: () =>
+      responseBody(api.DELETE("/api/v1/processors/{name}", { params: { path: { name }, query: { keep_state: keepsState } } })),
     onSuccess: async () => {
       await navigate({ to: "/processors" });
       queries.removeQueries({ queryKey: ["processor", name] });

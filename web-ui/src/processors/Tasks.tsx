@@ -4,6 +4,7 @@ import { formatCount } from "../format";
 import { Section } from "../parts/Head";
 import { Empty } from "../parts/Notice";
 import { Time } from "../parts/Time";
+import { briefReason } from "./describe";
 import type { Status, Task } from "./queries";
 import { StateBadge } from "./StateBadge";
 
@@ -29,7 +30,7 @@ export function Tasks({ status }: { status: Status }) {
           Records too far in the future: <span data-future-rows>{formatCount(status.future_rows)}</span>.{" "}
         </>
       )}
-      {status.state !== "rejecting" && status.last_rejection !== null && `Last rejection: ${status.last_rejection}`}
+      {status.state !== "rejecting" && status.last_rejection !== null && `Last rejection: ${briefReason(status.last_rejection)}`}
     </>
   );
   if (status.tasks.length === 0) return <Empty>No tasks are running.</Empty>;
@@ -64,7 +65,7 @@ export function Tasks({ status }: { status: Status }) {
 
 /** Memoized because the status is polled every second and can have thousands of tasks. */
 const TaskRow = memo(function TaskRow({ task }: { task: Task }) {
-  const reason = task.state === "rejecting" ? task.last_rejection : task.reason;
+  const reason = task.state === "rejecting" ? briefReason(task.last_rejection) : task.reason;
   return (
     <tr data-task={task.partition} data-position={task.position}>
       <td className="num fit" data-before="Partition">
@@ -72,7 +73,7 @@ const TaskRow = memo(function TaskRow({ task }: { task: Task }) {
       </td>
       <td className={reason ? "full" : undefined}>
         <StateBadge state={task.state} />
-        {reason && <div className="wrap">{reason}</div>}
+        {reason && <div className="task-reason wrap">{reason}</div>}
       </td>
       <td className="wide">{task.stream_time === null ? "–" : <Time millis={task.stream_time} />}</td>
       {NUMBERS.map(({ field, header, className }) => (

@@ -31,7 +31,9 @@ export function TopicPlugins({ topic }: { topic: string }) {
       Bind plugins
     </button>
   );
-  const summary = binding && (isEmpty(binding) ? "No serde or partitioner is bound." : "They apply to the HTTP API and this UI, not to Kafka clients.");
+  const summary =
+    binding &&
+    (isEmpty(binding) ? "No serde or partitioner is bound." : "They apply to the HTTP API and this UI, not to Kafka clients.");
   return (
     <Section title="Plugins" summary={summary} actions={action}>
       <QueryState query={query} what="the plugins" />
@@ -84,14 +86,23 @@ function BindDialog({ topic, current, onClose }: { topic: string; current: Bindi
           {ROLES.map(({ role, label, world }) => (
             <Field key={role} label={label} isWhole hint={modules.find(({ sha256 }) => sha256 === draft[role])?.doc}>
               {(control) => (
-                <select {...control} value={draft[role] ?? ""} onChange={(event) => select({ ...draft, [role]: event.target.value || null })}>
+                <select
+                  {...control}
+                  value={draft[role] ?? ""}
+                  onChange={(event) => select({ ...draft, [role]: event.target.value || null })}
+                >
                   <option value="">none</option>
                   <ModuleOptions modules={modules.filter((module) => module.world === world)} />
                 </select>
               )}
             </Field>
           ))}
-          <ParameterFields parameters={parameters} config={draft.config} errors={errors} onChange={(config) => setDraft({ ...draft, config })} />
+          <ParameterFields
+            parameters={parameters}
+            config={draft.config}
+            errors={errors}
+            onChange={(config) => setDraft({ ...draft, config })}
+          />
         </div>
         {saving.isError && <ProblemNotice error={saving.error} title="Could not bind the plugins" />}
         <DialogButtons>
@@ -106,12 +117,17 @@ function BindDialog({ topic, current, onClose }: { topic: string; current: Bindi
 
 /** The plugins of a topic share one configuration, so a name that two of them declare appears once. */
 function parametersOf(binding: Binding, modules: Module[]): Parameter[] {
-  const declared = modules.filter(({ sha256 }) => ROLES.some(({ role }) => binding[role] === sha256)).flatMap(({ parameters }) => parameters);
+  const declared = modules
+    .filter(({ sha256 }) => ROLES.some(({ role }) => binding[role] === sha256))
+    .flatMap(({ parameters }) => parameters);
   return [...new Map(declared.map((parameter) => [parameter.name, parameter])).values()];
 }
 
 async function bind(topic: string, binding: Binding): Promise<void> {
   const params = { path: { topic } };
   if (isEmpty(binding)) await responseBody(api.DELETE("/api/v1/topics/{topic}/plugins", { params }));
-  else await responseBody(api.PUT("/api/v1/topics/{topic}/plugins", { params, body: { ...binding, config: withoutEmpty(binding.config) } }));
+  else
+    await responseBody(
+      api.PUT("/api/v1/topics/{topic}/plugins", { params, body: { ...binding, config: withoutEmpty(binding.config) } }),
+    );
 }

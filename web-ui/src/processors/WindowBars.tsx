@@ -18,13 +18,22 @@ export interface BarScale {
   isOpen: (result: WindowResult) => boolean;
 }
 
-export function WindowBars({ bars, scale: { field, slots, min, max, isOpen }, isTall }: { bars: Bar[]; scale: BarScale; isTall: boolean }) {
+export function WindowBars({
+  bars,
+  scale: { field, slots, min, max, isOpen },
+  isTall,
+}: {
+  bars: Bar[];
+  scale: BarScale;
+  isTall: boolean;
+}) {
   const yOf = (value: number) => (max - value) / (max - min);
   const ticks = isTall ? valueTicks(min, max, false) : [0];
   const shapes = { open: "", done: "" };
   for (const { result, age } of bars) {
     const value = plottedValue(result, field);
-    if (value !== null) shapes[isOpen(result) ? "open" : "done"] += `M${slots - 1 - age} ${yOf(0)}V${yOf(value)}h${BAR_WIDTH}V${yOf(0)}z`;
+    if (value !== null)
+      shapes[isOpen(result) ? "open" : "done"] += `M${slots - 1 - age} ${yOf(0)}V${yOf(value)}h${BAR_WIDTH}V${yOf(0)}z`;
   }
   return (
     <span className={isTall ? "bars big" : "bars"} aria-hidden="true">

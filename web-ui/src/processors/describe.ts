@@ -7,6 +7,11 @@ export function windowText({ type, size_ms: size, advance_ms: advance, grace_ms:
   return `${formatDuration(size)} ${type} windows${every}${grace > 0 ? `, ${formatDuration(grace)} grace` : ""}`;
 }
 
+/** Leaves out the backtrace of a trap. The dead letter has the whole reason. */
+export function briefReason(reason: string | null | undefined): string {
+  return reason?.replace(/(?<=\S)\s+error while executing at wasm backtrace:.*/s, "") ?? "";
+}
+
 export interface Trouble {
   tone: "bad" | "warn";
   title: string;
@@ -19,14 +24,14 @@ export function troubleOf({ state, tasks, last_rejection: rejection }: Status): 
   const stopped = tasks.find((task) => task.state === "stopped");
   if (stopped !== undefined) {
     const title = `The task of partition ${stopped.partition} has stopped`;
-    return { tone: "bad", title, reason: stopped.reason ?? "", remedy: "Fix the cause, then resume the processor." };
+    return { tone: "bad", title, reason: briefReason(stopped.reason), remedy: "Fix the cause, then resume the processor." };
   }
   if (state === "rejecting") {
     const remedy = "Fix the processor or its input, then redrive the dead letters.";
-    return { tone: "bad", title: "A task rejected all of its recent records", reason: rejection ?? "", remedy };
+    return { tone: "bad", title: "A task rejected all of its recent records", reason: briefReason(rejection), remedy };
   }
   const retrying = tasks.find((task) => task.state === "backing_off");
   if (retrying === undefined) return null;
   const title = `The task of partition ${retrying.partition} is backing off`;
-  return { tone: "warn", title, reason: retrying.reason ?? "", remedy: "It retries by itself." };
+  return { tone: "warn", title, reason: briefReason(retrying.reason), remedy: "It retries by itself." };
 }

@@ -63,7 +63,8 @@ function parseStatus(text: string): Status {
 export function rejectionsQuery(name: string) {
   return queryOptions({
     queryKey: ["processor", name, "rejections"],
-    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/processors/{name}/rejections", { params: { path: { name } }, signal })),
+    queryFn: ({ signal }) =>
+      responseBody(api.GET("/api/v1/processors/{name}/rejections", { params: { path: { name } }, signal })),
     // The server reads the dead letters for each request, so wait a millisecond longer for each.
     refetchInterval: ({ state }) => POLL_MS + (state.data?.scanned ?? 0),
   });
@@ -105,8 +106,7 @@ export function isDeployable({ world }: Module): boolean {
 export function topicPluginsQuery(topic: string) {
   return queryOptions({
     queryKey: ["topic-plugins", topic],
-    queryFn: ({ signal }) =>
-      responseBody(api.GET("/api/v1/topics/{topic}/plugins", { params: { path: { topic } }, signal })),
+    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/topics/{topic}/plugins", { params: { path: { topic } }, signal })),
   });
 }
 

@@ -71,25 +71,34 @@ describe("results", () => {
     expect([kept.length, droppedWindows, kept[0]?.start]).toEqual([WINDOWS_MAX, 1, 1]);
   });
 
-  it.each(["window", "key", "value", "kind", "updates", "recent"] as const)("stay sorted by %s as they change and are dropped", (sort) => {
-    const { store, view } = results();
-    const search = { sort, filter: "a" };
-    const select = searchSelector(search);
-    let seed = 1;
-    const random = (bound: number) => (seed = (seed * 48_271) % 2_147_483_647) % bound;
-    for (let round = 0; round < 100; round += 1) {
-      for (let count = random(30); count > 0; count -= 1) store.take(result("aAb".charAt(random(3)), round + random(30), String(random(4))));
-      const next = view();
-      expect(new Set(next.results.map(({ id }) => id)).size).toBe(next.results.length);
-      // A new selector sorts from scratch. A frozen page skips views.
-      if (round % 10 !== 0) expect(select(next)).toEqual(searchSelector(search)(next));
-    }
-    expect(view().droppedWindows).toBeGreaterThan(0);
-  });
+  it.each(["window", "key", "value", "kind", "updates", "recent"] as const)(
+    "stay sorted by %s as they change and are dropped",
+    (sort) => {
+      const { store, view } = results();
+      const search = { sort, filter: "a" };
+      const select = searchSelector(search);
+      let seed = 1;
+      const random = (bound: number) => (seed = (seed * 48_271) % 2_147_483_647) % bound;
+      for (let round = 0; round < 100; round += 1) {
+        for (let count = random(30); count > 0; count -= 1)
+          store.take(result("aAb".charAt(random(3)), round + random(30), String(random(4))));
+        const next = view();
+        expect(new Set(next.results.map(({ id }) => id)).size).toBe(next.results.length);
+        // A new selector sorts from scratch. A frozen page skips views.
+        if (round % 10 !== 0) expect(select(next)).toEqual(searchSelector(search)(next));
+      }
+      expect(view().droppedWindows).toBeGreaterThan(0);
+    },
+  );
 
   it("are sorted and filtered by the query parameters", () => {
     const { store, view } = results();
-    for (const [key, start] of [["b", 0], ["a", 10], ["A", 0]] as const) store.take(result(key, start, "1"));
+    for (const [key, start] of [
+      ["b", 0],
+      ["a", 10],
+      ["A", 0],
+    ] as const)
+      store.take(result(key, start, "1"));
     const keys = (search: ResultsSearch) => searchSelector(search)(view()).map(({ key }) => key);
     expect(keys({})).toEqual(["A", "a", "b"]);
     expect(keys({ sort: "window" })).toEqual(["A", "b", "a"]);

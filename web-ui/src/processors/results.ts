@@ -71,7 +71,11 @@ export class Results {
   private readonly schedule: (show: () => void) => void;
 
   /** The view is caught up once `ranges` are read. Above `windowsMax` windows, the oldest are dropped and counted. */
-  constructor(ranges: OffsetRange[], windowsMax: number, schedule: (show: () => void) => void = (show) => setTimeout(show, SHOW_EVERY_MS)) {
+  constructor(
+    ranges: OffsetRange[],
+    windowsMax: number,
+    schedule: (show: () => void) => void = (show) => setTimeout(show, SHOW_EVERY_MS),
+  ) {
     this.open = new Map(ranges.filter(({ start, end }) => end > start).map(({ partition, end }) => [partition, end]));
     this.windowsMax = windowsMax;
     this.schedule = schedule;

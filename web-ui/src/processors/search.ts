@@ -28,7 +28,11 @@ export interface WindowsSearch {
 }
 
 export function windowsSearch(raw: Raw): WindowsSearch {
-  return { filter: textOf(raw, "filter"), chart: typeof raw.chart === "string" ? raw.chart : undefined, field: textOf(raw, "field") };
+  return {
+    filter: textOf(raw, "filter"),
+    chart: typeof raw.chart === "string" ? raw.chart : undefined,
+    field: textOf(raw, "field"),
+  };
 }
 
 const SORTS = ["window", "key", "value", "kind", "updates", "recent"] as const;

@@ -102,7 +102,8 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
   const size = duration("size");
   if (size === 0) errors.set(FIELD_NAMES.size, "Must be at least 1 ms");
   const advance = type === "hopping" ? duration("advance") : undefined;
-  if (advance !== undefined && (advance === 0 || advance > size)) errors.set(FIELD_NAMES.advance, "Must be between 1 ms and the window size");
+  if (advance !== undefined && (advance === 0 || advance > size))
+    errors.set(FIELD_NAMES.advance, "Must be between 1 ms and the window size");
   const grace = duration("grace", 0);
   const position = draft.from === "time" ? (timeOfField(draft.fromValue, "utc") ?? "") : draft.fromValue;
   const spec = {
@@ -119,7 +120,9 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
 }
 
 export function missingParameters(parameters: Parameter[], config: Config): Errors {
-  const missing = parameters.filter(({ name, required, default: fallback }) => required && !config[name] && (fallback ?? null) === null);
+  const missing = parameters.filter(
+    ({ name, required, default: fallback }) => required && !config[name] && (fallback ?? null) === null,
+  );
   return new Map(missing.map(({ name }) => [`config.${name}`, "This parameter is required"]));
 }
 

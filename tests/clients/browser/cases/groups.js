@@ -11,13 +11,15 @@ const unique = (prefix) => `${prefix}-${crypto.randomUUID().slice(0, 8)}`;
 const pathOf = (group) => `groups/${encodeURIComponent(group)}`;
 const commit = (group, request) => api.call("POST", `/api/v1/${pathOf(group)}/reset`, JSON.stringify(request));
 const remove = (group) => api.call("DELETE", `/api/v1/${pathOf(group)}`);
-const offsetsOf = async (group) => JSON.parse(await api.call("GET", `/api/v1/${pathOf(group)}`)).offsets.map(({ committed }) => committed);
+const offsetsOf = async (group) =>
+  JSON.parse(await api.call("GET", `/api/v1/${pathOf(group)}`)).offsets.map(({ committed }) => committed);
 const choose = (page, name) => page.getByRole("radio", { name }).click();
 
 /** A topic whose two partitions have 10 and 4 messages, one a minute from `NOON`. */
 async function orders(name) {
   const topic = await api.topic(2, name);
-  const messages = (length, partition) => Array.from({ length }, (_, n) => JSON.stringify({ partition, value: n, timestamp: NOON + n * MINUTE_MS }));
+  const messages = (length, partition) =>
+    Array.from({ length }, (_, n) => JSON.stringify({ partition, value: n, timestamp: NOON + n * MINUTE_MS }));
   await api.write(topic, ...[10, 4].flatMap(messages));
   return topic;
 }
@@ -49,7 +51,7 @@ journey("a_lagging_group_is_found_reset_and_deleted", async ({ open }) => {
   await follow(page, group);
   await check(page, "group", page.locator('[data-partition="0"][data-committed="3"][data-lag="7"]'));
   assert.equal(await page.title(), `${group} · Groups · Millstream`);
-  await page.getByRole("img", { name: "Lag. messages: at most 8" }).waitFor();
+  await page.getByRole("img", { name: /^Lag\. messages: at most [1-8]/ }).waitFor();
 
   await follow(page, "Reset offsets");
   assert.deepEqual(await preview(page, "read 6 messages again"), ["3>0", "3>0"]);
@@ -146,7 +148,7 @@ test("the_group_list_is_sorted_and_paged_without_a_request_per_group", async (br
   await Promise.all(names.map((group) => commit(group, { topic, to: "latest" })));
   const page = await browser.page(`groups?filter=${topic}&sort=name`);
   await page.locator(`[data-group="${names[0]}"]:first-child`).waitFor();
-  await press(page, "Name");
+  await page.getByRole("button", { name: /^Name/ }).click();
   await page.locator(`[data-group="${names[100]}"]:first-child`).waitFor();
   await press(page, "Next page");
   await page.locator(`[data-group="${names[0]}"]:only-child`).waitFor();

@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { component } from "../api.js";
+import { Api, component } from "../api.js";
+import { BINARY } from "../consumer.js";
 import { api, flight, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
+import { withCluster } from "../nodes.js";
 
 const HOUR_MS = 3_600_000;
 const LONG = "x".repeat(180);
@@ -15,13 +17,19 @@ const remove = (name) => api.call("DELETE", `/api/v1/processors/${name}`);
 const stateOf = (page, state) => page.locator(`.head [data-state="${state}"]`);
 
 async function dropModule(page, name) {
-  const dataTransfer = await page.evaluateHandle((base64) => {
-    const transfer = new DataTransfer();
-    transfer.items.add(new File([Uint8Array.from(atob(base64), (char) => char.charCodeAt(0))], "module.wasm"));
-    return transfer;
-  }, readFileSync(component(name), "base64"));
+  const dataTransfer = await page.evaluateHandle(
+    (base64) => {
+      const transfer = new DataTransfer();
+      transfer.items.add(new File([Uint8Array.from(atob(base64), (char) => char.charCodeAt(0))], "module.wasm"));
+      return transfer;
+    },
+    readFileSync(component(name), "base64"),
+  );
   // The page accepts files once it has loaded.
-  await page.getByText(/Used by|No modules yet/).first().waitFor({ state: "attached" });
+  await page
+    .getByText(/Used by|No modules yet/)
+    .first()
+    .waitFor({ state: "attached" });
   await page.dispatchEvent('[data-drop="module"]', "drop", { dataTransfer });
   await page.getByText(`Uploaded ${name}`).waitFor();
 }
@@ -33,7 +41,11 @@ async function save(page, button) {
 
 journey("a_processor_is_deployed_watched_and_deleted", async ({ open }) => {
   const [topic, name] = [await api.topic(1, unique(LONG)), unique(LONG)];
-  await api.write(topic, flight("JFK", HOUR_MS, 10), JSON.stringify({ key: LONG, timestamp: HOUR_MS, value: { delay: 5, gate: "B" } }));
+  await api.write(
+    topic,
+    flight("JFK", HOUR_MS, 10),
+    JSON.stringify({ key: LONG, timestamp: HOUR_MS, value: { delay: 5, gate: "B" } }),
+  );
   const page = await open("processors");
   await dropModule(page, "delay-statistics");
   await follow(page.locator("[data-module]", { hasText: "delay-statistics" }), "Deploy");
@@ -45,12 +57,20 @@ journey("a_processor_is_deployed_watched_and_deleted", async ({ open }) => {
   await form.getByLabel("Size").fill("1 hour");
   await form.getByLabel("Advance").fill("15");
   await form.getByText("Fields of the input: delay, gate").waitFor();
-  assert.deepEqual(await form.getByLabel("key_field").evaluate(({ list }) => Array.from(list.options, ({ value }) => value)), ["delay", "gate"]);
+  assert.deepEqual(await form.getByLabel("key_field").evaluate(({ list }) => Array.from(list.options, ({ value }) => value)), [
+    "delay",
+    "gate",
+  ]);
   await press(form, "Deploy processor");
   await check(page, "deploy", form.getByText("Enter a duration with a unit"));
   await form.locator("input:focus").fill("15m");
   await save(page, "Deploy processor");
-  assert.deepEqual((await get(`processors/${name}`)).window, { type: "hopping", size_ms: HOUR_MS, advance_ms: HOUR_MS / 4, grace_ms: 0 });
+  assert.deepEqual((await get(`processors/${name}`)).window, {
+    type: "hopping",
+    size_ms: HOUR_MS,
+    advance_ms: HOUR_MS / 4,
+    grace_ms: 0,
+  });
   await page.locator('[data-task="0"][data-position="2"]').waitFor();
   await check(page, "processor", page.locator('[data-window-key="JFK"] .open'));
 
@@ -115,7 +135,13 @@ journey("a_processor_is_fixed_and_its_dead_letters_are_redriven", async ({ open 
 
 journey("a_processor_shows_late_future_and_keyless_records", async ({ open }) => {
   const topic = await api.topic();
-  await api.write(topic, flight("JFK", HOUR_MS), flight("JFK", 0, 77), flight("JFK", Date.UTC(9000, 0)), '{"value":{"delay":88}}');
+  await api.write(
+    topic,
+    flight("JFK", HOUR_MS),
+    flight("JFK", 0, 77),
+    flight("JFK", Date.UTC(9000, 0)),
+    '{"value":{"delay":88}}',
+  );
   const { name } = await api.deploy(topic);
   const page = await open(`processors/${name}`);
   const outcome = (kind) => page.locator(`[data-outcome="${kind}"][data-count="1"]`);
@@ -123,6 +149,8 @@ journey("a_processor_shows_late_future_and_keyless_records", async ({ open }) =>
   await outcome("null_key").getByText('{"delay":88}').waitFor();
   await outcome("rejected").getByRole("link", { name: "partition 0, offset 2" }).waitFor();
   await check(page, "processor-late", page.locator('[data-future-rows]:text-is("1")'));
+  await press(page, "Redrive");
+  await page.getByText("will probably be rejected again").waitFor();
   await remove(name);
 });
 
@@ -139,7 +167,11 @@ journey("plugins_are_bound_to_a_topic_and_their_module_names_it", async ({ open 
   await save(page, "Save plugins");
   await page.locator('[data-role="value_serde"]').waitFor();
   const written = JSON.parse(await api.write(topic, ...[1, 2, 3, 4].map((n) => `{"key":"customer:${n}","value":1}`)));
-  assert.equal(new Set(written.offsets.map(({ partition }) => partition)).size, 1, "only the part before the separator is hashed");
+  assert.equal(
+    new Set(written.offsets.map(({ partition }) => partition)).size,
+    1,
+    "only the part before the separator is hashed",
+  );
 
   await page.getByRole("link", { name: "key-partitioner" }).click();
   await check(page, "module", dialog.getByRole("link", { name: topic }));
@@ -151,6 +183,28 @@ journey("plugins_are_bound_to_a_topic_and_their_module_names_it", async ({ open 
   await page.getByText("No serde or partitioner is bound.").waitFor();
 });
 
+journey("empty_group_and_processor_lists_offer_commands_that_work", ({ open, browser }) =>
+  withCluster(1, async ({ base }) => {
+    browser.base = base;
+    const node = new Api(base);
+    await node.write(await node.topic(1, "flights"), flight("JFK", 0));
+    const env = { ...process.env, BINARY, MODULE: component("delay-statistics") };
+    const run = (line) => execFileSync("sh", ["-c", line.replace("millstream", '"$BINARY"')], { env, stdio: "pipe" });
+    const page = await open("groups");
+    const command = page.locator(".starts pre");
+    await checkLayout(page, "empty-groups", command.getByText(/127\.0\.0\.1.*flights/));
+    run((await command.textContent()).replace("consume", "consume --exit"));
+    await page.reload();
+    await page.locator('[data-group="my-group"][data-lag="0"]').waitFor();
+    await page.goto(`${base}/ui/processors`);
+    await checkLayout(page, "empty-processors", command);
+    run((await command.textContent()).replace("MODULE.wasm", '"$MODULE"').replace("TOPIC", "flights"));
+    await page.reload();
+    await page.locator('[data-processor="my-processor"]').waitFor();
+    await page.close();
+  }),
+);
+
 test("an_unused_module_is_uploaded_and_deleted", async (browser) => {
   const page = await browser.page("processors");
   const picker = page.getByLabel("Upload a module");
@@ -159,7 +213,11 @@ test("an_unused_module_is_uploaded_and_deleted", async (browser) => {
   // A custom section gives the module a digest that no other case uses.
   const section = Buffer.from(`\x00\x0e\x0d${unique("test")}`);
   const before = (await get("modules")).modules.map(({ sha256 }) => sha256);
-  await picker.setInputFiles({ name: "own.wasm", mimeType: "application/wasm", buffer: Buffer.concat([readFileSync(component("key-partitioner")), section]) });
+  await picker.setInputFiles({
+    name: "own.wasm",
+    mimeType: "application/wasm",
+    buffer: Buffer.concat([readFileSync(component("key-partitioner")), section]),
+  });
   await page.getByText("Uploaded key-partitioner").waitFor();
   const { sha256 } = (await get("modules")).modules.find((module) => !before.includes(module.sha256));
   await follow(page.locator(`[data-module="${sha256}"]`), "key-partitioner");
@@ -184,7 +242,11 @@ test("the_processor_form_refuses_a_taken_name_and_shows_server_errors", async (b
 test("the_processor_form_sets_and_removes_the_future_limit", async (browser) => {
   const { name, max_future_ms: serverDefault } = await api.deploy(await api.topic());
   const page = await browser.page(`processors/${name}/settings`);
-  for (const [typed, expected] of [["1.5h", 1.5 * HOUR_MS], ["none", null], ["", serverDefault]]) {
+  for (const [typed, expected] of [
+    ["1.5h", 1.5 * HOUR_MS],
+    ["none", null],
+    ["", serverDefault],
+  ]) {
     await press(page, "Edit");
     await page.getByLabel("Future event time limit").fill(typed);
     await save(page, "Save changes");
@@ -230,10 +292,16 @@ journey("a_module_trap_appears_in_the_logs", async ({ open }) => {
   const { name } = await api.deploy(topic, { module: (await api.upload("evil")).sha256 });
   const page = await open(`processors/${name}/logs`);
   await page.locator('[data-stream="open"]').waitFor();
-  await api.call("POST", `/api/v1/topics/${topic}/records?value_format=text`, '{"records":[{"key":"k","value":"trap so that it is logged"}]}');
+  await api.call(
+    "POST",
+    `/api/v1/topics/${topic}/records?value_format=text`,
+    '{"records":[{"key":"k","value":"trap so that it is logged"}]}',
+  );
   await page.getByLabel("Level").selectOption("error");
   await page.waitForURL("**/logs?level=error");
   await check(page, "logs", page.locator('tr[data-level="error"]').getByText("so that it is logged"));
+  await page.getByRole("alert").getByText("so that it is logged").waitFor();
+  assert.doesNotMatch(await page.getByRole("alert").textContent(), /backtrace/);
   await remove(name);
 });
 
