@@ -57,6 +57,8 @@ def a_second_node_joins_takes_a_partition_and_leaves():
         # A move to a stopped broker stays under way.
         change("POST", "/moves", {"topic": name, "replicas": [2]})
         assert [it["target_replicas"] for it in get(f"{CLUSTER}/moves")["moves"]] == [[2]]
+        reassignment = get(f"/v3/clusters/{cluster.id}/topics/{name}/partitions/0/reassignment")
+        assert (reassignment["adding_replicas"], reassignment["removing_replicas"]) == ([2], [1]), reassignment
         change("DELETE", "/moves")
         assert get(f"{CLUSTER}/moves")["moves"] == []
         change("DELETE", "/brokers/2", ok=204)

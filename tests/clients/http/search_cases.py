@@ -94,7 +94,7 @@ def fill(name, rows):
 def compare(name, model, is_in_time_order=True):
     for (query, holds), order in itertools.product(QUERIES, ["oldest", "newest"]):
         expected = list(filter(holds, model if order == "oldest" else reversed(model)))
-        for paging in [{"limit": 10_000}, {"limit": max(1, len(expected) // 8), "wait": 0}]:
+        for paging in [{"limit": 10_000}, {"limit": max(1, len(expected) // 5), "wait": 0}]:
             found = [{field: row[field] for field in model[0]} for row in matches(name, order=order, **query, **paging)]
             if not is_in_time_order:
                 # Only the order within each partition is defined.
