@@ -5,8 +5,8 @@ import concurrent.futures
 import tarfile
 
 import server as harness
-from cluster import until_equal
-from steps.scenario import equal, scenario
+from cluster import BROKER, until_equal
+from steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
 from steps.topic import Topic
 
 MODULES = harness.TESTS / "released" / "7a3e414" / "plugins.tar.xz"
@@ -158,3 +158,26 @@ def brokers_take_turns_with_changes(cluster, admin):
     one.api("DELETE", path)
     race = at_once([(one.request, "DELETE", f"modules/{module}"), (other.request, "PUT", path, specification(module))])
     assert [status for status, _ in race] in ([204, 422], [409, 201]), f"exactly one request must succeed: {race}"
+
+
+@extended_scenario
+def a_redrive_waits_for_the_unreplicated_copies_of_a_dead_broker(cluster, admin):
+    first, second, third = cluster.form(combined=1, brokers=2, settings=NO_TIMEOUTS)
+    source, letters = (admin.create(name, [1]) for name in ("input", "lists-dead-letter"))
+    first.api("PUT", "processors/lists", specification(upload(cluster, "window-aggregates")))
+    source.write("not JSON", key="a")
+    until_equal(1, letters.offset, "the number of dead letters")
+    # This broker joins late, so that it has no replica of the deployments.
+    follower = cluster.add(4, BROKER).start()
+    admin.reassign(source, [1, 4])
+    admin.finish_reassignment(source, [1, 4])
+    follower.freeze()
+    request = ("POST", "processors/lists/redrive", {})
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(second.request, *request)
+        until_equal(1, lambda: source.stored_bytes(first).count(b"redrive.offset"), "the number of copies")
+        second.kill()
+    contains(third.request(*request)[1], "offset_not_available")
+    follower.thaw()
+    until_equal(2, source.offset, "the end of the input")
+    equal(0, third.api(*request)["sent"], "the number of further copies")

@@ -120,6 +120,18 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Renews the lock until `work` is done. If the lock is lost nonetheless, the next write fails.
+    pub(crate) async fn keep_turn_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match timeout(lock::RENEWAL_INTERVAL, &mut work).await {
+                Ok(done) => return done,
+                Err(_) if self.confirm_turn().await.is_ok() => {}
+                Err(_) => return work.await,
+            }
+        }
+    }
+
     async fn write_deployment(&mut self, entry: Entry) -> Result<(), Problem> {
         let mut entries = vec![entry];
         entries.extend(self.holder.map(|broker| lock::entry(Some(broker))));

@@ -89,6 +89,10 @@ def rejected_and_late_records_are_shown_with_reason_and_source():
         assert [it["code"] for it in faults if it["subject"]["name"] == processor.name] == ["processor_rejecting"]
         write(found["dead_letter_topic"], [row("written by another client")])
         assert processor.redrive(dry_run=True) == {"sent": 5, "skipped": 1}
+        for _ in range(36):
+            write(found["dead_letter_topic"], [row("x" * 1_000_000, timestamp=6 * WINDOW_MS)])
+        found = processor.rejections()
+        assert found["scanned"] < found["pending"] and found["latest"][0]["record"]["offset"] == 41, found["scanned"]
         processor.request_redrive(limit=0).problem(422, "invalid_field")
         configure(name, {"cleanup.policy": "compact"})
         processor.request_redrive().problem(409, "compacted_input")

@@ -204,6 +204,29 @@ impl Client {
         isolation: Isolation,
     ) -> Result<Option<ListedOffset>, Error> {
         let request = request(&[(partition.clone(), spec)], isolation);
+        self.list_by(context, partition, request).await
+    }
+
+    /// The end of the leader's log, including records that are not committed yet.
+    ///
+    /// # Errors
+    /// As for [`Client::list_offset`].
+    pub async fn log_end_offset(&self, context: &CallContext, partition: &TopicPartition) -> Result<Offset, Error> {
+        let mut request = request(&[(partition.clone(), OffsetSpec::Latest)], Isolation::default());
+        // Only a consumer gets the high watermark.
+        request.replica_id = self.local_id().map_or(0, BrokerId::get);
+        let found = self.list_by(context, partition, request).await?;
+        found
+            .map(|it| it.offset)
+            .ok_or_else(|| lacking(ApiKey::ListOffsets, partition))
+    }
+
+    async fn list_by(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+        request: ListOffsetsRequest,
+    ) -> Result<Option<ListedOffset>, Error> {
         self.administer(context, Target::LeaderOf(partition.clone()), request, |response| {
             let response = answer_of!(response, ListOffsets);
             let mut rows = response.topics.iter().flat_map(|topic| &topic.partitions);

@@ -14,7 +14,8 @@ use crate::gateway::Shared;
 use crate::log_bounds::{Bounds, bounds, partitions_of};
 use crate::problem::Problem;
 
-/// How long a new leader may take to show records that are known to exist.
+const FETCH_RECORDS_MAX: i64 = 10_000;
+/// How long records that are known to exist may take to be committed.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The dead letters after a processor's last redrive.
@@ -92,6 +93,7 @@ impl<'a> Scan<'a> {
             let position = Offset::new(self.unfetched.start);
             let limits = FetchLimits {
                 wait: FETCH_WAIT_MAX,
+                records_max: (self.unfetched.end - self.unfetched.start).min(FETCH_RECORDS_MAX) as usize,
                 ..FetchLimits::default()
             };
             let fetched = self
@@ -99,7 +101,7 @@ impl<'a> Scan<'a> {
                 .fetch(self.context, self.partition, Start::Offset(position), &limits)
                 .await?;
             if fetched.next <= position {
-                let detail = format!("cannot read offset {position} of {}", self.partition);
+                let detail = format!("offset {position} of {} is not replicated yet", self.partition);
                 return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "offset_not_available", detail).retryable());
             }
             (self.unfetched.start, self.fetched) = (fetched.next.get(), fetched.records.into_iter());

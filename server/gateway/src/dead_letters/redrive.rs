@@ -137,7 +137,8 @@ impl<'a> Redrive<'a> {
             self.intent.attempts.push(ends(&self.input));
             self.progress.unconfirmed = Some(self.intent.clone());
             writer.write_redrive(name, &self.progress).await?;
-            let outcomes = self.gateway.producer.send(&deployment.input, self.copies).await?;
+            let sending = self.gateway.producer.send(&deployment.input, self.copies);
+            let outcomes = writer.keep_turn_during(sending).await?;
             if let Some(error) = outcomes.into_iter().find_map(Result::err) {
                 let RecordProblem {
                     status,
@@ -165,7 +166,9 @@ impl<'a> Redrive<'a> {
         for (partition, log) in &self.input {
             let index = partition.partition.get();
             let Some(&from) = attempt.get(&index) else { continue };
-            let offsets = from.max(log.start)..from.saturating_add(SEARCHED_OFFSETS_MAX).min(log.end);
+            // Copies that wait for replication may still be committed. The scan waits for them, or fails.
+            let end = self.gateway.client.log_end_offset(self.context, partition).await?.get();
+            let offsets = from.max(log.start)..from.saturating_add(SEARCHED_OFFSETS_MAX).min(end);
             let mut scan = Scan::new(&self.gateway.client, self.context, partition, offsets);
             while let Some(record) = scan.next().await? {
                 self.copied

@@ -20,6 +20,7 @@ use crate::problem::Problem;
 
 /// A live broker loses the lock if it writes nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
+pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 const ACQUIRE_WAIT_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const TOPIC: InternalTopic = InternalTopic::Deployments;

@@ -1,7 +1,8 @@
 //! Routes to see why a processor left records out, and to redrive them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 use axum::Json;
 use axum::extract::State;
@@ -232,24 +233,21 @@ async fn group(
     let (mut letters_left, mut bytes_left) = (SCANNED_MAX, SCANNED_BYTES_MAX);
     while let Some((partition, offsets)) = partitions.pop() {
         let [letters_max, bytes_max] = [letters_left, bytes_left].map(|left| left / (partitions.len() + 1));
-        let newest = offsets.start.max(offsets.end - letters_max as i64)..offsets.end;
-        let (mut scan, mut last) = (Scan::new(client, context, partition, newest), VecDeque::new());
-        while scan.size_bytes < bytes_max
-            && let Some(record) = scan.next().await?
-        {
-            let letter = DeadLetter::new(partition, &record);
+        let offsets = offsets.start.max(offsets.end - letters_max as i64)..offsets.end;
+        let (letters, size_bytes) = newest(client, context, partition, offsets, bytes_max).await?;
+        (letters_left, bytes_left) = (
+            letters_left.saturating_sub(letters.len()),
+            bytes_left.saturating_sub(size_bytes),
+        );
+        latest.extend(letters.iter().take(LATEST_MAX).cloned());
+        for letter in letters {
             let pattern = letter.reason.replace(|it: char| it.is_ascii_digit(), "");
             let (count, example) = reasons.entry(pattern).or_insert_with(|| (0, letter.clone()));
             *count += 1;
-            if letter.record.timestamp >= example.record.timestamp {
-                *example = letter.clone();
+            if letter.record.timestamp > example.record.timestamp {
+                *example = letter;
             }
-            last.push_front(letter);
-            last.truncate(LATEST_MAX);
-            letters_left = letters_left.saturating_sub(1);
         }
-        bytes_left = bytes_left.saturating_sub(scan.size_bytes);
-        latest.extend(last);
         latest.sort_by_key(|it| Reverse(it.record.timestamp));
         latest.truncate(LATEST_MAX);
     }
@@ -259,6 +257,29 @@ async fn group(
         example,
     });
     Ok((reasons.collect(), latest))
+}
+
+/// Returns letters, newest first, and their size. Reads backwards in growing ranges, so that the limit cuts off old ones.
+async fn newest(
+    client: &Client,
+    context: &CallContext,
+    partition: &TopicPartition,
+    mut unread: Range<i64>,
+    bytes_max: usize,
+) -> Result<(Vec<DeadLetter>, usize), Problem> {
+    let (mut letters, mut size_bytes, mut length) = (Vec::new(), 0, 1);
+    while !unread.is_empty() && size_bytes < bytes_max {
+        let start = unread.start.max(unread.end - length);
+        let mut scan = Scan::new(client, context, partition, start..unread.end);
+        while size_bytes + scan.size_bytes < bytes_max
+            && let Some(record) = scan.next().await?
+        {
+            letters.push(DeadLetter::new(partition, &record));
+        }
+        (unread.end, size_bytes, length) = (start, size_bytes + scan.size_bytes, length * 2);
+    }
+    letters.sort_by_key(|it| Reverse(it.record.offset));
+    Ok((letters, size_bytes))
 }
 
 async fn examples(
