@@ -29,7 +29,7 @@ def create_resources():
     spec = {"module": module, "input": TOPIC, "from": "latest", "output": "sample-output", "emit": "final"}
     spec["window"] = {"type": "tumbling", "size_ms": 1, "grace_ms": 0}
     call("PUT", f"/api/v1/processors/{PROCESSOR}", spec, ok=201)
-    call("POST", f"/api/v1/groups/{ACTIVE_GROUP}/consumers/{CONSUMER}/poll", {"topics": [TOPIC]}, ok=200)
+    call("POST", f"/api/v1/groups/{ACTIVE_GROUP}/consumers/{CONSUMER}/poll", {"topics": [TOPIC], "limit": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}", {"name": CONSUMER, "consumer.request.timeout.ms": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}/instances/{CONSUMER}/assignments", {"partitions": [samples.PARTITION]}, ok=204)
     cluster = get("cluster")
@@ -37,7 +37,7 @@ def create_resources():
         "topics": TOPIC, "lags": TOPIC, "assignments": TOPIC, "groups": GROUP, "consumer-groups": GROUP,
         "consumers": CONSUMER, "instances": CONSUMER, "processors": PROCESSOR, "modules": module, "docs": "page.js",
         "configs": "retention.ms", "broker-configs": "log.retention.ms", "clusters": cluster["id"],
-        "brokers": cluster["controller"], "replicas": cluster["controller"],
+        "brokers": cluster["controller"], "replicas": cluster["controller"], "voters": cluster["controller"],
     }  # fmt: skip
 
 

@@ -12,6 +12,7 @@ MALFORMED_BODIES = [
 ]  # fmt: skip
 # A web page can send these to any origin without a preflight.
 FORM_TYPES = ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=a"]
+BODY_IS_IGNORED = {"PUT /api/v1/cluster/voters/{node}"}
 NUMBERS = [-1, 2**31 - 1, 2**31, 2**63 - 1, -(2**63), 2**64 - 1]
 # Kafka's strings end at 32,767 bytes.
 ODD_VALUES = [*NUMBERS, 0, 1e308, None, True, "", "\0\r\n", "\ud800", "€" * 11_000, [], [None], {}, {"": None}]
@@ -33,7 +34,7 @@ def invalid(sample, names):
     for name, schema in _parameters(sample, "query").items():
         if "enum" in schema or (routes.types(schema) and "string" not in routes.types(schema)):
             yield from (sample.but(query={name: text}) for text in ["other", "1.5", 2**64, *_out_of_range(schema)])
-    if sample.body is not None:
+    if sample.body is not None and str(route) not in BODY_IS_IGNORED:
         yield from _invalid_bodies(sample, names)
 
 
@@ -53,9 +54,10 @@ def _invalid_bodies(sample, names):
 def odd(sample, names):
     """Requests that the node may accept or reject."""
     for name in sample.segments:
-        # Each new consumer gets its own group, because a rebalance takes seconds.
-        changed = [name, "group"] if sample.route.path.endswith("/poll") else [name]
-        yield from (sample.but(segments=dict.fromkeys(changed, text)) for text in ODD_TEXTS)
+        for index, text in enumerate(ODD_TEXTS):
+            # Each new consumer gets its own group, because a rebalance takes seconds.
+            group = {"group": f"sample-{index}"} if sample.route.path.endswith("/poll") else {}
+            yield sample.but(segments=group | {name: text})
     for name in _parameters(sample, "query") | sample.query:
         # A long timeout asks for a long wait.
         texts = ["", "-1", "%00"] if name == "timeout" else ["", "0", "%FF", *ODD_TEXTS, *ODD_POSITIONS]
