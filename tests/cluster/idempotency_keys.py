@@ -34,6 +34,7 @@ def one_key_on_three_nodes_at_once_writes_once(cluster, admin):
         for offset, key in enumerate(keys):
             equal([offset] * 6, list(pool.map(written_offset, nodes * 2, [topic] * 6, [key] * 6)), "the offsets")
     Topic(cluster, KEYS_TOPIC).wait_in_sync()
+    equal(409, nodes[0].request("DELETE", f"topics/{KEYS_TOPIC}")[0], "the status of deleting the keys")
     killed = Topic(cluster, KEYS_TOPIC).leader()
     killed.kill()
     equal(3, written_offset(cluster.brokers[0], topic, keys[3]), "the offset after a failover")

@@ -27,7 +27,7 @@ use crate::problem::Problem;
 use table::{Entry, Hash, Stage, Table};
 
 pub(crate) const HEADER: &str = "idempotency-key";
-const TOPIC: &str = "__millstream_requests";
+pub(crate) const TOPIC: &str = "__millstream_requests";
 const KEY_BYTES_MAX: usize = 255;
 /// How long a repeated request waits for the first one's response.
 const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -124,19 +124,21 @@ impl KeyedRequest {
                 Some(_) => sleep(POLL_INTERVAL).await,
                 None => {
                     let claim = self.append(Stage::Claimed, &[]).await?;
-                    if self.look_up(topic_id).await?.is_some_and(|it| it.offset == claim) {
-                        return self.settle(write.await).await;
+                    match self.look_up(topic_id).await {
+                        Ok(Some(first)) if first.offset == claim => return self.settle(claim, write.await).await,
+                        Ok(_) => {}
+                        Err(problem) => return self.settle(claim, Err(problem)).await,
                     }
                 }
             }
         }
     }
 
-    async fn settle(&self, written: Result<Answer, Problem>) -> Result<Response, Problem> {
+    async fn settle(&self, claim: Offset, written: Result<Answer, Problem>) -> Result<Response, Problem> {
         let stored = match &written {
             Ok(answer) => self.append(Stage::Answered, &answer.encode()).await,
             Err(problem) if problem.is_outcome_open() => self.append(Stage::Unknown, &[]).await,
-            Err(_) => self.append(Stage::Released, &[]).await,
+            Err(_) => self.append(Stage::Released, &claim.get().to_be_bytes()).await,
         };
         if let Err(problem) = stored {
             tracing::warn!(

@@ -160,6 +160,7 @@ def reads_that_nobody_receives_consume_nothing():
         produce(name, ["kept"])
         call("HEAD", f"{instance.path}/records", ok=405)
         refused(403, "GET", f"{instance.path}/records", sec_fetch_mode="no-cors")
+        call("GET", f"{instance.path}/records", headers={"user-agent": "Mozilla/5.0 Gecko/20100101"}, ok=403)
         refused(40601, "GET", f"{instance.path}/records", accept=media("binary"))
         assert instance.values() == ["kept"]
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   key:    16 bytes, a hash of the topic id and the Idempotency-Key
-//!   value:  1 byte stage │ 16 bytes, a hash of the request │ the response, if the stage is Answered
+//!   value:  1 byte stage │ 16 bytes, a hash of the request │ Answered: the response; Released: the claim's offset
 //! ```
 //! Records of another form are ignored.
 
@@ -47,8 +47,11 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn apply(&mut self, record: &Record) {
         let Some((key, entry)) = decode(record) else { return };
+        let claim = self.get(&key).map(|it| it.offset.get().to_be_bytes());
         match entry.stage {
-            Stage::Claimed if self.entries.contains_key(&key) => return,
+            Stage::Claimed if claim.is_some() => return,
+            // A request may give up without knowing that its claim has lost.
+            Stage::Released if claim.is_none_or(|it| payload(record) != Some(&it)) => return,
             Stage::Released => self.entries.remove(&key),
             _ => self.entries.insert(key, entry),
         };
@@ -114,7 +117,7 @@ mod tests {
     use super::Stage::{Answered, Claimed, Released, Unknown};
     use super::*;
 
-    /// The offset of the record that counts at `now`. Each record's timestamp is its offset.
+    /// The offset of the record that counts at `now`. Each record's timestamp is its offset. Releases name offset 0.
     fn deciding(stages: &[Stage], now: i64) -> Option<i64> {
         let mut table = Table::default();
         for (at, stage) in (0..).zip(stages) {
@@ -122,7 +125,7 @@ mod tests {
                 offset: Offset::new(at),
                 timestamp: Timestamp::from_millis(at),
                 key: Some(vec![1; 16].into()),
-                value: Some(value(*stage, [2; 16], b"")),
+                value: Some(value(*stage, [2; 16], &0i64.to_be_bytes())),
                 headers: Vec::new(),
             });
         }
@@ -136,6 +139,7 @@ mod tests {
         assert_eq!(deciding(&[Claimed, Answered, Claimed], 0), Some(1));
         assert_eq!(deciding(&[Claimed, Unknown, Claimed], 0), Some(1));
         assert_eq!(deciding(&[Claimed, Claimed, Released, Claimed], 0), Some(3));
+        assert_eq!(deciding(&[Claimed, Released, Claimed, Released], 0), Some(2));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, Request, State};
-use axum::http::header::{ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use axum::http::request::Parts;
 use axum::http::{self, HeaderMap, HeaderName, StatusCode, Uri};
 use axum::middleware::Next;
@@ -67,6 +67,7 @@ pub(super) async fn to_owner(
             ACCEPT,
             CONTENT_TYPE,
             REQUEST_ID,
+            USER_AGENT,
             HeaderName::from_static("sec-fetch-mode"),
         ],
     );

@@ -176,7 +176,7 @@ fn summary(topic: &Topic) -> TopicSummary {
     TopicSummary {
         name: topic.name.to_string(),
         id: topic.id.to_string(),
-        internal: topic.internal || is_deployment_topic(&topic.name),
+        internal: topic.internal || is_own_topic(&topic.name),
         partitions: topic.partitions.len(),
         replication_factor: topic.partitions.first().map_or(0, |first| first.replicas.len()),
     }
@@ -263,7 +263,7 @@ pub(crate) async fn describe(
     Ok(Json(TopicDetail {
         name: name.to_string(),
         id: topic.id.to_string(),
-        internal: topic.internal || is_deployment_topic(&topic.name),
+        internal: topic.internal || is_own_topic(&topic.name),
         partitions: partitions.collect(),
         configs: configs?.into_iter().map(shown).collect(),
     }))
@@ -318,17 +318,17 @@ pub(crate) async fn delete(
     Caller(context): Caller,
     NamedTopic(name): NamedTopic,
 ) -> Result<StatusCode, Problem> {
-    if is_deployment_topic(&name) {
-        let detail = format!("cannot delete internal topic {name}; delete its modules or processors individually");
+    if is_own_topic(&name) {
+        let detail = format!("cannot delete internal topic {name}; delete modules and processors individually");
         return Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail));
     }
     gateway.client.delete_topic(&context, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Whether the topic stores modules, deployments or task reports. Kafka clients see it as an ordinary topic.
-pub(super) fn is_deployment_topic(name: &TopicName) -> bool {
-    [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, TASKS_TOPIC].contains(&name.as_str())
+/// Whether the topic stores the node's own state. Kafka clients see it as an ordinary topic.
+pub(super) fn is_own_topic(name: &TopicName) -> bool {
+    [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, TASKS_TOPIC, crate::idempotency::TOPIC].contains(&name.as_str())
 }
 
 /// Add partitions to a topic

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
+use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, USER_AGENT};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use client::{FetchLimits, Start};
@@ -19,6 +19,7 @@ use crate::consumers::{ConsumerId, PAGE_BYTES_MAX, PAGE_RECORDS_MAX, Page, ReadL
 use crate::decoded::show_part;
 use crate::format::{Format, Rendered};
 use crate::gateway::{Gateway, Shared};
+use crate::guard::has_own_content_type;
 use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
 use crate::routes::rest_proxy::call::Call;
@@ -79,7 +80,8 @@ pub(super) async fn of_instance(
     }
     // So would an image or a link on any web page. Browsers send no `Origin` for those.
     if is_from_markup(&headers) {
-        let detail = "this request consumes records, so it cannot come from a link or an element of a web page";
+        let detail = "this request consumes records, so it cannot come from a link or an element of a web page; \
+                      a script must set `content-type: application/json`";
         return Err(Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail));
     }
     let consumer = gateway.consumers.get(&id)?;
@@ -99,10 +101,14 @@ pub(super) async fn of_instance(
     Ok(respond(format, &records))
 }
 
+/// Whether any web page could have made a browser send this request, for example as an image.
 fn is_from_markup(headers: &HeaderMap) -> bool {
-    headers
-        .get("sec-fetch-mode")
-        .is_some_and(|mode| mode == "no-cors" || mode == "navigate")
+    if let Some(mode) = headers.get("sec-fetch-mode") {
+        return mode == "no-cors" || mode == "navigate";
+    }
+    // Browsers omit that header over plain HTTP. They all name Gecko, and another site cannot add a content type.
+    let agent = headers.get(USER_AGENT).map(|it| String::from_utf8_lossy(it.as_bytes()));
+    agent.is_some_and(|it| it.contains("Gecko")) && !has_own_content_type(headers)
 }
 
 pub(super) async fn of_partition(
