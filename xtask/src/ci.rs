@@ -61,7 +61,7 @@ const STAGES: &[Stage] = &[
     },
     Stage {
         name: "lints",
-        limit_seconds: 1200,
+        limit_seconds: 1800,
         command: &["cargo", "build", "--workspace", "--all-targets"],
         environment: LINTED,
     },
@@ -80,7 +80,7 @@ const STAGES: &[Stage] = &[
     },
     Stage {
         name: "build",
-        limit_seconds: 1800,
+        limit_seconds: 3000,
         command: &[
             "cargo",
             "build",
@@ -142,7 +142,7 @@ const STAGES: &[Stage] = &[
     },
     Stage {
         name: "suites",
-        limit_seconds: 1200,
+        limit_seconds: 1800,
         command: &["tests/run"],
         environment: &[],
     },

@@ -63,7 +63,13 @@ impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
             Problem::new(
                 StatusCode::BAD_REQUEST,
                 code,
-                format!("cannot parse the request body: {error}"),
+                match std::str::from_utf8(&self.bytes) {
+                    Ok(_) => format!("cannot parse the request body: {error}"),
+                    Err(at) => format!(
+                        "the request body is not UTF-8 at byte {}; convert it first",
+                        at.valid_up_to()
+                    ),
+                },
             )
         })
     }

@@ -194,7 +194,8 @@ fn check(request: &Request, gateway: &Shared) -> Result<(), Problem> {
         .map(|ends| ends.local.port());
     gateway
         .allowed_hosts
-        .check(&the_host(request)?, request.headers(), local_port)
+        .check(&the_host(request)?, request.headers(), local_port)?;
+    crate::dry_run::check(request)
 }
 
 fn check_header_size(request: &Request, limit: usize) -> Result<(), Problem> {

@@ -15,6 +15,7 @@ mod cursor;
 mod dead_letters;
 mod decoded;
 mod deployments;
+mod dry_run;
 mod fields;
 mod format;
 mod gateway;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use client::admin::{ListedOffset, OffsetSpec};
 use client::{CallContext, Chunk, Client, Error, Isolation, Start, Tail, TailOptions};
 use model::record_batch::Record;
-use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use plugin::calendar::parse_millis;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -126,6 +126,20 @@ impl<'a> Reader<'a> {
             topic: self.topic.clone(),
             partition: index,
         }
+    }
+
+    /// The id with which the topic is fetched.
+    pub(crate) async fn topic_id(&self) -> Result<TopicId, Problem> {
+        Ok(self.client().topic(self.context, self.topic).await?.id)
+    }
+
+    /// Fetches go by name, so a long read would continue at its offsets in a new topic of that name.
+    pub(crate) async fn check_same_topic(&self, id: TopicId) -> Result<(), Problem> {
+        if self.topic_id().await? == id {
+            return Ok(());
+        }
+        let detail = format!("topic {} was deleted and created again; start a new read", self.topic);
+        Err(Problem::new(axum::http::StatusCode::GONE, "topic_replaced", detail))
     }
 
     /// Returns whether a read covers the whole topic, and its partitions.

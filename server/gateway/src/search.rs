@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use client::admin::OffsetSpec;
 use model::record_batch::Record;
-use model::{PartitionIndex, Timestamp};
+use model::{PartitionIndex, Timestamp, TopicId};
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -26,7 +26,7 @@ use utoipa::ToSchema;
 
 use crate::problem::Problem;
 use crate::read::{Cursor, From, Reader};
-pub(crate) use matcher::{Conditions, Matcher};
+pub(crate) use matcher::{Conditions, Matcher, invalid_filter};
 use scan::{PartitionScan, Room};
 
 /// Stored bytes per page. The last record may exceed it.
@@ -80,18 +80,20 @@ pub(crate) struct Tally {
 
 /// The partitions of a search, each with the offsets that are left.
 pub(crate) struct Remaining {
+    topic_id: TopicId,
     is_whole_topic: bool,
     scans: Vec<PartitionScan>,
 }
 
 impl Search {
-    /// Finds the offsets between `from` and today's end of the logs in the search's direction.
+    /// Finds the offsets between `from` and the current end of the logs in the search's direction.
     pub(crate) async fn start(&self, reader: &Reader<'_>, from: Option<From>) -> Result<Remaining, Problem> {
         let from = from.unwrap_or(match self.order {
             Order::Newest => From::Latest,
             Order::Oldest => From::Earliest,
         });
         let (is_whole_topic, partitions) = reader.select(self.partition, &from).await?;
+        let topic_id = reader.topic_id().await?;
         let ends = reader.list(&partitions, OffsetSpec::Latest).await?;
         let starts = match self.matcher.since() {
             Some(since) => reader.list_time(&partitions, since).await?,
@@ -115,7 +117,11 @@ impl Search {
             PartitionScan::new(reader.partition(index), self.order, offsets)
         });
         let scans = scans.collect();
-        Ok(Remaining { is_whole_topic, scans })
+        Ok(Remaining {
+            topic_id,
+            is_whole_topic,
+            scans,
+        })
     }
 
     /// Searches until it has `limit` matches or has used up `wait`.
@@ -159,6 +165,7 @@ impl Search {
             }
             turns.extend(rank((at, &remaining.scans[at])));
         }
+        reader.check_same_topic(remaining.topic_id).await?;
         page.offsets_remaining = remaining.offsets();
         page.next = (page.offsets_remaining > 0).then(|| remaining.cursor());
         // An export keeps the rest for as long as its client stalls.

@@ -24,7 +24,7 @@ use crate::format::{Format, plain_text};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::read::Reader;
-use crate::search::{Order, Remaining, Search};
+use crate::search::{Order, Remaining, Search, invalid_filter};
 use crate::stream_permit::StreamPermit;
 
 const PAGE_RECORDS_MAX: usize = 10_000;
@@ -71,6 +71,8 @@ struct Export {
     format: ExportFormat,
     columns: Vec<String>,
     records_left: usize,
+    /// Whether the filter has returned true or false for any record.
+    has_verdict: bool,
 }
 
 /// Export records
@@ -111,6 +113,7 @@ pub(crate) async fn export(
         formats,
         format,
         columns,
+        has_verdict: false,
         records_left: file.limit.unwrap_or(usize::MAX),
     };
     first += &export.next_page().await?;
@@ -164,6 +167,10 @@ impl Export {
             .page(&reader, &mut self.remaining, limit, WAIT_DEFAULT)
             .await?;
         self.records_left = page.next.map_or(0, |_| self.records_left - page.records.len());
+        self.has_verdict |= page.tally.errors < page.tally.records;
+        if let (0, false, Some(error)) = (self.records_left, self.has_verdict, page.tally.first_error) {
+            return Err(invalid_filter(format!("the filter fails on every record: {error}")));
+        }
         if self.format == ExportFormat::Ndjson {
             return Ok(self.formats.lines(gateway, &self.topic, &page.records).await);
         }

@@ -20,10 +20,10 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use client::{Chunk, Tail};
+use client::{CallContext, Chunk, Tail};
 use futures_util::stream::unfold;
 use model::record_batch::Record;
-use model::{Offset, PartitionIndex, TopicName};
+use model::{Offset, PartitionIndex, TopicId, TopicName};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -53,11 +53,14 @@ pub(super) async fn open(
     matcher: Option<Arc<Matcher>>,
 ) -> Result<Response, Problem> {
     let open = StreamPermit::new(reader.gateway.clone())?;
+    let topic_id = reader.topic_id().await?;
     let tail = reader.long_tail(&start, POLL_WAIT).await?;
     let stream = Stream {
         open,
         stop: reader.gateway.stop.clone(),
         topic: reader.topic.clone(),
+        topic_id,
+        context: reader.context.clone(),
         tail,
         formats,
         matcher,
@@ -86,7 +89,9 @@ pub(super) fn event_headers(mut response: Response) -> Response {
 struct Stream {
     open: StreamPermit,
     stop: watch::Receiver<bool>,
+    context: CallContext,
     topic: TopicName,
+    topic_id: TopicId,
     tail: Tail,
     formats: Formats,
     matcher: Option<Arc<Matcher>>,
@@ -125,7 +130,7 @@ impl Stream {
             match chunk {
                 // This also happens when the stream opens, so the client gets a cursor immediately.
                 Err(_) => return Some(self.ping()),
-                Ok(Some(Ok(chunk))) => match matching(self.matcher.as_ref(), &self.open, chunk).await {
+                Ok(Some(Ok(chunk))) => match self.matching(chunk).await {
                     Ok(chunk) => self.take(chunk),
                     Err(problem) => return Some(self.error(&problem)),
                 },
@@ -137,6 +142,26 @@ impl Stream {
                 return Some(self.ping());
             }
         }
+    }
+
+    /// Checks where the records come from, and removes those that do not match.
+    async fn matching(&mut self, mut chunk: Chunk) -> Result<Chunk, Problem> {
+        Reader::new(&self.open.gateway, &self.context, &self.topic)
+            .check_same_topic(self.topic_id)
+            .await?;
+        let Some(matcher) = &self.matcher else { return Ok(chunk) };
+        let mut rest = std::mem::take(&mut chunk.records);
+        while !rest.is_empty() {
+            let verdicts;
+            (rest, verdicts) = matcher
+                .judge(&self.open.gateway, &chunk.partition, rest, usize::MAX)
+                .await?;
+            let judged = rest.drain(..verdicts.len()).zip(verdicts);
+            chunk
+                .records
+                .extend(judged.filter_map(|(record, verdict)| verdict.ok()?.then_some(record)));
+        }
+        Ok(chunk)
     }
 
     fn take(&mut self, chunk: Chunk) {
@@ -191,21 +216,6 @@ impl Stream {
         write_event(&mut text, None, "error", &problem.text());
         Bytes::from(text)
     }
-}
-
-/// Removes the records that do not match.
-async fn matching(matcher: Option<&Arc<Matcher>>, open: &StreamPermit, mut chunk: Chunk) -> Result<Chunk, Problem> {
-    let Some(matcher) = matcher else { return Ok(chunk) };
-    let mut rest = std::mem::take(&mut chunk.records);
-    while !rest.is_empty() {
-        let verdicts;
-        (rest, verdicts) = matcher.judge(&open.gateway, &chunk.partition, rest, usize::MAX).await?;
-        let judged = rest.drain(..verdicts.len()).zip(verdicts);
-        chunk
-            .records
-            .extend(judged.filter_map(|(record, verdict)| verdict.ok()?.then_some(record)));
-    }
-    Ok(chunk)
 }
 
 /// Stored JSON may contain line breaks. Each line becomes one `data` line.

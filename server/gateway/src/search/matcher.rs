@@ -190,7 +190,7 @@ fn text_pattern(text: &str) -> Result<Regex, Problem> {
     built.map_err(|error| Problem::invalid(format!("`text`: {error}")))
 }
 
-fn invalid_filter(detail: String) -> Problem {
+pub(crate) fn invalid_filter(detail: String) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "invalid_filter", detail).of_field("filter")
 }
 

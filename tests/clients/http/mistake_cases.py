@@ -1,0 +1,68 @@
+"""Mistakes that must not pass in silence."""
+
+import contextlib
+import http.client
+
+from api import Events, call, case, connection, read, records, topic, values, write
+
+
+def recreate(name, count):
+    call("DELETE", f"/api/v1/topics/{name}", ok=204)
+    call("POST", "/api/v1/topics", {"name": name, "partitions": 1}, ok=201)
+    write(name, [{"value": "new"}] * count)
+
+
+@case
+def dry_run_in_the_wrong_place_changes_nothing():
+    name = topic()
+    write(name, [{"value": 1}])
+    for query in ("dry_run=true", "x=1&dryRun", "validate-only=1", "validate_only=true"):
+        call("DELETE", f"/api/v1/topics/{name}?{query}").problem(400, "invalid_request")
+        reset = {"to": "latest", "topic": name}
+        call("POST", f"/api/v1/groups/{name}/reset?{query}", reset).problem(400, "invalid_request")
+    assert values(read(name)) == [1]
+    call("GET", f"/api/v1/groups/{name}", ok=404)
+    call("POST", "/api/v1/topics?validate_only=true", {"name": f"{name}-2"}, ok=200)
+    call("DELETE", f"/api/v1/topics/{name}?dry_run=false&_=1", ok=204)
+
+
+@case
+def event_stream_ends_when_its_topic_is_replaced():
+    name = topic()
+    write(name, [{"value": "old"}] * 5)
+    with Events(records(name)) as stream:
+        stream.records(5)
+        recreate(name, 8)
+        events = (stream.next()[0] for _ in range(8))
+        assert next(event for event in events if event != "ping") == "error"
+
+
+@case
+def export_fails_when_its_topic_is_replaced():
+    # The file is larger than the buffers of the connection, so the export is still running.
+    name = topic()
+    for _ in range(6):
+        write(name, [{"value": "x" * 900_000}] * 8)
+    with contextlib.closing(connection()) as download:
+        download.request("GET", f"/api/v1/topics/{name}/export")
+        response = download.getresponse()
+        recreate(name, 60)
+        try:
+            response.read()
+        except (http.client.IncompleteRead, ConnectionError):
+            return
+    raise AssertionError("the download looks complete")
+
+
+@case
+def export_names_a_filter_that_fails_on_every_record():
+    name = topic()
+    write(name, [{"value": {"amount": 1}}])
+    answer = call("GET", f"/api/v1/topics/{name}/export?filter=value.amuont==1")
+    assert "amuont" in answer.problem(400, "invalid_filter")["detail"]
+
+
+@case
+def latin_1_body_is_named():
+    answer = call("POST", records(topic()), '{"records":[{"value":"café"}]}'.encode("latin-1"))
+    assert "not UTF-8" in answer.problem(400, "malformed_json")["detail"]
