@@ -22,7 +22,7 @@ def dry_run_in_the_wrong_place_changes_nothing():
         call("POST", f"/api/v1/groups/{name}/reset?{query}", reset).problem(400, "invalid_request")
     assert values(read(name)) == [1]
     call("GET", f"/api/v1/groups/{name}", ok=404)
-    call("POST", "/api/v1/topics?validate_only=true", {"name": f"{name}-2"}, ok=200)
+    call("POST", "/api/v1/topics?validate_only=true", {"name": f"{name}-2"}, ok=201)
     call("DELETE", f"/api/v1/topics/{name}?dry_run=false&_=1", ok=204)
 
 
