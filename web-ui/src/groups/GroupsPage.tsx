@@ -72,9 +72,9 @@ function GroupList({ list: { groups, totals, matched, spark_axis: axis } }: { li
           label="Show"
           value={search.show}
           options={[
-            [undefined, `All ${formatCount(totals.groups)}`],
-            ["behind", `Behind ${formatCount(totals.behind)}`],
-            ["empty", `No members ${formatCount(totals.empty)}`],
+            [undefined, `All (${formatCount(totals.groups)})`],
+            ["behind", `Behind (${formatCount(totals.behind)})`],
+            ["empty", `No members (${formatCount(totals.empty)})`],
           ]}
           onChange={(show) => change({ show })}
         />

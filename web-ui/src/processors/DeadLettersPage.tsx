@@ -17,9 +17,9 @@ type DeadLetter = Schemas["DeadLetter"];
 const idOf = ({ record }: DeadLetter) => `${record.partition}:${record.offset}`;
 
 const COLUMNS: Column<DeadLetter>[] = [
-  { header: "Reason", className: "w30 wrap", cell: reasonCell },
-  { header: "Key", className: "wide mono wrap", cell: ({ record }) => record.key },
-  { header: "Value", className: "w30 full", cell: ({ record }) => <Excerpt record={record} /> },
+  { header: "Reason", className: "w20 wrap", cell: reasonCell },
+  { header: "Key", className: "w15 wide mono wrap", cell: ({ record }) => record.key },
+  { header: "Value", className: "full", cell: ({ record }) => <Excerpt record={record} /> },
   { header: "Version", className: "num fit wide", cell: ({ version }) => version },
   {
     header: "Source",

@@ -70,7 +70,7 @@ function columnsOf({ name: topic, partitions }: TopicDetail): Column<Partition>[
     { header: "Messages", className: "num", before: "messages", cell: (row) => formatCount(messages(row)) },
     { header: "Share", headerContent: null, className: "fit wide", cell: (row) => <Share share={(messages(row) ?? 0) / messagesMax} /> },
     { header: "First offset", className: "num under", before: "first", cell: ({ start }) => formatCount(start) },
-    { header: "Next offset", className: "num under", before: "next", cell: ({ end }) => formatCount(end) },
+    { header: "End offset", className: "num under", before: "end", cell: ({ end }) => formatCount(end) },
     { header: "Leader", className: "num under last", before: "leader", cell: ({ leader }) => leader ?? "none" },
     { header: "Leader epoch", className: "num extra", cell: ({ leader_epoch }) => leader_epoch ?? "–" },
     { header: "Replicas", className: "num wide", cell: ({ replicas }) => replicas.join(", ") },

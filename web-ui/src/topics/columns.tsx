@@ -1,6 +1,6 @@
 // The columns of the topic list.
 import { Link } from "@tanstack/react-router";
-import { byteUnit, formatAgo, formatBytes, formatCount, formatQuantity, formatRate } from "../format";
+import { byteUnit, formatAgo, formatBytes, formatCount, formatQuantity, formatRate, formatSpan } from "../format";
 import { largest } from "../parts/geometry";
 import { Marked } from "../parts/Mark";
 import { Share, Spark } from "../parts/Quantities";
@@ -18,7 +18,11 @@ export function topicColumns({ topics, sampled_at, spark_axis }: TopicList): Col
     { header: "Messages", sort: "messages", className: "num wide", cell: ({ messages }) => formatCount(messages) },
     { header: `Size, ${unit}`, sort: "size", className: "num", unit, cell: (topic) => size(topic, unitBytes) },
     { header: "Share", headerContent: null, className: "fit extra", cell: (topic) => <Share share={(topic.size_bytes ?? 0) / sizeMax} /> },
-    { header: `In, last ${spark_axis.range}`, className: "w15 extra", cell: ({ spark }) => <Spark values={spark} /> },
+    {
+      header: `In, last ${formatSpan(spark_axis.points * spark_axis.step_ms)}`,
+      className: "w15 extra",
+      cell: ({ spark }) => <Spark values={spark} />,
+    },
     { header: "In/s", sort: "rate_in", className: "num under", unit: "in/s", cell: ({ rate_in }) => formatRate(rate_in) },
     { header: "Out/s", sort: "rate_out", className: "num under", unit: "out/s", cell: ({ rate_out }) => formatRate(rate_out) },
     { header: "Retention", sort: "retention", className: "wide", cell: retentionText },
