@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 
 from api import Events, call, case, connection, read, records, topic, values, write
 
@@ -66,3 +67,13 @@ def export_names_a_filter_that_fails_on_every_record():
 def latin_1_body_is_named():
     answer = call("POST", records(topic()), '{"records":[{"value":"café"}]}'.encode("latin-1"))
     assert "not UTF-8" in answer.problem(400, "malformed_json")["detail"]
+
+
+@case
+def client_that_reads_no_reports_while_it_sends_does_not_hang():
+    # Each invalid line gets a report, and both directions exceed the buffers of the connection.
+    body = (b"x" * 99 + b"\n") * 600_000
+    answer = call("POST", records(topic()), body, {"content-type": "application/x-ndjson"}, ok=200)
+    *reports, summary = answer.text.splitlines()
+    summary = json.loads(summary)
+    assert (summary["error"]["code"], summary["failed"]) == ("reports_not_read", len(reports)), summary

@@ -91,7 +91,7 @@ function Charts({ detail, range, onRange }: ChartsProps) {
   const event =
     before === null || leftAt === null
       ? undefined
-      : { time: leftAt, label: `${formatQuantity(before - members, "member")} left` };
+      : { time: leftAt, label: `${formatQuantity(before - members, "member")} left the group` };
   const frame = { from: axis.start, to: now, height: CHART_HEIGHT, event };
   const choice = <Choice label="Time range" value={range ?? axis.range} options={RANGES} onChange={onRange} />;
   const rates = (

@@ -117,7 +117,7 @@ function Preview({ group, members, request, page, onPage }: PreviewProps) {
 
 function conditionOf(members: number): string {
   if (members === 0) return "Nothing has changed yet. The reset commits exactly these offsets.";
-  return `Stop the group's ${formatQuantity(members, "member")} first. This page updates when the group is empty.`;
+  return `Stop the group's ${formatQuantity(members, "member")} first, or delete them if they are HTTP consumers. This page updates when the group is empty.`;
 }
 
 function remarksOf({ skipped, partitions }: Reset): string {

@@ -1,6 +1,6 @@
 // The latest windows of a processor's most active keys.
 import { getRouteApi, Link } from "@tanstack/react-router";
-import { useMemo } from "react";
+import { useMemo, useState } from "react";
 import { formatCount } from "../format";
 import { Find } from "../parts/Controls";
 import { Section } from "../parts/Head";
@@ -9,7 +9,7 @@ import { type Column, Rows } from "../parts/Rows";
 import { StreamBadge } from "../parts/StreamBadge";
 import { Time } from "../parts/Time";
 import { TimeAxis } from "../parts/TimeChart";
-import { type KeyBars, layOut, openTest } from "./bars";
+import { type KeyBars, layOut, mostActive, openTest } from "./bars";
 import { useProcessor } from "./current";
 import { numericFields, plottedValue } from "./fields";
 import { FieldSelect } from "./FieldSelect";
@@ -24,7 +24,6 @@ const route = getRouteApi("/processors/$processor/");
 
 /** Bounds both the records read when the page opens and the windows kept. */
 const LATEST_RESULTS_MAX = 10_000;
-const KEYS_MAX = 8;
 const FIELD_COLUMNS_MAX = 3;
 const DECIMAL = new Intl.NumberFormat("en", {
   maximumFractionDigits: 2,
@@ -59,7 +58,9 @@ function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }
   const results = select(view);
   const stepMs = window.advance_ms ?? window.size_ms;
   const { rows, slots } = useMemo(() => layOut(results, stepMs), [results, stepMs]);
-  const shown = mostActive(rows, chart);
+  const [kept, keep] = useState<string[]>([]);
+  const shown = mostActive(rows, chart, kept);
+  if (view.isCaughtUp && shown.some(({ key }) => !kept.includes(key))) keep(shown.map(({ key }) => key));
   const fields = [...new Set(shown.flatMap(({ latest }) => Array.from(numericFields(latest).keys())))];
   const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
   const streamTimes = tasks.map((task) => task.stream_time);
@@ -103,14 +104,6 @@ function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }
       )}
     </Section>
   );
-}
-
-/** The selected key and those with the most windows. They are sorted by name, so that rows stay in place as results arrive. */
-function mostActive(rows: KeyBars[], selected: string | undefined): KeyBars[] {
-  const byKey = (a: KeyBars, b: KeyBars) => (a.key < b.key ? -1 : 1);
-  const rank = ({ key, bars }: KeyBars) => (key === selected ? Number.MAX_SAFE_INTEGER : bars.length);
-  const ranked = rows.toSorted((a, b) => rank(b) - rank(a) || byKey(a, b));
-  return ranked.slice(0, KEYS_MAX).sort(byKey);
 }
 
 function extentOf(rows: KeyBars[], field: string | undefined): { min: number; max: number } {

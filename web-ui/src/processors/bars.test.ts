@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { layOut, openTest } from "./bars";
+import { layOut, mostActive, openTest } from "./bars";
 import type { WindowResult } from "./results";
 
 const NANOS = 1_700_000_000_123_456_780n;
@@ -13,4 +13,12 @@ it("keys share an axis that ends at the newest window, whatever its timestamp", 
 
 it("a window is open until every task has passed its end and the grace period", () => {
   expect([at("a", 0n), at("a", 1n), at("a", 1n, "final")].map(openTest([900, null, 15], 5))).toEqual([false, true, false]);
+});
+
+it("a busier key does not replace the keys that are shown", () => {
+  const shown = Array.from("abcdefgh");
+  const { rows } = layOut([...shown.map((key) => at(key, 0n)), at("z", 0n), at("z", 10n)], 10);
+  const keys = (before: string[]) => mostActive(rows, undefined, before).map(({ key }) => key);
+  expect(keys([])).toContain("z");
+  expect(keys(shown)).toEqual(shown);
 });

@@ -5,6 +5,7 @@ import type { WindowResult } from "./results";
 /** The axis has one slot per window start. */
 const SLOTS_MIN = 12;
 const SLOTS_MAX = 36;
+const KEYS_MAX = 8;
 
 export interface Bar {
   result: WindowResult;
@@ -32,6 +33,14 @@ export function layOut(results: WindowResult[], stepMs: number): { rows: KeyBars
     else row.bars.push({ result, age });
   }
   return { rows: [...rows.values()], slots };
+}
+
+/** The selected key, those that are shown already, and those with the most windows. Rows stay in place as results arrive. */
+export function mostActive(rows: KeyBars[], selected: string | undefined, shown: string[]): KeyBars[] {
+  const byKey = (a: KeyBars, b: KeyBars) => (a.key < b.key ? -1 : 1);
+  const rank = ({ key }: KeyBars) => (key === selected ? 2 : Number(shown.includes(key)));
+  const ranked = rows.toSorted((a, b) => rank(b) - rank(a) || b.bars.length - a.bars.length || byKey(a, b));
+  return ranked.slice(0, KEYS_MAX).sort(byKey);
 }
 
 /** Tells whether a result may still change. A result does not name its task, so the slowest task decides. */
