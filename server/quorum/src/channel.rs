@@ -12,7 +12,7 @@ use network::{CallError, Pool, RequestContext};
 use protocol::{ApiKey, Request, Response};
 use raft::Address;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::handle::{ControllerError, ControllerHandle};
 use crate::operations::{self, is_not_controller, refused};
@@ -22,6 +22,9 @@ use crate::{describe_quorum, envelope};
 const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
 /// The delay before a request is sent again, unless the leader changes first.
 const RETRY_WAIT: Duration = Duration::from_millis(25);
+/// How long a client's request still waits for a leader that has a successor. A leader that resigns has responded first,
+/// and a repeated request would fail because it has taken effect.
+const LAST_RESPONSE_WAIT: Duration = Duration::from_secs(1);
 /// The timeout of a request on behalf of a client. Repeating one is visible to the client, so it is generous.
 const CLIENT_REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum number of connections for requests on behalf of clients. A node's own requests never wait for them.
@@ -120,7 +123,12 @@ impl Channel {
                     biased;
                     sent = self.send_remotely(address, request, client) => sent?,
                     // The old leader may be frozen or cut off.
-                    _ = statuses.wait_for(|now| now.epoch > status.epoch && now.leader.is_some()) => None,
+                    () = async {
+                        drop(statuses.wait_for(|now| now.epoch > status.epoch && now.leader.is_some()).await);
+                        if client.is_some() {
+                            sleep(LAST_RESPONSE_WAIT).await;
+                        }
+                    } => None,
                 },
                 None => None,
             };
