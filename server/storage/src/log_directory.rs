@@ -453,7 +453,25 @@ impl<D: Disk> LogDirectory<D> {
     /// # Errors
     /// See [`read_topic_id`].
     pub fn topic_id_of(&self, partition: &TopicPartition) -> Result<Option<TopicId>, DirectoryError> {
-        read_topic_id(&self.disk, &self.partition_path(partition))
+        match read_topic_id(&self.disk, &self.partition_path(partition)) {
+            Err(DirectoryError::PartitionMetadata(_)) if self.has_torn_topic_id(partition)? => Ok(None),
+            read => read,
+        }
+    }
+
+    /// A power loss before a log's first sync can keep some records and only a part of the topic id. Like an empty
+    /// file, that is no corruption.
+    fn has_torn_topic_id(&self, partition: &TopicPartition) -> io::Result<bool> {
+        const HEAD: &[u8] = b"version: 0\ntopic_id: ";
+        const ID_BYTES: usize = 22;
+        if self.recovery_points.get(partition) > Some(&Offset::ZERO) {
+            return Ok(false);
+        }
+        let path = self.partition_path(partition).join(PARTITION_METADATA);
+        let mut bytes = read_file_if_there(&self.disk, &path, SMALL_FILE_BYTES_MAX)?.unwrap_or_default();
+        // The file's size may have reached the disk without its content.
+        while bytes.pop_if(|byte| *byte == 0).is_some() {}
+        Ok(HEAD.starts_with(&bytes) || bytes.strip_prefix(HEAD).is_some_and(|id| id.len() < ID_BYTES))
     }
 
     /// Lists the partition directories, including deleted and stray ones.

@@ -186,9 +186,9 @@ fn a_log_without_records_is_three_names_and_its_close_writes_nothing() {
 }
 
 #[test]
-fn a_folder_whose_id_did_not_reach_the_disk_is_taken_over_if_it_holds_no_records() {
+fn a_folder_whose_id_did_not_reach_the_disk_is_taken_over_if_it_holds_no_synced_records() {
     let disk = formatted(1);
-    let directory = LogDirectory::open(disk.clone(), Path::new("/d"), OTHER).unwrap();
+    let mut directory = LogDirectory::open(disk.clone(), Path::new("/d"), OTHER).unwrap();
     assert!(!directory.has_folder(&place()).unwrap());
     let path = directory.create_partition(&place(), ID).unwrap();
     assert!(directory.has_folder(&place()).unwrap());
@@ -204,6 +204,17 @@ fn a_folder_whose_id_did_not_reach_the_disk_is_taken_over_if_it_holds_no_records
         origin: Origin::Client,
     };
     log.append(&batch("a"), role, NOW).unwrap();
+    let whole = format!("version: 0\ntopic_id: {ID}");
+    for kept in 0..whole.len() {
+        for zeros in [0, whole.len() - kept] {
+            let torn = whole[..kept].to_owned() + &"\0".repeat(zeros);
+            storage::disk::replace_file(&disk, &metadata, torn.as_bytes()).unwrap();
+            assert_eq!(directory.topic_id_of(&place()).unwrap(), None, "{torn:?}");
+        }
+    }
+    storage::disk::replace_file(&disk, &metadata, whole.replace('_', "?").as_bytes()).unwrap();
+    assert!(directory.topic_id_of(&place()).is_err(), "no crash changes a byte");
+    directory.set_recovery_point(&place(), Offset::new(1));
     storage::disk::replace_file(&disk, &metadata, b"version: 0\ntop").unwrap();
     assert!(directory.topic_id_of(&place()).is_err(), "whose are the records?");
     storage::disk::replace_file(&disk, &metadata, b"").unwrap();
