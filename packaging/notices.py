@@ -11,6 +11,8 @@ from pathlib import Path
 from libraries import ROOT, Library, web_ui_packages
 
 WEB_UI_NOTICES = ROOT / "packaging/web-ui-licenses.txt"
+# License files that are in a library's repository, but not in its published package.
+UNPUBLISHED_LICENSES = ROOT / "packaging/licenses"
 LICENSE_FILE = re.compile(r"(un)?licen[sc]e|copying|copyright|notice", re.IGNORECASE)
 SOURCE_SUFFIXES = (".rs", ".c", ".h", ".js", ".mjs", ".ts")
 # Wasmtime publishes some of its crates without the license file of their common repository.
@@ -35,7 +37,7 @@ def render(title: str, libraries: list[Library]) -> str:
     directories = {library.name: library.directory for library in libraries}
     covered: defaultdict[str, list[Library]] = defaultdict(list)
     for library in sorted(set(libraries)):
-        texts = license_texts(library.directory)
+        texts = license_texts(library.directory) or license_texts(UNPUBLISHED_LICENSES / library.name)
         if not texts and library.name.startswith(WASMTIME_PREFIXES):
             texts = license_texts(directories["wasmtime"])
         if not texts and library.license == "0BSD":
