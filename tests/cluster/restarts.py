@@ -1,4 +1,7 @@
-"""Rolling restarts under load."""
+"""Restarts under load."""
+
+import concurrent.futures
+import contextlib
 
 from steps.load import JavaLoad, LibrdkafkaLoad
 from steps.scenario import extended_scenario, scenario
@@ -27,3 +30,24 @@ def rolling_restart_causes_no_error_in_librdkafka(cluster, admin):
 @extended_scenario
 def rolling_restart_causes_no_error_in_java(cluster, admin):
     roll(cluster, admin, JavaLoad)
+
+
+@scenario
+def last_broker_to_stop_never_lists_no_brokers(cluster, _admin):
+    node, _ = cluster.form(controllers=1, brokers=1)
+    counts = set()
+
+    def ask(stopped):
+        while not stopped.done():
+            with contextlib.suppress(Exception):
+                counts.add(len(node.live_brokers()))
+
+    # The broker is fenced only in its last milliseconds, so one stop may not show an empty list.
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        for _ in range(20):
+            counts.add(len(node.live_brokers()))
+            stopped = pool.submit(node.stop)
+            list(pool.map(ask, [stopped] * 3))
+            stopped.result()
+            node.start()
+    assert counts == {1}, f"the broker listed {counts} brokers"

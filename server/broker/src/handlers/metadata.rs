@@ -89,7 +89,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     }
     let controller = view.live_brokers().map(|registration| registration.id).min();
     Answer::now(MetadataResponse {
-        brokers: brokers(&view, context),
+        brokers: brokers(&view, broker.id(), context),
         cluster_id: Some(Text::from(broker.cluster_id())),
         controller_id: controller.map_or(-1, BrokerId::get),
         topics,
@@ -102,8 +102,16 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     })
 }
 
-fn brokers(view: &View, context: &RequestContext) -> Vec<MetadataResponseBroker> {
+/// Lists this broker if all are fenced, as when the last one shuts down. librdkafka forgets every broker after an empty
+/// list and never connects again.
+fn brokers(view: &View, own: BrokerId, context: &RequestContext) -> Vec<MetadataResponseBroker> {
+    let last_resort = view
+        .image
+        .cluster
+        .broker(own)
+        .filter(|_| view.live_brokers().next().is_none());
     view.live_brokers()
+        .chain(last_resort)
         .filter_map(|registration| {
             let endpoint = registration.endpoint(&context.listener)?;
             Some(MetadataResponseBroker {
