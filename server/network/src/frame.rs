@@ -71,10 +71,6 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         loop {
             let wanted = match self.announced()? {
                 Some(length) if self.buffer.len() >= LENGTH_BYTES + length => {
-                    // The next frame is probably large too. What is read before its length is known gets copied.
-                    if length > READ_BYTES_MAX / 2 {
-                        self.read_bytes = ROOM_BYTES_MIN;
-                    }
                     self.buffer.advance(LENGTH_BYTES);
                     return Ok(Some(self.buffer.split_to(length).freeze()));
                 }

@@ -1,6 +1,7 @@
 //! One fetcher: sends a request to its leader, applies the response, waits for the syncs and repeats.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -169,10 +170,11 @@ impl Task {
         let shared = self.shared.clone();
         // As for a produce request, a change of threads would cost more than the write to the page cache.
         let applied = match are_quick_appends(&answers) {
-            true => Ok(shared.apply(answers)),
-            false => tokio::task::spawn_blocking(move || shared.apply(answers)).await,
+            true => catch_unwind(AssertUnwindSafe(|| shared.apply(answers))).ok(),
+            false => tokio::task::spawn_blocking(move || shared.apply(answers)).await.ok(),
         };
-        let Ok(applied) = applied else {
+        // A panic must not end the fetcher, which nothing would restart.
+        let Some(applied) = applied else {
             return self.fetcher.reset();
         };
         let deadline = Instant::now() + SYNC_WAIT_MAX;

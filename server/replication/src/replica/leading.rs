@@ -240,6 +240,12 @@ impl FollowerRead {
     #[must_use]
     pub fn without_records(&self, read: &SessionRead) -> (Fetched, bool) {
         let (records, ends) = (bytes::Bytes::new(), self.ends);
-        (Fetched::Records { records, ends }, read.position.offset < self.log_end)
+        (Fetched::Records { records, ends }, self.has_records(read))
+    }
+
+    /// Whether the log has records that the follower lacks.
+    #[must_use]
+    pub fn has_records(&self, read: &SessionRead) -> bool {
+        read.position.offset < self.log_end
     }
 }

@@ -62,7 +62,9 @@ impl Partition {
             leader_epoch,
             offset: read.position.offset,
         };
-        if let Some(records) = self.queues.shared_reads().take(start, read.bytes_max, fetch.now) {
+        // All partitions share this lock, so an empty read does not take it.
+        let take_shared = || self.queues.shared_reads().take(start, read.bytes_max, fetch.now);
+        if let Some(records) = accepted.has_records(read).then(take_shared).flatten() {
             return Some(accepted.with_records(records));
         }
         let answer = accepted.read(&self.current_log.load().reader, read, fetch.wait)?;
@@ -71,7 +73,10 @@ impl Partition {
         if let Err(code) = assignment.check_leader_epoch(Some(leader_epoch)) {
             return Some((Fetched::Refused(code), false));
         }
-        if let (Fetched::Records { records, .. }, true) = (&answer.0, assignment.in_sync.contains(&fetch.follower.id)) {
+        if let Fetched::Records { records, .. } = &answer.0
+            && !records.is_empty()
+            && assignment.in_sync.contains(&fetch.follower.id)
+        {
             let others = assignment.in_sync.len().saturating_sub(2);
             self.queues.shared_reads().offer(start, records, others, fetch.now);
         }
