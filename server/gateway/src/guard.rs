@@ -69,7 +69,8 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
     let rest_proxy = Version::of(&method, request.uri().path());
     let has_records = has_records(route, &method, rest_proxy);
     let checked = match check(&request, &gateway) {
-        Ok(()) if has_records || needs_plugins(route) => caught_up(&gateway, has_records).await,
+        Ok(()) if gateway.plugins.is_only_broker() && gateway.plugins.is_caught_up() => Ok(()),
+        Ok(()) if has_records || needs_plugins(route) => Box::pin(caught_up(&gateway, has_records)).await,
         checked => checked,
     };
     // A consumer's request keeps its id if it is forwarded.
@@ -136,7 +137,7 @@ async fn caught_up(gateway: &Shared, has_records: bool) -> Result<(), Problem> {
         .await_plugins(CATCH_UP_WAIT_MAX, || gateway.plugins.is_caught_up())
         .await
     {
-        let current = Box::pin(deployments::catch_up(gateway));
+        let current = deployments::catch_up(gateway);
         return match has_records {
             true => tokio::time::timeout(RECORDS_WAIT_MAX, current).await.unwrap_or(Ok(())),
             false => current.await,

@@ -162,6 +162,11 @@ pub trait RunningPlugins: Send + Sync {
     /// incomplete.
     fn is_caught_up(&self) -> bool;
 
+    /// Whether this node is known to be the only broker, so that no other can have changed a deployment.
+    fn is_only_broker(&self) -> bool {
+        false
+    }
+
     /// Resolves when [`Self::followed`] or [`Self::is_caught_up`] may have changed since this call. To miss no change, call
     /// it before reading them.
     fn next_change(&self) -> NextChange;

@@ -17,7 +17,7 @@ use streams::changelog::ChangelogKey;
 use tokio::sync::watch;
 
 use super::check;
-use super::reports::Reports;
+use super::reports::{Reports, has_several_brokers};
 use super::{Deployments, Modules};
 use crate::node::Broker;
 use crate::stream_tasks::TaskBoard;
@@ -75,6 +75,10 @@ impl RunningPlugins for NodePlugins {
             plugins: self.modules.followed_to(),
             deployments: self.deployments.followed_to(),
         }
+    }
+
+    fn is_only_broker(&self) -> bool {
+        !has_several_brokers(&self.broker.view())
     }
 
     fn is_caught_up(&self) -> bool {

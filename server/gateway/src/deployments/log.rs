@@ -1,6 +1,6 @@
 //! Reads the ends of the modules and deployments topics, and appends to them conditionally.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use bytes::Bytes;
@@ -8,10 +8,10 @@ use client::admin::OffsetSpec;
 use client::conditional::{Append, ConditionalBatch};
 use client::{CallContext, Client, Isolation};
 use model::record_batch::{BatchBuilder, BatchOptions};
-use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 
-use crate::gateway::Shared;
+use crate::gateway::{Shared, now};
 use crate::problem::Problem;
 
 /// Maximum wait for this node to apply a written record.
@@ -59,8 +59,7 @@ impl InternalTopic {
         end: &mut Offset,
         entries: &[Entry],
     ) -> Result<Append, Problem> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = Timestamp::from_millis(i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
+        let now = now();
         let mut builder = BatchBuilder::new(BatchOptions::default());
         let mut next = *end;
         for (key, value) in entries {

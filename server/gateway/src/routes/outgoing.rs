@@ -64,11 +64,12 @@ impl<'a> Outgoing<'a> {
 
     /// Encodes the records and assigns their partitions.
     pub(super) async fn finish(&self, records: &mut [Drafted]) -> Result<(), Problem> {
+        // Most topics have no plugins. Boxing keeps these large futures out of every request.
         for (part, bound) in &self.serdes {
-            self.encode(*part, bound, records).await?;
+            Box::pin(self.encode(*part, bound, records)).await?;
         }
         match &self.partitioner {
-            Some(bound) => self.partition(bound, records).await,
+            Some(bound) => Box::pin(self.partition(bound, records)).await,
             None => Ok(()),
         }
     }
