@@ -10,12 +10,13 @@ The brokers run one at a time, in a different order each round. Each gets a fres
 clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
 with --check, a target is missed. The binary is $MILLSTREAM, or this checkout's release build.
 
-The sections of the second form run three nodes per side. Each side runs all its rounds in a row, on the same nodes.
+The sections of the second form run three nodes per side. Each side runs all its rounds on the same nodes.
 """
 
 import argparse
 import contextlib
 import dataclasses
+import itertools
 import json
 import os
 import pathlib
@@ -194,13 +195,38 @@ def measure_cluster(kind, side, options, results):
     try:
         with clusters.running(side) as nodes:
             for cell, sample in kind.samples(nodes, side, options):
-                note("  " + ", ".join(f"{metric} {round(value, 2)}" for metric, value in sample.items()))
-                results.add(cell, side, sample)
+                add_cluster_sample(cell, side, sample, results)
     except SIDE_ERRORS as error:
-        note("\n".join([f"FAILED {side.title}: {error}", *getattr(error, "__notes__", ())]))
-        for cell in cluster_cells.CELLS:
-            if isinstance(cell, kind):
-                results.fail(cell, side, str(error))
+        fail_cluster(kind, side, error, results)
+
+
+def measure_replication(chosen, options, results):
+    """The sides take turns within each round, because a virtual machine's speed changes within minutes."""
+    try:
+        with contextlib.ExitStack() as stack:
+            started_nodes = {}
+            for side in chosen:
+                note(f"replication: warming up {side.title}")
+                started_nodes[side] = stack.enter_context(clusters.running(side))
+                cluster_cells.Replication.warm_up(started_nodes[side], side, options)
+            for turn, cell in itertools.product(range(options.rounds), cluster_cells.REPLICATION):
+                for side in rotated(chosen, turn):
+                    add_cluster_sample(cell, side, cell.measure(started_nodes[side], options.scale), results)
+                    os.sync()
+    except SIDE_ERRORS as error:
+        fail_cluster(cluster_cells.Replication, side, error, results)
+
+
+def add_cluster_sample(cell, side, sample, results):
+    note(f"  {side.title}: " + ", ".join(f"{metric} {round(value, 2)}" for metric, value in sample.items()))
+    results.add(cell, side, sample)
+
+
+def fail_cluster(kind, side, error, results):
+    note("\n".join([f"FAILED {side.title}: {error}", *getattr(error, "__notes__", ())]))
+    for cell in cluster_cells.CELLS:
+        if isinstance(cell, kind):
+            results.fail(cell, side, str(error))
 
 
 def measure_http(section, options, results):
@@ -424,8 +450,11 @@ def main():
     for section in http_sections:
         measure_http(section, options, results)
     for section, kind in cluster_cells.SECTIONS.items():
-        for side in kind.measured_on:
-            if section in options.only and side.key in options.sides:
+        chosen = [side for side in kind.measured_on if section in options.only and side.key in options.sides]
+        if chosen and kind is cluster_cells.Replication:
+            measure_replication(chosen, options, results)
+        else:
+            for side in chosen:
                 measure_cluster(kind, side, options, results)
     seconds = time.monotonic() - begin
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)

@@ -100,13 +100,11 @@ class Replication:
         return cells.bytes_text(self.record_bytes), f"{self.batch_kib} KiB"
 
     @classmethod
-    def samples(cls, nodes, side, options):
+    def warm_up(cls, nodes, side, options):
         end = time.monotonic() + options.scale.seconds(OUR_WARM_UP_SECONDS if side.ours else options.kafka_warm_up)
         warm_up = itertools.cycle(WARM_UP)
         while time.monotonic() < end:
             next(warm_up).measure(nodes, options.scale)
-        for cell in REPLICATION * options.rounds:
-            yield cell, cell.measure(nodes, options.scale)
 
     def measure(self, nodes, scale):
         topic, records = new_topic(), scale.records(self.records)
