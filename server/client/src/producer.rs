@@ -33,13 +33,15 @@ use tokio::time::{Instant, timeout_at};
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Topic};
 use delivery::Identities;
-use lane::{Collector, Lane, Pending};
+use lane::{Collector, Lane, Pending, Ticket};
 use partitioner::Sticky;
 
 /// The overhead of a record in queues and in a batch.
 const RECORD_OVERHEAD_BYTES: usize = 64;
 /// The unit of buffer accounting.
 const PERMIT_BYTES: usize = 1024;
+/// Records are queued in groups, of which at least this many fit into the buffer.
+const GROUPS_IN_BUFFER_MIN: usize = 16;
 /// How many lanes are kept when they are empty.
 const LANES_IDLE_MAX: usize = 10_000;
 /// The maximum number of records in one call.
@@ -147,6 +149,15 @@ pub(crate) struct Inner {
     identities: Identities,
 }
 
+/// A record that has its partition.
+struct Unqueued {
+    record: ProduceRecord,
+    timestamp: Timestamp,
+    size_bytes: usize,
+    /// The record's place in its call.
+    index: usize,
+}
+
 impl Producer {
     #[must_use]
     pub fn new(client: Client, context: CallContext, options: ProducerOptions) -> Self {
@@ -186,17 +197,10 @@ impl Producer {
         let deadline = Instant::now() + self.inner.options.delivery_wait_max;
         let found = self.inner.topic(topic).await?;
         let collector = Arc::new(Collector::new(records.len(), deadline));
-        for (index, record) in records.into_iter().enumerate() {
-            let at = (collector.clone(), index);
-            match self.inner.choose(&found, &record).and_then(|partition| {
-                let abort_reason = collector.abort_reason(partition);
-                abort_reason.map_or(Ok(partition), Err)
-            }) {
-                Err(error) => collector.settle(index, Err(error)),
-                Ok(partition) => match timeout_at(deadline, self.inner.make_room(&record)).await {
-                    Ok(room) => self.inner.enqueue(&found.name, partition, record, room, at),
-                    Err(_) => collector.settle(index, Err(RecordError::not_sent_in_time(partition))),
-                },
+        let mut records = records.into_iter().enumerate();
+        while records.len() > 0 {
+            for (partition, group) in self.inner.group(&found, &mut records, &collector) {
+                self.inner.enqueue(&found.name, partition, group, &collector).await;
             }
         }
         Ok(collector.outcomes().await)
@@ -211,7 +215,7 @@ impl Inner {
         match self.client.topic(&self.context, name).await {
             Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {
                 let ask = || self.client.ask_topic(&self.context, name, true);
-                retrying(self.options.delivery_wait_max, ask).await
+                Box::pin(retrying(self.options.delivery_wait_max, ask)).await
             }
             known => known,
         }
@@ -241,10 +245,41 @@ impl Inner {
         }
     }
 
-    /// Waits for buffer space. A record larger than the buffer reserves all of it.
-    async fn make_room(&self, record: &ProduceRecord) -> OwnedSemaphorePermit {
+    /// Takes about a batch of records and groups them by partition, so that locks and clocks are not used for each.
+    fn group(
+        &self,
+        topic: &Topic,
+        records: &mut impl Iterator<Item = (usize, ProduceRecord)>,
+        collector: &Collector,
+    ) -> BTreeMap<PartitionIndex, Vec<Unqueued>> {
+        let bytes_max = self
+            .options
+            .batch_bytes_max
+            .min(self.options.buffer_bytes_max / GROUPS_IN_BUFFER_MIN);
+        let (mut groups, mut bytes, mut time) = (BTreeMap::<_, Vec<_>>::new(), 0, None);
+        for (index, record) in records {
+            let size_bytes = record.size_bytes();
+            match self.choose(topic, &record) {
+                Err(error) => collector.settle([(index, Err(error))]),
+                Ok(partition) => groups.entry(partition).or_default().push(Unqueued {
+                    timestamp: record.timestamp.unwrap_or_else(|| *time.get_or_insert_with(now)),
+                    record,
+                    size_bytes,
+                    index,
+                }),
+            }
+            bytes += size_bytes;
+            if bytes >= bytes_max {
+                break;
+            }
+        }
+        groups
+    }
+
+    /// Waits for buffer space. Records that are larger than the buffer reserve all of it.
+    async fn make_room(&self, size_bytes: usize) -> OwnedSemaphorePermit {
         let total = (self.options.buffer_bytes_max / PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
-        let wanted = record.size_bytes().div_ceil(PERMIT_BYTES).clamp(1, total);
+        let wanted = size_bytes.div_ceil(PERMIT_BYTES).clamp(1, total);
         let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
         self.room
             .clone()
@@ -253,28 +288,35 @@ impl Inner {
             .expect("the semaphore is never closed")
     }
 
-    fn enqueue(
+    async fn enqueue(
         self: &Arc<Self>,
         topic: &TopicName,
         partition: PartitionIndex,
-        record: ProduceRecord,
-        room: OwnedSemaphorePermit,
-        (collector, index): (Arc<Collector>, usize),
+        group: Vec<Unqueued>,
+        collector: &Arc<Collector>,
     ) {
-        let timestamp = record.timestamp.unwrap_or_else(now);
-        let size_bytes = record.size_bytes();
+        let size_bytes = group.iter().map(|it| it.size_bytes).sum();
+        let room = match collector.abort_reason(partition) {
+            Some(error) => Err(error),
+            None => timeout_at(collector.deadline, self.make_room(size_bytes))
+                .await
+                .map_err(|_| RecordError::not_sent_in_time(partition)),
+        };
+        let ticket = match room {
+            Ok(room) => Arc::new(Ticket::new(collector.clone(), room)),
+            Err(error) => return collector.settle(group.iter().map(|it| (it.index, Err(error.clone())))),
+        };
         let lane = self.lane(TopicPartition {
             topic: topic.clone(),
             partition,
         });
-        let pending = Pending {
-            record,
-            timestamp,
-            size_bytes,
-            collector,
-            index,
-            _room: room,
-        };
+        let pending = group.into_iter().map(|it| Pending {
+            record: it.record,
+            timestamp: it.timestamp,
+            size_bytes: it.size_bytes,
+            index: it.index,
+            ticket: ticket.clone(),
+        });
         if lane.push(pending) {
             tokio::spawn(delivery::drive(self.clone(), lane));
         }

@@ -224,7 +224,8 @@ impl Client {
         if let Some(topic) = self.routing().topic(name) {
             return Ok(topic);
         }
-        self.ask_topic(context, name, false).await
+        // Boxed, because every produce request would otherwise carry this large future.
+        Box::pin(self.ask_topic(context, name, false)).await
     }
 
     /// Fetches and caches a topic's metadata. `create` allows automatic topic creation.

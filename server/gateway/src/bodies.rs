@@ -101,7 +101,7 @@ impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
         let gathered = timeout_at(until, gather(request.into_body(), gateway, limit)).await;
         let (bytes, memory) = gathered.map_err(|_| timed_out())??;
         let (bytes, memory) = match encoding {
-            Some(encoding) => encoding.decode(bytes, limit, BodyMemory::shared(gateway)).await?,
+            Some(encoding) => Box::pin(encoding.decode(bytes, limit, BodyMemory::shared(gateway))).await?,
             None => (bytes, memory),
         };
         Ok(JsonBody { bytes, _memory: memory })

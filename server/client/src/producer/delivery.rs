@@ -161,9 +161,13 @@ pub(super) async fn drive(producer: Arc<Inner>, lane: Arc<Lane>) {
 
 /// Fails expired or abandoned records and returns the rest.
 fn retain_sendable(lane: &Lane, batch: Vec<Pending>) -> Vec<Pending> {
+    let is_sendable = |call: &[Pending]| call[0].collector().abort_reason(lane.partition.partition).is_none();
+    if batch.chunk_by(Pending::is_of_same_call).all(is_sendable) {
+        return batch;
+    }
     let mut sendable = Vec::with_capacity(batch.len());
     for pending in batch {
-        match pending.collector.abort_reason(lane.partition.partition) {
+        match pending.collector().abort_reason(lane.partition.partition) {
             Some(error) => pending.settle(Err(error)),
             None => sendable.push(pending),
         }
@@ -177,7 +181,7 @@ async fn deliver(producer: &Inner, lane: &Lane, position: &mut Option<ProducerPo
     while let Some(mut part) = parts.pop() {
         let failure = match append(producer, lane, position, &part).await {
             Ok(appended) => {
-                acknowledge(lane, &appended, part);
+                acknowledge(lane, &appended, &part);
                 continue;
             }
             Err(failure) => failure,
@@ -218,25 +222,29 @@ fn give_up(lane: &Lane, failure: &Failure, sent: Vec<Pending>, not_sent: impl It
         outcome_open: false,
     };
     for pending in sent {
-        pending.collector.give_up(partition, &error);
+        pending.collector().give_up(partition, &error);
         refuse(lane, failure, None, pending);
     }
     let reaches_all = failure.scope == FailureScope::Lane;
-    let waiting = lane.take_waiting(|pending| reaches_all || pending.collector.abort_reason(partition).is_some());
+    let waiting = lane.take_waiting(|pending| reaches_all || pending.collector().abort_reason(partition).is_some());
     for pending in not_sent.chain(waiting) {
-        pending.collector.give_up(partition, &error);
+        pending.collector().give_up(partition, &error);
         pending.settle(Err(error.clone()));
     }
 }
 
-fn acknowledge(lane: &Lane, appended: &Appended, batch: Vec<Pending>) {
-    for (distance, pending) in (0i64..).zip(batch) {
-        let acknowledged = Acknowledged {
-            partition: lane.partition.partition,
-            offset: appended.base_offset.plus(distance),
-            timestamp: appended.append_time.unwrap_or(pending.timestamp),
-        };
-        pending.settle(Ok(acknowledged));
+fn acknowledge(lane: &Lane, appended: &Appended, batch: &[Pending]) {
+    let mut distances = 0i64..;
+    for call in batch.chunk_by(Pending::is_of_same_call) {
+        let outcomes = call.iter().zip(&mut distances).map(|(pending, distance)| {
+            let acknowledged = Acknowledged {
+                partition: lane.partition.partition,
+                offset: appended.base_offset.plus(distance),
+                timestamp: appended.append_time.unwrap_or(pending.timestamp),
+            };
+            (pending.index, Ok(acknowledged))
+        });
+        call[0].collector().settle(outcomes);
     }
 }
 
@@ -258,7 +266,7 @@ async fn append(
     batch: &[Pending],
 ) -> Result<Appended, Failure> {
     let start = Instant::now();
-    let deadline = batch.iter().map(|pending| pending.collector.deadline).min();
+    let deadline = batch.iter().map(|pending| pending.collector().deadline).min();
     let mut retry = Retry::within(deadline.unwrap_or(start).saturating_duration_since(start));
     let mut storage_retry: Option<Retry> = None;
     // The encoded batch and the producer position written into it.

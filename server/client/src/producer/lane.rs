@@ -13,19 +13,39 @@ use super::{Outcome, ProduceRecord, RecordError};
 /// How many records one batch may have.
 const BATCH_RECORDS_MAX: usize = 100_000;
 
-/// A queued record and its call's collector. Dropping it frees its buffer space.
+/// A queued record.
 pub(super) struct Pending {
     pub(super) record: ProduceRecord,
     pub(super) timestamp: Timestamp,
     pub(super) size_bytes: usize,
-    pub(super) collector: Arc<Collector>,
+    /// The record's place in its call.
     pub(super) index: usize,
-    pub(super) _room: OwnedSemaphorePermit,
+    pub(super) ticket: Arc<Ticket>,
+}
+
+/// What the records that were queued together share. Dropping it frees their buffer space.
+pub(super) struct Ticket {
+    collector: Arc<Collector>,
+    _room: OwnedSemaphorePermit,
+}
+
+impl Ticket {
+    pub(super) fn new(collector: Arc<Collector>, room: OwnedSemaphorePermit) -> Self {
+        Ticket { collector, _room: room }
+    }
 }
 
 impl Pending {
+    pub(super) fn collector(&self) -> &Collector {
+        &self.ticket.collector
+    }
+
+    pub(super) fn is_of_same_call(&self, other: &Pending) -> bool {
+        Arc::ptr_eq(&self.ticket.collector, &other.ticket.collector)
+    }
+
     pub(super) fn settle(self, outcome: Outcome) {
-        self.collector.settle(self.index, outcome);
+        self.collector().settle([(self.index, outcome)]);
     }
 }
 
@@ -58,10 +78,10 @@ impl Lane {
         }
     }
 
-    /// Queues a record. Returns true if the caller must start the draining task.
-    pub(super) fn push(&self, pending: Pending) -> bool {
+    /// Queues records. Returns true if the caller must start the draining task.
+    pub(super) fn push(&self, pending: impl Iterator<Item = Pending>) -> bool {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.waiting.push_back(pending);
+        queue.waiting.extend(pending);
         !std::mem::replace(&mut queue.is_driven, true)
     }
 
@@ -123,11 +143,14 @@ impl Collector {
         }
     }
 
-    pub(super) fn settle(&self, index: usize, outcome: Outcome) {
+    /// Takes outcomes with the places of their records in the call.
+    pub(super) fn settle(&self, outcomes: impl IntoIterator<Item = (usize, Outcome)>) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        debug_assert!(state.outcomes[index].is_none(), "an outcome is settled once");
-        state.outcomes[index] = Some(outcome);
-        state.open -= 1;
+        for (index, outcome) in outcomes {
+            debug_assert!(state.outcomes[index].is_none(), "an outcome is settled once");
+            state.outcomes[index] = Some(outcome);
+            state.open -= 1;
+        }
         if state.open == 0 {
             self.complete.notify_one();
         }
@@ -152,7 +175,8 @@ impl Collector {
             {
                 let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
                 if state.open == 0 {
-                    return std::mem::take(&mut state.outcomes).into_iter().flatten().collect();
+                    let outcomes = std::mem::take(&mut state.outcomes).into_iter();
+                    return outcomes.map(|outcome| outcome.expect("none is open")).collect();
                 }
             }
             self.complete.notified().await;
