@@ -76,6 +76,7 @@ def a_topic_gets_more_partitions_and_another_configuration():
         configs = call("GET", f"/api/v1/topics/{name}/configs", ok=200).json["configs"]
         return [(row["value"], row["source"]) for row in configs if row["name"] == key][0]
 
+    call("PATCH", f"/api/v1/topics/{name}/configs", {"configs": {"k" * 33_000: 1}}).problem(400, "invalid_request")
     call("PATCH", f"/api/v1/topics/{name}/configs", {"configs": {"retention.ms": 7200000}}, ok=204)
     assert value("retention.ms") == ("7200000", "DYNAMIC_TOPIC_CONFIG")
     call("PATCH", f"/api/v1/topics/{name}/configs", {"configs": {"retention.ms": None}}, ok=204)

@@ -12,6 +12,9 @@ use super::answer_of;
 use super::config_hints::ConfigHints;
 use crate::{CallContext, Client, Error, Target};
 
+/// The longest string in the Kafka protocol.
+const TEXT_BYTES_MAX: usize = i16::MAX as usize;
+
 /// A resource that has a configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConfigResource {
@@ -262,6 +265,14 @@ impl Client {
             configs: changes.iter().map(ConfigChange::wire).collect(),
             ..Default::default()
         };
+        // A broker could not encode the request to forward it, and would close the connection.
+        let sizes = altered.configs.iter();
+        let sizes = sizes.map(|it| it.name.len().max(it.value.as_ref().map_or(0, |value| value.len())));
+        if sizes.max() > Some(TEXT_BYTES_MAX) {
+            return Err(Error::Invalid(format!(
+                "a configuration key or value can have at most {TEXT_BYTES_MAX} bytes"
+            )));
+        }
         let request = IncrementalAlterConfigsRequest {
             resources: vec![altered],
             validate_only,

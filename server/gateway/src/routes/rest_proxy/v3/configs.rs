@@ -14,8 +14,6 @@ use crate::routes::rest_proxy::writing::changeable;
 
 const TOPIC_KIND: &str = "KafkaTopicConfig";
 const BROKER_KIND: &str = "KafkaBrokerConfig";
-/// The longest string in the Kafka protocol.
-const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Clients send numbers and booleans with or without quotes.
 #[derive(Deserialize)]
@@ -126,11 +124,6 @@ async fn apply(
     let entries = scope.client().describe_configs(&scope.context, &owner, None).await?;
     let mut changes = Vec::new();
     for (name, value) in wanted {
-        if name.len().max(value.as_ref().map_or(0, |value| value.0.len())) > TEXT_BYTES_MAX {
-            return Err(Problem::invalid(format!(
-                "a configuration key or value can have at most {TEXT_BYTES_MAX} bytes"
-            )));
-        }
         // Only a topic describes every key that can be set.
         if scope.has("topic") {
             find(&entries, &name)?;
