@@ -21,10 +21,11 @@ class HttpNode(harness.Millstream):
     def api(self, method, path, body=None):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.http_port, CLIENT_SECONDS_MAX)) as connection:
             text = json.dumps(body) if isinstance(body, dict) else body
-            connection.request(method, f"/api/v1/{path}", text, {"content-type": "application/json"})
+            content_type = "application/wasm" if isinstance(body, bytes) else "application/json"
+            connection.request(method, f"/api/v1/{path}", text, {"content-type": content_type})
             response = connection.getresponse()
             answer = response.read()
-        if response.status not in (200, 201):
+        if response.status not in (200, 201, 204):
             raise ClientError(f"{method} {path}: {response.status} {answer[:500]}")
         return answer
 

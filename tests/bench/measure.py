@@ -29,12 +29,12 @@ def compiler_seconds(process_id):
     return ticks / TICKS_PER_SECOND
 
 
-def resident_mebibytes(process_id):
+def resident_mebibytes(process_id, field="VmRSS"):
     with open(f"/proc/{process_id}/status") as status:
         for line in status:
-            if line.startswith("VmRSS:"):
+            if line.startswith(f"{field}:"):
                 return int(line.split()[1]) / 1024
-    raise OSError(f"process {process_id} has no VmRSS")
+    raise OSError(f"process {process_id} has no {field}")
 
 
 def started_at(process_id):

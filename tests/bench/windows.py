@@ -1,0 +1,165 @@
+"""The `windows` section: a windowed count in a processor beside Kafka Streams."""
+
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import time
+
+import clients
+import http_node
+import measure
+import sides
+from clients import TESTS, ClientError
+from report import Group, Verdict, number, table
+from sides import Side, harness
+
+CURRENT, STREAMS = Side("current", "Millstream"), Side("streams", "Kafka Streams", kind="kafka")
+TOPIC, PARTITIONS = "events", 2
+RECORDS, QUICK_RECORDS = 5_000_000, 100_000
+FEW_KEYS, MANY_KEYS = 10_000, 1_000_000
+EMIT_INTERVAL_MS = 1000
+POLL_SECONDS = 0.05
+METRICS = {
+    "records_per_second": "records/s", "cpu_seconds_per_million": "CPU s/M", "resident_mib": "peak MiB", "results": "results",
+}  # fmt: skip
+
+
+@dataclasses.dataclass(frozen=True)
+class Count:
+    keys: int
+    emit: str
+    section = "windows"
+
+    def labels(self):
+        return [f"{self.keys:,} keys", self.emit]
+
+
+CELLS = [Count(keys, emit) for keys in (FEW_KEYS, MANY_KEYS) for emit in ("final", "interval", "update")]
+# Kafka Streams' cache, like `interval`, emits some of the updates.
+STREAMS_EMIT = "interval"
+LIMITS = [
+    (Count(FEW_KEYS, "final"), "cpu_seconds_per_million", 0.8),
+    (Count(FEW_KEYS, "interval"), "cpu_seconds_per_million", 1.5),
+    (Count(MANY_KEYS, "final"), "cpu_seconds_per_million", 2.5),
+    (Count(MANY_KEYS, "final"), "resident_mib", 400),
+]
+
+
+def samples(options):
+    records = QUICK_RECORDS if options.quick else RECORDS
+    with tempfile.TemporaryDirectory(prefix="millstream-bench-count-") as classes:
+        count = compile_count(classes)
+        for keys in (FEW_KEYS, MANY_KEYS):
+            # Kafka Streams takes minutes, so it runs once. Its results are the reference.
+            sample, expected = measure_streams(count, keys, records)
+            yield Count(keys, STREAMS_EMIT), STREAMS, sample
+            with http_node.running("unused", 1) as node:
+                java(count, "gen", node.bootstrap, TOPIC, PARTITIONS, records, keys)
+                for turn in range(options.rounds):
+                    for cell in (cell for cell in CELLS if cell.keys == keys):
+                        yield cell, CURRENT, measure_processor(node, count, cell, turn, records, expected)
+
+
+def compile_count(classes):
+    """Returns the command that runs Count.java."""
+    kafka = TESTS / "peers" / "kafka"
+    libraries = subprocess.check_output([kafka / "fetch"], text=True).strip()
+    source = TESTS / "peers" / "bench" / "kafka-streams-count" / "src" / "main" / "java" / "Count.java"
+    subprocess.run(["javac", "-proc:none", "-cp", f"{libraries}/*", "-d", classes, source], check=True)
+    logging = f"-Dlog4j2.configurationFile={kafka}/log4j2-tools.xml"
+    return ["java", "-Xmx1G", logging, "-cp", f"{classes}:{libraries}/*", "Count"]
+
+
+def java(count, *arguments):
+    command = [*count, *map(str, arguments)]
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=clients.CLIENT_SECONDS_MAX).stdout
+
+
+def digest(count, bootstrap, topic):
+    """The number of results, and a summary of the last ones in the closed windows."""
+    results, *summary = map(int, java(count, "digest", bootstrap, topic).split())
+    return results, summary
+
+
+def measure_streams(count, keys, records):
+    with tempfile.TemporaryDirectory(prefix="millstream-bench-streams-") as directory, contextlib.ExitStack() as stack:
+        broker = sides.start(sides.KAFKA, pathlib.Path(directory) / "node")
+        stack.callback(broker.kill)
+        java(count, "gen", broker.bootstrap, TOPIC, PARTITIONS, records, keys)
+        load = clients.run([*count, "run", broker.bootstrap, TOPIC, records, "at_least_once", 1], broker.process_id())
+        found = re.search(r"rate=(\d+) .* VmHWM: (\d+) kB", load.output)
+        if not found:
+            raise ClientError(f"Kafka Streams printed no result: {load.output[-600:]}")
+        sample = {
+            "records_per_second": int(found[1]),
+            "cpu_seconds_per_million": (load.broker_cpu_seconds + load.client_cpu_seconds) / records * 1e6,
+            "resident_mib": int(found[2]) / 1024 + measure.resident_mebibytes(broker.process_id(), "VmHWM"),
+            "other_cores": load.other_cores,
+        }
+        sample["results"], summary = digest(count, broker.bootstrap, f"{TOPIC}-out")
+    os.sync()
+    return sample, summary
+
+
+def measure_processor(node, count, cell, turn, records, expected):
+    def clocks():
+        return time.monotonic(), measure.cpu_seconds(node.process_id()), measure.machine_busy_seconds()
+
+    module = pathlib.Path(os.environ.get("PLUGINS_FOLDER", harness.ROOT / "target" / "plugins")) / "window-aggregates.wasm"
+    name = f"{cell.emit}-{turn}"
+    specification = {
+        "module": json.loads(node.api("POST", "modules", module.read_bytes()))["sha256"],
+        "input": TOPIC, "from": "earliest", "output": name, "config": {"aggregate": "count"}, "emit": cell.emit,
+        "window": {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0},
+        **({"emit_interval_ms": EMIT_INTERVAL_MS} if cell.emit == "interval" else {}),
+    }  # fmt: skip
+    # A new process has its own peak of memory.
+    node.stop()
+    node.start()
+    os.sync()
+    begun = clocks()
+    node.api("PUT", f"processors/{name}", specification)
+    # The status counts committed records.
+    deadline = time.monotonic() + clients.CLIENT_SECONDS_MAX
+    while True:
+        status = node.get(f"processors/{name}/status")
+        if sum(task["processed"] for task in status["tasks"]) == records:
+            break
+        if status["state"] != "running" or time.monotonic() > deadline:
+            raise ClientError(f"{cell}: {status}")
+        time.sleep(POLL_SECONDS)
+    seconds, cpu, busy = (after - before for before, after in zip(begun, clocks()))
+    resident_mib = measure.resident_mebibytes(node.process_id(), "VmHWM")
+    results, summary = digest(count, node.bootstrap, name)
+    if summary != expected:
+        raise ClientError(f"{cell}: keys, sum and checksum are {summary}, but {expected} with Kafka Streams")
+    for path in (f"processors/{name}", f"topics/{name}"):
+        node.api("DELETE", path)
+    return {
+        "records_per_second": records / seconds,
+        "cpu_seconds_per_million": cpu / records * 1e6,
+        "resident_mib": resident_mib,
+        "results": results,
+        "other_cores": max(0, busy - cpu) / seconds,
+    }
+
+
+def tables(results):
+    both = (CURRENT, STREAMS)
+    rows = [[*cell.labels(), *(results.text(cell, side, metric) for side in both for metric in METRICS)] for cell in CELLS]
+    title = "Windowed count (CPU s/M and peak MiB: all processes). A run fails unless its counts equal Kafka Streams'"
+    return ["", title, *table(2, [Group(side.title, list(METRICS.values())) for side in both], rows)]
+
+
+def verdicts(results):
+    for cell, metric, limit in LIMITS:
+        if (cell, CURRENT.key) in results.samples:
+            value = results.median(cell, CURRENT, metric)
+            shown = "failed" if value is None else number(value)
+            text = f"{', '.join(cell.labels())}: {shown} {METRICS[metric]} (at most {limit})"
+            yield Verdict(text, value is not None and value <= limit)
