@@ -229,6 +229,39 @@ def kill_9_in_the_middle_loses_and_doubles_nothing(node):
     node.await_latest("b-out", {(key, START): count for key, count in expected.items()})
 
 
+def state_beyond_the_cache_survives_kill_9_in_every_emit_mode(node):
+    node.create("s-in", 1)
+    module, state = node.upload("window-aggregates"), {"cache_bytes": 64 << 10, "commit_interval_ms": 50}
+    for emit in ("update", "interval", "final"):
+        node.deploy(f"s-{emit}", module=module, input="s-in", emit=emit, emit_interval_ms=30, state=state)
+    expected = collections.Counter()
+    for turn in range(4):
+        rows = [(f"k{row * 7 % 3_001}", "1", START + turn // 2 * MINUTE) for row in range(5_000)]
+        expected.update((key, start) for key, _, start in rows)
+        node.send("s-in", rows)
+        node.server.kill()
+        node.server.start()
+    node.send("s-in", [("last", "1", START + 2 * MINUTE)])
+    node.await_latest("s-final-out", dict(expected))
+    for emit in ("update", "interval"):
+        node.await_latest(f"s-{emit}-out", {**expected, ("last", START + 2 * MINUTE): 1})
+
+
+def a_crash_repeats_the_results_since_the_last_commit(node):
+    node.create("t-in", 1)
+    node.deploy("t", module=node.upload("window-aggregates"), state={"commit_interval_ms": 3_600_000})
+    node.send("t-in", [("k", "1")] * 2)
+    node.await_count("t-out", 2)
+    node.server.stop()
+    node.server.start()
+    node.send("t-in", [("k", "1")] * 2)
+    node.await_count("t-out", 4)
+    node.server.kill()
+    node.server.start()
+    node.await_count("t-out", 6)
+    assert [json.loads(message.value()) for message in node.read("t-out")] == [1, 2, 3, 4, 3, 4]
+
+
 def a_lost_or_foreign_store_is_made_anew(node):
     node.create("c-in", 1)
     node.deploy("c", module=node.upload("window-aggregates"))
@@ -636,6 +669,8 @@ def a_failed_automatic_topic_creation_is_logged_with_its_reason(node):
 CASES = [
     counts_go_on_after_a_restart,
     kill_9_in_the_middle_loses_and_doubles_nothing,
+    state_beyond_the_cache_survives_kill_9_in_every_emit_mode,
+    a_crash_repeats_the_results_since_the_last_commit,
     a_lost_or_foreign_store_is_made_anew,
     state_outlives_the_rows_it_was_made_of,
     a_paused_processor_reads_nothing_and_goes_on,

@@ -22,6 +22,7 @@ mod local_store;
 mod restore;
 mod rows;
 mod run;
+mod step_size;
 mod supervisor;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -241,6 +241,14 @@ impl BatchBuilder {
         }
     }
 
+    /// Makes room for more rows, whose keys, values and headers have `bytes` in total.
+    pub fn reserve(&mut self, rows: usize, bytes: usize) {
+        self.columns.offset_deltas.reserve(rows);
+        self.columns.timestamps.reserve(rows);
+        self.columns.spans.reserve(4 * rows);
+        self.arena.reserve(bytes.min(ARENA_BYTES_MAX));
+    }
+
     /// Number of rows so far.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -18,6 +18,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use model::{Offset, Timestamp, TopicId, TopicName};
@@ -43,6 +44,8 @@ pub const CHANGELOG_SUFFIX: &str = "-changelog";
 pub const CONFIG_ENTRIES_MAX: usize = 256;
 /// Maximum total size of the names and values in a deployment's configuration.
 pub const CONFIG_BYTES_MAX: usize = 64 << 10;
+/// The valid values of [`Deployment::emit_interval_ms`].
+pub const EMIT_INTERVAL_MS: RangeInclusive<u64> = 1..=86_400_000;
 
 /// A processor name. It follows the rules for topic names, with a lower length limit.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -131,6 +134,43 @@ pub enum WindowKind {
 pub enum EmitSpec {
     Update,
     Final,
+    /// Needs [`Deployment::emit_interval_ms`].
+    Interval,
+}
+
+/// How each task of a processor commits and caches its state. Changing these settings keeps the state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StateSettings {
+    /// The longest time for which a change stays uncommitted.
+    pub commit_interval_ms: u64,
+    /// A task commits earlier if this much state has changed.
+    pub commit_bytes: u64,
+    /// The memory for open windows.
+    pub cache_bytes: u64,
+}
+
+impl StateSettings {
+    pub const COMMIT_INTERVAL_MS: RangeInclusive<u64> = 0..=3_600_000;
+    /// A commit is one batch, so a new changelog accepts batches of the greatest size.
+    pub const COMMIT_BYTES: RangeInclusive<u64> = 1 << 10..=16 << 20;
+    pub const CACHE_BYTES: RangeInclusive<u64> = 64 << 10..=4 << 30;
+    /// What a batch needs beyond the changed state: its header and the progress record.
+    pub const BATCH_OVERHEAD_BYTES: u64 = 64 << 10;
+
+    fn is_default(&self) -> bool {
+        *self == StateSettings::default()
+    }
+}
+
+impl Default for StateSettings {
+    fn default() -> Self {
+        StateSettings {
+            commit_interval_ms: 500,
+            commit_bytes: 8 << 20,
+            cache_bytes: 64 << 20,
+        }
+    }
 }
 
 /// A windowed processor. The name is the record's key.
@@ -148,6 +188,10 @@ pub struct Deployment {
     pub output: TopicName,
     pub window: WindowSpec,
     pub emit: EmitSpec,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub emit_interval_ms: Option<u64>,
+    #[serde(skip_serializing_if = "StateSettings::is_default", default)]
+    pub state: StateSettings,
     /// How far an event time may be ahead of the wall clock. `None` for no limit, as in records that predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub max_future_ms: Option<i64>,
@@ -407,6 +451,8 @@ mod tests {
                 grace_ms: 0,
             },
             emit: EmitSpec::Final,
+            emit_interval_ms: None,
+            state: StateSettings::default(),
             max_future_ms: None,
             config: BTreeMap::from([("value_field".to_owned(), "delay".to_owned())]),
             paused: false,

@@ -44,9 +44,9 @@ impl Keys {
 
     /// `None` keeps the row's key. `Some(None)` means that the row has no key.
     #[must_use]
-    pub fn key(&self, row: usize) -> Option<Option<Bytes>> {
+    pub fn key(&self, row: usize) -> Option<Option<&[u8]>> {
         let kept = self.columns.spans.is_empty();
-        (!kept).then(|| columns::share_at(&self.columns.spans, row, &self.columns.arena))
+        (!kept).then(|| columns::bytes_at(&self.columns.spans, row, &self.columns.arena))
     }
 
     /// `None` where the plugin keeps the row's own timestamp.
@@ -92,7 +92,7 @@ mod tests {
         };
         let keys = Keys::from_columns(columns, 2).unwrap();
         assert_eq!(keys.key(0), Some(None));
-        assert_eq!(keys.key(1), Some(Some(Bytes::from_static(b"ab"))));
+        assert_eq!(keys.key(1), Some(Some(&b"ab"[..])));
         assert_eq!(keys.timestamp(1), None);
         assert_eq!(Keys::from_columns(KeysColumns::default(), 2).unwrap().key(0), None);
     }

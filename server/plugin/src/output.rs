@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use model::{PartitionIndex, Timestamp};
 
 use crate::columns::{self, ColumnsError, NULL, ROWS_MAX};
@@ -93,8 +93,8 @@ impl Output {
         }
     }
 
-    /// Takes a guest's columns. Keys and values are copied: a slice would keep the whole arena alive while only the
-    /// slice counts against the limit.
+    /// Takes a guest's columns. Keys and values are copied into one buffer: a slice would keep the whole arena alive
+    /// while only the slice counts against the limit.
     ///
     /// # Errors
     /// If the columns are unsound or refer to outputs or origins that are not there; nothing of them was taken.
@@ -111,10 +111,12 @@ impl Output {
         // Spans may overlap, so the size is checked before anything is copied.
         let size_bytes = span_bytes(&columns.spans).saturating_add(span_bytes(&columns.header_spans));
         self.check_limits(rows, columns.header_spans.len() / 4, size_bytes)?;
-        let rows = (0..rows)
-            .map(|row| self.read(columns, row))
-            .collect::<Result<Vec<_>, _>>()?;
-        self.add(rows)
+        let mut copies = BytesMut::with_capacity(span_bytes(&columns.spans));
+        let mut taken = Vec::with_capacity(rows);
+        for row in 0..rows {
+            taken.push(self.read(columns, row, &mut copies)?);
+        }
+        self.add(taken)
     }
 
     /// Adds one row.
@@ -151,7 +153,10 @@ impl Output {
         self.check_limits(rows.len(), headers, size_bytes)?;
         self.size_bytes += size_bytes;
         self.headers += headers;
-        self.rows.extend(rows);
+        match self.rows.is_empty() {
+            true => self.rows = rows,
+            false => self.rows.extend(rows),
+        }
         Ok(())
     }
 
@@ -174,7 +179,7 @@ impl Output {
         below("origins", row, origin, self.bounds.origins)
     }
 
-    fn read(&self, columns: &RowsColumns, row: usize) -> Result<OutputRow, ColumnsError> {
+    fn read(&self, columns: &RowsColumns, row: usize, copies: &mut BytesMut) -> Result<OutputRow, ColumnsError> {
         let output = columns.outputs.get(row).copied().unwrap_or(0);
         self.check_output(row, output)?;
         let origin = columns.origins.get(row).copied().filter(|origin| *origin != NULL);
@@ -196,13 +201,17 @@ impl Output {
                 });
             }
         }
+        let mut copy = |span| {
+            copies.extend_from_slice(columns::bytes_at(&columns.spans, span, &columns.arena)?);
+            Some(copies.split().freeze())
+        };
         Ok(OutputRow {
             output,
             partition: PartitionIndex::from_wire(partition),
             timestamp: timestamp.map(Timestamp::from_millis),
             origin,
-            key: copy_at(&columns.spans, 2 * row, &columns.arena),
-            value: copy_at(&columns.spans, 2 * row + 1, &columns.arena),
+            key: copy(2 * row),
+            value: copy(2 * row + 1),
             headers: headers_at(columns, row)?,
         })
     }

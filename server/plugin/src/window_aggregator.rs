@@ -21,19 +21,19 @@ pub struct Window {
 }
 
 /// One window of one key, and the rows that fall into it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pane {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pane<'a> {
     pub window: Window,
-    pub key: Bytes,
+    pub key: &'a [u8],
     /// `None`: the pane is new.
-    pub accumulator: Option<Bytes>,
+    pub accumulator: Option<&'a [u8]>,
     /// Ascending indexes into the batch.
-    pub rows: Vec<u32>,
+    pub rows: &'a [u32],
     /// If true, return the accumulator after each row instead of only the final one.
     pub each: bool,
 }
 
-impl Pane {
+impl Pane<'_> {
     /// The number of accumulators expected for this pane.
     #[must_use]
     pub fn accumulators(&self) -> usize {
@@ -53,7 +53,7 @@ pub struct Accumulated {
 impl Accumulated {
     /// # Errors
     /// If the accumulator count is wrong or a rejection refers to a row outside the batch.
-    pub fn check(&self, panes: &[Pane], rows: usize) -> Result<(), ColumnsError> {
+    pub fn check(&self, panes: &[Pane<'_>], rows: usize) -> Result<(), ColumnsError> {
         let expected = panes.iter().map(Pane::accumulators).sum();
         columns::check_length("accs", self.accumulators.len(), expected)?;
         check_rejections(&self.rejections, rows)
@@ -72,11 +72,11 @@ pub enum FiringReason {
 }
 
 /// A request to emit one window's result.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Firing {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Firing<'a> {
     pub window: Window,
-    pub key: Bytes,
-    pub accumulator: Bytes,
+    pub key: &'a [u8],
+    pub accumulator: &'a [u8],
     /// The greatest event time among the rows in the window: the result's timestamp unless the plugin gives another.
     pub timestamp: Timestamp,
     pub reason: FiringReason,
@@ -91,7 +91,7 @@ pub trait WindowAggregator: Send {
 
     /// # Errors
     /// If the plugin fails, traps or returns an invalid reply.
-    fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError>;
+    fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError>;
 
     /// Merges each pair of accumulators.
     ///
@@ -104,7 +104,7 @@ pub trait WindowAggregator: Send {
     ///
     /// # Errors
     /// If the plugin fails, traps or returns an invalid reply.
-    fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError>;
+    fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError>;
 }
 
 #[cfg(test)]
@@ -119,9 +119,9 @@ mod tests {
         };
         let pane = |each| Pane {
             window,
-            key: Bytes::new(),
+            key: b"",
             accumulator: None,
-            rows: vec![0, 1],
+            rows: &[0, 1],
             each,
         };
         let panes = [pane(true), pane(false)];

@@ -7,13 +7,17 @@
 //! ```text
 //! progress  key   | 0x00 |
 //!           value | version u8 = 1 or 2 | task epoch u32 | position i64 | stream time i64, -1 for none
-//!                 | windows u8 (1 tumbling, 2 hopping) | size i64 | advance i64 | grace i64 | emit u8 (1 update, 2 final)
+//!                 | windows u8 (1 tumbling, 2 hopping) | size i64 | advance i64 | grace i64
+//!                 | emit u8 (1 update, 2 final, 3 interval) | only for 3: emitted below i64
 //!                 | processed u64 | late u64 | late rows u64 | null keys u64 | rejected u64 |
 //!       version 2 | future rows u64 | consecutive rejections u64 | reason length u32 | last reason, UTF-8 …
 //!                 | revision u64 |
 //! pane      key   | 0x01 | window start i64 | key … |
-//!           value | version u8 = 1 | greatest event time i64 | accumulator … |
+//!           value | version u8 = 1 or 2 | greatest event time i64 | only in 2: updated by i64 | accumulator … |
 //! ```
+//!
+//! With `emit=interval`, a pane whose last row is not below `emitted below` still owes an update. Emitting it therefore
+//! changes only the progress record.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::{Offset, Timestamp};
@@ -28,10 +32,16 @@ const PANE: u8 = 1;
 const VERSION: u8 = 1;
 /// The version of the progress record once a row has been rejected.
 const VERSION_WITH_REJECTIONS: u8 = 2;
+/// The version of a pane that records its last row.
+const VERSION_WITH_OFFSET: u8 = 2;
 const TUMBLING: u8 = 1;
 const HOPPING: u8 = 2;
 const UPDATE: u8 = 1;
 const FINAL: u8 = 2;
+const INTERVAL: u8 = 3;
+/// The maximum overhead of a record in a batch.
+const FRAME_BYTES: usize = 32;
+const PANE_KEY_PREFIX_BYTES: usize = 9;
 
 /// Increases when the task moves. A write with a lower epoch than an earlier write comes from a fenced owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -60,7 +70,6 @@ impl ChangelogRecord {
     /// The size of key and value plus the maximum record overhead.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
-        const FRAME_BYTES: usize = 32;
         FRAME_BYTES + self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
     }
 }
@@ -119,11 +128,20 @@ impl ChangelogKey {
 
 /// The key of a pane. As bytes they sort by window start, then by key.
 pub(crate) fn pane_key(start: Timestamp, key: &[u8]) -> Bytes {
-    let mut bytes = Vec::with_capacity(9 + key.len());
+    let mut bytes = Vec::with_capacity(PANE_KEY_PREFIX_BYTES + key.len());
+    put_pane_key(&mut bytes, start, key);
+    Bytes::from(bytes)
+}
+
+fn put_pane_key(bytes: &mut impl BufMut, start: Timestamp, key: &[u8]) {
     bytes.put_u8(PANE);
     bytes.put_i64(start.millis());
     bytes.put_slice(key);
-    Bytes::from(bytes)
+}
+
+/// The lowest key above that of a pane.
+pub(crate) fn pane_after(start: Timestamp, key: &[u8]) -> Bytes {
+    pane_key(start, &[key, &[0]].concat())
 }
 
 /// The lowest key of the panes that start at or after `start`.
@@ -132,33 +150,80 @@ pub(crate) fn pane_bound(start: Timestamp) -> Bytes {
 }
 
 /// The value of a pane.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PaneState {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PaneState<'a> {
     /// The greatest event time among the rows in the pane.
     pub timestamp: Timestamp,
-    pub accumulator: Bytes,
+    /// The last row that was added. Kept only with [`Emit::Interval`].
+    pub updated_by: Option<Offset>,
+    pub accumulator: &'a [u8],
 }
 
-impl PaneState {
+impl<'a> PaneState<'a> {
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut bytes = Vec::with_capacity(9 + self.accumulator.len());
-        bytes.put_u8(VERSION);
-        bytes.put_i64(self.timestamp.millis());
-        bytes.put_slice(&self.accumulator);
+        let mut bytes = Vec::with_capacity(self.size_bytes());
+        self.put(&mut bytes);
         Bytes::from(bytes)
     }
 
     /// # Errors
     /// If the bytes are malformed or use an unsupported format.
-    pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
+    pub fn decode(mut bytes: &'a [u8]) -> Result<Self, ChangelogError> {
         let length = bytes.len();
-        version(&mut bytes, VERSION)?;
-        let timestamp = bytes.try_get_i64().map_err(|_| ChangelogError::Length(length))?;
+        let version = version(&mut bytes, VERSION_WITH_OFFSET)?;
+        let mut number = || bytes.try_get_i64().map_err(|_| ChangelogError::Length(length));
+        let timestamp = time("greatest event time", number()?)?;
+        let updated_by = match version {
+            VERSION_WITH_OFFSET => Some(offset("last row", number()?)?),
+            _ => None,
+        };
         Ok(PaneState {
-            timestamp: time("greatest event time", timestamp)?,
+            timestamp,
+            updated_by,
             accumulator: bytes,
         })
+    }
+
+    fn put(&self, bytes: &mut impl BufMut) {
+        bytes.put_u8(self.updated_by.map_or(VERSION, |_| VERSION_WITH_OFFSET));
+        bytes.put_i64(self.timestamp.millis());
+        if let Some(offset) = self.updated_by {
+            bytes.put_i64(offset.get());
+        }
+        bytes.put_slice(self.accumulator);
+    }
+
+    fn size_bytes(&self) -> usize {
+        1 + size_of::<i64>() + self.updated_by.map_or(0, |_| size_of::<i64>()) + self.accumulator.len()
+    }
+}
+
+/// [`ChangelogRecord::size_bytes`] of a pane's record. Without a state, it is a tombstone.
+pub(crate) fn pane_record_bytes(key: &[u8], state: Option<&PaneState<'_>>) -> usize {
+    FRAME_BYTES + PANE_KEY_PREFIX_BYTES + key.len() + state.map_or(0, PaneState::size_bytes)
+}
+
+/// Encodes pane records into shared buffers, so that a record costs no allocation.
+#[derive(Default)]
+pub(crate) struct PaneEncoder(BytesMut);
+
+impl PaneEncoder {
+    const BUFFER_BYTES: usize = 16 << 10;
+
+    pub(crate) fn record(&mut self, start: Timestamp, key: &[u8], state: Option<&PaneState<'_>>) -> ChangelogRecord {
+        let size_bytes = pane_record_bytes(key, state);
+        if self.0.capacity() < size_bytes {
+            self.0 = BytesMut::with_capacity(size_bytes.max(Self::BUFFER_BYTES));
+        }
+        put_pane_key(&mut self.0, start, key);
+        ChangelogRecord {
+            key: self.0.split().freeze(),
+            value: state.map(|state| {
+                state.put(&mut self.0);
+                self.0.split().freeze()
+            }),
+        }
     }
 }
 
@@ -172,6 +237,8 @@ pub struct Progress {
     pub windows: Windows,
     pub grace_ms: i64,
     pub emit: Emit,
+    /// The rows below this offset are in an emitted update. Stored only with [`Emit::Interval`].
+    pub emitted_below: Offset,
     pub counters: Counters,
     pub rejections: Rejections,
     /// The writer's [`revision`](crate::TaskOptions::revision). Stored only together with rejections.
@@ -201,7 +268,11 @@ impl Progress {
         bytes.put_u8(match self.emit {
             Emit::Update => UPDATE,
             Emit::Final => FINAL,
+            Emit::Interval => INTERVAL,
         });
+        if self.emit == Emit::Interval {
+            bytes.put_i64(self.emitted_below.get());
+        }
         let Counters {
             processed,
             late,
@@ -273,8 +344,16 @@ impl Progress {
         let emit = match bytes.try_get_u8()? {
             UPDATE => Emit::Update,
             FINAL => Emit::Final,
+            INTERVAL => Emit::Interval,
             other => return Err(FieldError::Value("emit", i64::from(other))),
         };
+        let emitted_below = if emit == Emit::Interval {
+            bytes.try_get_i64()?
+        } else {
+            0
+        };
+        let emitted_below =
+            Offset::from_wire(emitted_below).ok_or(FieldError::Value("emitted offset", emitted_below))?;
         let counters = Counters {
             processed: bytes.try_get_u64()?,
             late: bytes.try_get_u64()?,
@@ -295,6 +374,7 @@ impl Progress {
             windows,
             grace_ms,
             emit,
+            emitted_below,
             counters,
             rejections: Rejections::default(),
             revision: 0,
@@ -322,11 +402,15 @@ impl From<bytes::TryGetError> for FieldError {
     }
 }
 
-fn version(bytes: &mut Bytes, newest: u8) -> Result<u8, ChangelogError> {
+fn version(bytes: &mut impl Buf, newest: u8) -> Result<u8, ChangelogError> {
     match bytes.try_get_u8().map_err(|_| ChangelogError::Length(0))? {
         known if (VERSION..=newest).contains(&known) => Ok(known),
         other => Err(ChangelogError::Version(other)),
     }
+}
+
+fn offset(field: &'static str, value: i64) -> Result<Offset, ChangelogError> {
+    Offset::from_wire(value).ok_or(ChangelogError::Field { field, value })
 }
 
 fn time(field: &'static str, value: i64) -> Result<Timestamp, ChangelogError> {
@@ -354,7 +438,7 @@ mod tests {
             prop::option::of(0..1i64 << 60),
             0..1i64 << 60,
         );
-        let emit = prop_oneof![Just(Emit::Update), Just(Emit::Final)];
+        let emit = prop_oneof![Just(Emit::Update), Just(Emit::Final), Just(Emit::Interval)];
         let rejections = prop::option::of((any::<u64>(), any::<u64>(), prop::option::of(".+")));
         (times, windows, emit, any::<[u64; 5]>(), rejections).prop_map(|(times, windows, emit, counts, rejections)| {
             let (future_rows, consecutive, last_reason) = rejections.unwrap_or_default();
@@ -367,6 +451,7 @@ mod tests {
                 windows,
                 grace_ms,
                 emit,
+                emitted_below: Offset::new(if emit == Emit::Interval { position / 2 } else { 0 }),
                 counters: Counters {
                     processed,
                     late,
@@ -391,11 +476,14 @@ mod tests {
         }
 
         #[test]
-        fn a_pane_survives_its_bytes(start in 0..1i64 << 60, timestamp in 0..1i64 << 60, key: Vec<u8>, accumulator: Vec<u8>) {
-            let pane = ChangelogKey::Pane { start: Timestamp::from_millis(start), key: key.into() };
-            prop_assert_eq!(ChangelogKey::decode(pane.encode()), Ok(pane));
-            let state = PaneState { timestamp: Timestamp::from_millis(timestamp), accumulator: accumulator.into() };
-            prop_assert_eq!(PaneState::decode(state.encode()), Ok(state));
+        fn a_pane_survives_its_bytes(start in 0..1i64 << 60, timestamp in 0..1i64 << 60, updated_by: Option<u32>, key: Vec<u8>, accumulator: Vec<u8>) {
+            let (start, updated_by) = (Timestamp::from_millis(start), updated_by.map(|it| Offset::new(it.into())));
+            let state = PaneState { timestamp: Timestamp::from_millis(timestamp), updated_by, accumulator: &accumulator };
+            let record = PaneEncoder::default().record(start, &key, Some(&state));
+            prop_assert_eq!(record.size_bytes(), pane_record_bytes(&key, Some(&state)));
+            prop_assert_eq!(ChangelogKey::decode(record.key), Ok(ChangelogKey::Pane { start, key: key.into() }));
+            let value = record.value.unwrap();
+            prop_assert_eq!(PaneState::decode(&value), Ok(state));
         }
 
         #[test]
@@ -407,7 +495,7 @@ mod tests {
         #[test]
         fn any_bytes_are_read_or_refused(bytes: Vec<u8>, progress in any_progress(), cut in 0..150usize) {
             let _ = ChangelogKey::decode(bytes.clone().into());
-            let _ = PaneState::decode(bytes.clone().into());
+            let _ = PaneState::decode(&bytes);
             let _ = Progress::decode(bytes.into());
             let whole = progress.encode();
             let cut = cut.min(whole.len() - 1);
@@ -422,9 +510,13 @@ mod tests {
         assert_eq!(key.as_ref(), [1, 0, 0, 0, 0, 0, 0, 1, 2, b'k']);
         let state = PaneState {
             timestamp: Timestamp::from_millis(3),
-            accumulator: Bytes::from_static(b"ab"),
+            updated_by: None,
+            accumulator: b"ab",
         };
-        assert_eq!(state.encode().as_ref(), [1, 0, 0, 0, 0, 0, 0, 0, 3, b'a', b'b']);
+        assert_eq!(state.encode(), &b"\x01\0\0\0\0\0\0\0\x03ab"[..]);
+        let updated_by = Some(Offset::new(4));
+        let state = PaneState { updated_by, ..state };
+        assert_eq!(state.encode(), &b"\x02\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04ab"[..]);
         let progress = Progress {
             epoch: TaskEpoch::new(7),
             position: Offset::new(5),
@@ -432,6 +524,7 @@ mod tests {
             windows: Windows::Hopping(Hopping::new(6, 2).unwrap()),
             grace_ms: 1,
             emit: Emit::Final,
+            emitted_below: Offset::ZERO,
             counters: Counters {
                 processed: 1,
                 late: 2,
@@ -460,6 +553,13 @@ mod tests {
             number(5),
         ];
         assert_eq!(progress.encode().as_ref(), expected.concat());
+        let by_interval = Progress {
+            emit: Emit::Interval,
+            emitted_below: Offset::new(4),
+            ..progress.clone()
+        };
+        let with_offset = [expected[..7].concat(), vec![3], number(4), expected[8..].concat()];
+        assert_eq!(by_interval.encode(), with_offset.concat());
         let mut progress = progress;
         progress.counters.future_rows = 6;
         progress.revision = 8;

@@ -21,6 +21,9 @@ pub enum Emit {
     Update,
     /// Once, when the window closes.
     Final,
+    /// Once per [`emit_interval`](crate::TaskOptions::emit_interval) for each window that has changed. A window that
+    /// closes emits its outstanding update at once.
+    Interval,
 }
 
 impl Emit {
@@ -28,7 +31,7 @@ impl Emit {
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {
-            Emit::Update => "update",
+            Emit::Update | Emit::Interval => "update",
             Emit::Final => "final",
         }
     }
@@ -43,7 +46,9 @@ pub(crate) fn update_reason(window: Window, stream_time: Timestamp) -> FiringRea
     }
 }
 
-pub(crate) fn window_headers(window: Window, emit: Emit) -> [Header; 3] {
+/// The headers that precede those of the plugin.
+#[must_use]
+pub fn window_headers(window: Window, emit: Emit) -> [Header; 3] {
     let number = |time: Timestamp| Some(Bytes::from(time.millis().to_string()));
     [
         Header {
@@ -59,4 +64,34 @@ pub(crate) fn window_headers(window: Window, emit: Emit) -> [Header; 3] {
             value: Some(Bytes::from_static(emit.kind().as_bytes())),
         },
     ]
+}
+
+/// The size of the names and values of [`window_headers`].
+pub(crate) fn window_header_bytes(window: Window, emit: Emit) -> usize {
+    let digits = |time: Timestamp| time.millis().checked_ilog10().map_or(1, |log| log as usize + 1);
+    let names = WINDOW_START.len() + WINDOW_END.len() + WINDOW_KIND.len();
+    names + digits(window.start) + digits(window.end) + emit.kind().len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_headers_name_the_window_and_have_the_computed_size() {
+        for (emit, kind) in [
+            (Emit::Update, "update"),
+            (Emit::Interval, "update"),
+            (Emit::Final, "final"),
+        ] {
+            let (start, end) = (Timestamp::from_millis(0), Timestamp::from_millis(1_000));
+            let text = |header: Header| format!("{}{}", header.name, String::from_utf8_lossy(&header.value.unwrap()));
+            let headers = window_headers(Window { start, end }, emit).map(text);
+            assert_eq!(
+                headers,
+                ["window.start0", "window.end1000", &format!("window.kind{kind}")]
+            );
+            assert_eq!(window_header_bytes(Window { start, end }, emit), headers.concat().len());
+        }
+    }
 }

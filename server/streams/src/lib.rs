@@ -6,7 +6,6 @@
 
 pub mod changelog;
 pub mod emit;
-mod late;
 mod rejections;
 pub mod store;
 pub mod task;
@@ -20,8 +19,8 @@ pub use emit::Emit;
 pub use rejections::Rejections;
 pub use store::{MemoryStore, ScanLimit, Store, StoreError};
 pub use task::{
-    Calls, Commit, Counters, DeadLetter, DeadLetterSource, Effect, InvalidTimestamps, Limits, Refusal, Refused,
-    Restoration, RestoreError, ResultRow, StoredPane, Task, TaskOptions, TaskState,
+    Calls, Commit, Counters, DeadLetter, DeadLetterSource, Delivery, Effect, InvalidTimestamps, Limits, Refusal,
+    Refused, Restoration, RestoreError, ResultRow, StoredPane, Task, TaskOptions, TaskState,
 };
 pub use watermark::Watermark;
 pub use window::{Hopping, Tumbling, WindowError, Windows};

@@ -1,8 +1,8 @@
 //! A task's local state: the latest changelog value for each key, sorted bytewise.
 //!
 //! The changelog is the source of truth and the store is a cache. A persistent store buffers changes from
-//! [`Store::apply`] until [`Store::committed`], then writes them with the changelog's end offset. A store that is ahead
-//! of the changelog is wiped and restored.
+//! [`Store::apply`] until [`Store::committed`], then writes them with the changelog's end offset. A restore replays the
+//! changelog from that offset. A store that is ahead of the changelog is wiped and restored.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -10,12 +10,18 @@ use std::ops::Bound;
 use bytes::Bytes;
 use model::Offset;
 
-use crate::changelog::ChangelogRecord;
+use crate::changelog::{ChangelogError, ChangelogRecord};
 
 /// A store that could not be read or written.
 #[derive(Debug, thiserror::Error)]
 #[error("the task's local store failed")]
 pub struct StoreError(#[source] pub Box<dyn std::error::Error + Send + Sync>);
+
+impl From<ChangelogError> for StoreError {
+    fn from(error: ChangelogError) -> Self {
+        StoreError(error.into())
+    }
+}
 
 /// Maximum entries and bytes per scan. The first entry is always returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +47,13 @@ pub trait Store: Send {
     /// # Errors
     /// If the changes cannot be applied.
     fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError>;
+
+    /// Writes the applied changes, which must be in the changelog, and keeps the stored offset. Replaying the changelog
+    /// from that offset overwrites them, so a large checkpoint need not be atomic.
+    ///
+    /// # Errors
+    /// If the buffered changes cannot be written.
+    fn write(&mut self) -> Result<(), StoreError>;
 
     /// Reports that all applied changes are in the changelog, which ends at `changelog_end`.
     ///
@@ -101,6 +114,10 @@ impl Store for MemoryStore {
                 None => self.entries.remove(&change.key),
             };
         }
+        Ok(())
+    }
+
+    fn write(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
 

@@ -1,38 +1,46 @@
 //! A task turns the rows of one partition into effects.
 //!
-//! The caller executes effects in order. For each [`Commit`] it produces the results and dead letters, waits for
-//! acknowledgement, then appends the changelog records as one batch. That append is the commit point: rows below its
-//! position are never read again. On failure the task is discarded and restored from the changelog, so uncommitted rows
-//! are reprocessed (at least once).
+//! The caller executes effects in order. It produces the results and dead letters of each [`Delivery`] and waits for
+//! their acknowledgement. It appends each [`Commit`] to the changelog as one batch. That append is the commit point:
+//! rows below its position are never read again. On failure the task is discarded and restored from the changelog, so
+//! uncommitted rows are reprocessed (at least once).
 //!
-//! Results do not depend on how rows are batched. Invariants:
+//! Results do not depend on how rows are batched, apart from the timing of interval updates. Invariants:
 //! - Stream time and position never decrease, and every commit includes them.
-//! - A closed pane is deleted in the commit that holds its final result and never reopens.
+//! - A commit follows the output of the changes that it holds, so one transaction could cover both.
+//! - A closed pane is deleted in the first commit after its final result and never reopens.
 //! - A failed plugin call has no effect.
 
+mod cache;
 mod close;
 mod commit;
 mod effect;
+mod firing;
 mod fold;
 mod options;
 mod panes;
 mod restore;
+mod schedule;
+mod step;
+mod stored;
+mod updates;
 mod work;
 
-pub use effect::{Commit, DeadLetter, DeadLetterSource, Effect, Refusal, Refused, ResultRow};
+pub use effect::{Commit, DeadLetter, DeadLetterSource, Delivery, Effect, Refusal, Refused, ResultRow};
 pub use options::{InvalidTimestamps, Limits, TaskOptions};
 pub use restore::{Restoration, RestoreError};
+pub use stored::StoredPane;
 
 use bytes::Bytes;
-use model::{Offset, Timestamp};
-use plugin::{Batch, Window, WindowAggregator};
+use model::{Monotonic, Offset, Timestamp};
+use plugin::{Batch, WindowAggregator};
 
-use crate::changelog::{ChangelogKey, ChangelogRecord, PaneState, Progress, pane_bound, pane_key};
+use crate::changelog::{ChangelogKey, ChangelogRecord, Progress};
 use crate::rejections::Rejections;
-use crate::store::{ScanLimit, Store, StoreError};
+use crate::store::Store;
 use crate::watermark::Watermark;
-use crate::window::TIME_MS_MAX;
-use commit::OpenCommit;
+use step::Step;
+use work::Halt;
 
 /// Row counters. They are part of each commit, so a reprocessed row is counted once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -83,21 +91,16 @@ pub enum TaskState {
     },
 }
 
-/// A pane as the store holds it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredPane {
-    pub window: Window,
-    pub key: Bytes,
-    pub accumulator: Bytes,
-    /// The greatest event time among the rows in the pane.
-    pub timestamp: Timestamp,
-}
-
 /// One partition of one windowed processor.
 pub struct Task {
     options: TaskOptions,
     aggregator: Box<dyn WindowAggregator>,
     store: Box<dyn Store>,
+    cache: cache::Cache,
+    uncommitted: commit::Uncommitted,
+    schedule: schedule::Schedule,
+    /// The memory of the tombstones that the store has buffered since the last checkpoint.
+    buffered_tombstone_bytes: usize,
     watermark: Watermark,
     position: Offset,
     counters: Counters,
@@ -108,8 +111,13 @@ pub struct Task {
     /// The number of consecutive back-offs.
     attempt: u32,
     state: TaskState,
-    /// All panes that start below this have been fired or dropped.
-    done_below: Timestamp,
+    /// All panes with a lower changelog key have been closed.
+    closed_below: Bytes,
+    /// How the latest plugin call's rows advanced stream time.
+    advances: Vec<close::Advance>,
+    emission: Option<updates::Emission>,
+    /// The rows below this offset are in an emitted update, with [`Emit::Interval`](crate::Emit::Interval).
+    emitted_below: Offset,
 }
 
 impl Task {
@@ -136,6 +144,11 @@ impl Task {
         self.wall_clock = Some(now);
     }
 
+    /// Sets the time by which the task measures its intervals.
+    pub fn set_clock(&mut self, now: Monotonic) {
+        self.schedule.set_clock(now);
+    }
+
     /// Processes rows, skipping those below the task's position. `next` is the position after the batch and may skip
     /// offsets.
     ///
@@ -147,24 +160,12 @@ impl Task {
             last.is_none_or(|last| last < next),
             "the next position must be greater than every row's offset"
         );
-        self.advance(effects, |task, open, effects| task.work(batch, next, open, effects));
+        self.advance(effects, |task, step| task.work(batch, next, step));
     }
 
-    /// Emits pending results. Call it once after a restore and after each back-off.
+    /// Emits and commits what is due. Call it after a restore, after each back-off and at the [deadline](Task::deadline).
     pub fn resume(&mut self, effects: &mut Vec<Effect>) {
-        self.advance(effects, |task, open, effects| {
-            task.close_due(&[], &mut work::TrapBudget::new(&task.options.limits), open, effects)
-        });
-    }
-
-    /// Reports that all commits are in the changelog, which ends at `changelog_end`. Also stores the latest progress,
-    /// so that the store holds a complete prefix of the changelog.
-    ///
-    /// # Errors
-    /// If the local store cannot be written. The task must then be restored.
-    pub fn on_committed(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
-        self.store.apply(&[self.progress_record()])?;
-        self.store.committed(changelog_end)
+        self.advance(effects, Task::catch_up);
     }
 
     /// The next row to read.
@@ -215,93 +216,50 @@ impl Task {
         &self.options
     }
 
-    /// Returns up to `limit` stored panes after `after`, sorted by window start and key. Large panes can shorten a
-    /// page, so only an empty page marks the end.
-    ///
-    /// # Errors
-    /// If the store cannot be read.
-    pub fn panes(&self, after: Option<(Timestamp, &[u8])>, limit: usize) -> Result<Vec<StoredPane>, StoreError> {
-        let from = match after {
-            None => pane_bound(Timestamp::from_millis(0)),
-            // Appending a zero byte gives the next possible key.
-            Some((start, key)) => pane_key(start, &[key, &[0]].concat()),
-        };
-        let to = pane_bound(Timestamp::from_millis(TIME_MS_MAX + 1));
-        self.stored(
-            &from,
-            &to,
-            ScanLimit {
-                entries: limit,
-                bytes: self.options.limits.call_bytes,
-            },
-        )
-    }
-
-    fn stored(&self, from: &[u8], to: &[u8], limit: ScanLimit) -> Result<Vec<StoredPane>, StoreError> {
-        let entries = self.store.scan(from, to, limit)?;
-        entries
-            .into_iter()
-            .map(|(key, value)| {
-                let state = PaneState::decode(value).map_err(|error| StoreError(error.into()))?;
-                match ChangelogKey::decode(key).map_err(|error| StoreError(error.into()))? {
-                    ChangelogKey::Pane { start, key } => Ok(StoredPane {
-                        window: self.options.windows().starting_at(start),
-                        key,
-                        accumulator: state.accumulator,
-                        timestamp: state.timestamp,
-                    }),
-                    ChangelogKey::Progress => Err(StoreError("unexpected progress record in a pane scan".into())),
-                }
-            })
-            .collect()
-    }
-
-    /// Runs one step, flushes its last commit and reports the outcome.
-    fn advance(
-        &mut self,
-        effects: &mut Vec<Effect>,
-        step: impl FnOnce(&mut Task, &mut OpenCommit, &mut Vec<Effect>) -> Result<(), work::Halt>,
-    ) {
+    /// Runs one step, commits if that is due and reports the outcome.
+    fn advance(&mut self, effects: &mut Vec<Effect>, work: impl FnOnce(&mut Task, &mut Step<'_>) -> Result<(), Halt>) {
         if matches!(self.state, TaskState::Stopped { .. }) {
             return;
         }
         let before = self.position;
-        let mut open = OpenCommit::default();
-        let outcome = step(self, &mut open, effects);
-        self.flush(&mut open, effects);
-        match outcome {
-            Ok(()) => {
-                self.attempt = 0;
-                self.state = TaskState::Running;
-            }
-            Err(work::Halt::BackOff(reason)) => self.back_off(self.position > before, reason, effects),
-            Err(work::Halt::Stop(reason)) => self.stop(reason, effects),
-            Err(work::Halt::Store(reason)) => {
-                self.state = TaskState::Stopped { reason: reason.clone() };
-                effects.push(Effect::StoreFailed { reason });
-            }
+        let mut step = Step::new(effects, &self.options.limits);
+        let outcome = work(self, &mut step);
+        // A failed store may have interrupted a change.
+        if !matches!(outcome, Err(Halt::Store(_))) {
+            self.commit_if_due(matches!(outcome, Err(Halt::BackOff(_) | Halt::Stop(_))), &mut step);
         }
+        step.deliver();
+        if matches!(outcome, Ok(()) | Err(Halt::Yield)) {
+            (self.attempt, self.state) = (0, TaskState::Running);
+        }
+        effects.extend(outcome.err().map(|halt| match halt {
+            Halt::Yield => Effect::Yield,
+            Halt::BackOff(reason) => self.back_off(self.position > before, reason),
+            Halt::Stop(reason) => self.stop(reason),
+            Halt::Store(reason) => {
+                self.state = TaskState::Stopped { reason: reason.clone() };
+                Effect::StoreFailed { reason }
+            }
+        }));
     }
 
-    fn back_off(&mut self, progressed: bool, reason: String, effects: &mut Vec<Effect>) {
+    fn back_off(&mut self, progressed: bool, reason: String) -> Effect {
         self.attempt = if progressed { 1 } else { self.attempt + 1 };
         let limits = &self.options.limits;
         if self.attempt > limits.retries {
-            let reason = format!("failed after {} retries: {reason}", limits.retries);
-            return self.stop(reason, effects);
+            return self.stop(format!("failed after {} retries: {reason}", limits.retries));
         }
-        let wait = limits.back_off(self.attempt);
         self.state = TaskState::BackingOff { reason: reason.clone() };
-        effects.push(Effect::BackOff {
-            wait,
+        Effect::BackOff {
+            wait: limits.back_off(self.attempt),
             attempt: self.attempt,
             reason,
-        });
+        }
     }
 
-    fn stop(&mut self, reason: String, effects: &mut Vec<Effect>) {
+    fn stop(&mut self, reason: String) -> Effect {
         self.state = TaskState::Stopped { reason: reason.clone() };
-        effects.push(Effect::Stop { reason });
+        Effect::Stop { reason }
     }
 
     fn progress_record(&self) -> ChangelogRecord {
@@ -319,6 +277,7 @@ impl Task {
             windows: self.options.windows(),
             grace_ms: self.options.grace_ms(),
             emit: self.options.emit,
+            emitted_below: self.emitted_below,
             counters: self.counters,
             rejections: self.rejections.clone(),
             revision: self.options.revision,

@@ -5,22 +5,21 @@
 
 mod case;
 mod compare;
+mod feed;
 mod tally;
 
 pub use case::{Case, CaseError, Input, Level, Outcome, OutputEntry, Params, StoreEntry};
+pub use feed::Crashes;
 pub use tally::Tally;
 
 use bytes::Bytes;
-use model::{Offset, PartitionIndex, Timestamp};
+use model::Timestamp;
 use plugin::builtin::{Aggregate, FieldKey, JsonAggregate};
-use plugin::{BatchBuilder, Firing, FiringReason, Output, OutputBounds, WindowAggregator};
+use plugin::{Firing, FiringReason, Output, OutputBounds, WindowAggregator};
 use serde_json::Value;
 
-use crate::emit::{Emit, WINDOW_END, WINDOW_START};
-use crate::store::MemoryStore;
-use crate::task::{
-    Commit, DeadLetterSource, Effect, InvalidTimestamps, ResultRow, StoredPane, Task, TaskOptions, TaskState,
-};
+use crate::emit::Emit;
+use crate::task::{DeadLetterSource, Delivery, InvalidTimestamps, ResultRow, StoredPane, Task, TaskOptions, TaskState};
 use crate::window::{Hopping, Tumbling, Windows};
 
 /// Most panes of a case that are compared with its `store`.
@@ -75,7 +74,12 @@ pub fn native(params: &Params) -> Result<Box<dyn WindowAggregator>, CaseError> {
 ///
 /// # Errors
 /// If the case is invalid.
-pub fn run(case: &Case, plugins: Plugins<'_>, cut: &mut dyn FnMut() -> usize) -> Result<Run, CaseError> {
+pub fn run(
+    case: &Case,
+    plugins: Plugins<'_>,
+    cut: &mut dyn FnMut() -> usize,
+    crashes: Crashes,
+) -> Result<Run, CaseError> {
     let Some(windows) = windows(case)? else {
         let skipped = format!("operator {} not built", case.operator);
         return Ok(Run {
@@ -93,11 +97,8 @@ pub fn run(case: &Case, plugins: Plugins<'_>, cut: &mut dyn FnMut() -> usize) ->
     if params.invalid_timestamps.as_deref() == Some("fail") {
         options.invalid_timestamps = InvalidTimestamps::Stop;
     }
-    let store = Box::new(MemoryStore::new());
-    let mut task = Task::restore(options, plugins(params)?, store, [])
-        .map_err(|error| CaseError::Param("input", error.to_string()))?;
-    let commits = feed(&mut task, &case.input, cut);
-    let mut outcome = outcome(&commits)?;
+    let fed = feed::feed(&options, &case.input, &mut || plugins(params), cut, crashes)?;
+    let (task, mut outcome) = (fed.task, outcome(&fed.deliveries)?);
     outcome.store = Some(stored(&task, plugins(params)?)?);
     if let TaskState::Stopped { reason } | TaskState::BackingOff { reason } = task.state() {
         outcome.error = Some(Value::from(reason.clone()));
@@ -107,7 +108,8 @@ pub fn run(case: &Case, plugins: Plugins<'_>, cut: &mut dyn FnMut() -> usize) ->
             .watermark()
             .has_closed(windows.starting_at(before(end, windows.size_ms())))
     };
-    let differences = compare::differences(case, &outcome, &is_open);
+    let mut differences = compare::differences(case, &outcome, &is_open);
+    differences.extend(fed.faults);
     let verdict = if differences.is_empty() {
         Verdict::Passed
     } else {
@@ -115,7 +117,7 @@ pub fn run(case: &Case, plugins: Plugins<'_>, cut: &mut dyn FnMut() -> usize) ->
     };
     Ok(Run {
         verdict,
-        guest_calls: task.calls().guest_calls,
+        guest_calls: fed.guest_calls,
     })
 }
 
@@ -138,54 +140,17 @@ fn windows(case: &Case) -> Result<Option<Windows>, CaseError> {
     })
 }
 
-/// A row's offset is its index in the input.
-fn feed(task: &mut Task, input: &[Input], cut: &mut dyn FnMut() -> usize) -> Vec<Commit> {
-    let mut commits = Vec::new();
-    let mut at = 0;
-    while at < input.len() {
-        let end = input.len().min(at + cut().max(1));
-        let base = offset(at);
-        let mut builder = BatchBuilder::new(0, PartitionIndex::new(0), base);
-        for (index, row) in (at..).zip(&input[at..end]) {
-            let key = row.key.as_ref().map(String::as_bytes);
-            let value = row.value.as_ref().map(Value::to_string);
-            let time = Timestamp::from_millis(row.timestamp);
-            builder
-                .push(
-                    offset(index),
-                    time,
-                    key,
-                    value.as_ref().map(String::as_bytes),
-                    std::iter::empty(),
-                )
-                .expect("a case is small");
-        }
-        let mut effects = Vec::new();
-        task.on_rows(&builder.finish(), offset(end), &mut effects);
-        commits.extend(effects.into_iter().filter_map(|effect| match effect {
-            Effect::Commit(commit) => Some(commit),
-            Effect::BackOff { .. } | Effect::Stop { .. } | Effect::StoreFailed { .. } => None,
-        }));
-        at = end;
-    }
-    commits
-}
-
-fn offset(index: usize) -> Offset {
-    Offset::new(i64::try_from(index).expect("a case is small"))
-}
-
-fn outcome(commits: &[Commit]) -> Result<Outcome, CaseError> {
+fn outcome(deliveries: &[Delivery]) -> Result<Outcome, CaseError> {
     let mut outcome = Outcome::default();
-    for commit in commits {
-        for result in &commit.results {
+    for delivery in deliveries {
+        for result in &delivery.results {
             outcome.output.push(entry(result)?);
         }
-        let dead = commit.dead_letters.iter().filter_map(|letter| match letter.source {
+        let dead = delivery.dead_letters.iter().filter_map(|letter| match letter.source {
             DeadLetterSource::Row(offset) => Some(offset),
             DeadLetterSource::Window(_) => None,
         });
-        let refused = commit.refusals.iter().map(|refusal| refusal.offset);
+        let refused = delivery.refusals.iter().map(|refusal| refusal.offset);
         for offset in dead.chain(refused) {
             outcome
                 .dropped
@@ -196,19 +161,11 @@ fn outcome(commits: &[Commit]) -> Result<Outcome, CaseError> {
 }
 
 fn entry(result: &ResultRow) -> Result<OutputEntry, CaseError> {
-    let header = |name: &str| {
-        let header = result.headers.iter().find(|header| header.name == name);
-        let text = header
-            .and_then(|header| header.value.as_deref())
-            .map(String::from_utf8_lossy);
-        text.and_then(|text| text.parse().ok())
-            .ok_or(CaseError::Param("header", format!("{name} is not a number")))
-    };
     Ok(OutputEntry {
         input: result.cause.and_then(|cause| usize::try_from(cause.get()).ok()),
         key: text(result.key.as_ref()),
-        window_start: Some(header(WINDOW_START)?),
-        window_end: Some(header(WINDOW_END)?),
+        window_start: Some(result.window.start.millis()),
+        window_end: Some(result.window.end.millis()),
         value: json(result.value.as_ref())?,
         timestamp: result.timestamp.millis(),
     })
@@ -218,13 +175,6 @@ fn entry(result: &ResultRow) -> Result<OutputEntry, CaseError> {
 fn stored(task: &Task, mut plugin: Box<dyn WindowAggregator>) -> Result<Vec<StoreEntry>, CaseError> {
     let unreadable = |error: &dyn std::fmt::Display| CaseError::Param("store", error.to_string());
     let panes = task.panes(None, PANES_MAX).map_err(|error| unreadable(&error))?;
-    let firing = |pane: &StoredPane| Firing {
-        window: pane.window,
-        key: pane.key.clone(),
-        accumulator: pane.accumulator.clone(),
-        timestamp: pane.timestamp,
-        reason: FiringReason::Early,
-    };
     let firings: Vec<_> = panes.iter().map(firing).collect();
     let origins = u32::try_from(firings.len()).expect("bounded by PANES_MAX");
     let mut output = Output::new(OutputBounds { outputs: 1, origins });
@@ -243,6 +193,16 @@ fn stored(task: &Task, mut plugin: Box<dyn WindowAggregator>) -> Result<Vec<Stor
             })
         })
         .collect()
+}
+
+fn firing(pane: &StoredPane) -> Firing<'_> {
+    Firing {
+        window: pane.window,
+        key: &pane.key,
+        accumulator: &pane.accumulator,
+        timestamp: pane.timestamp,
+        reason: FiringReason::Early,
+    }
 }
 
 fn text(bytes: Option<&Bytes>) -> Option<String> {

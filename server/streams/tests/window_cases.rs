@@ -1,7 +1,7 @@
 //! Runs the recorded cases row by row and in arbitrary batches.
 
 use proptest::prelude::*;
-use streams::window_cases::{Case, Run, Verdict, native, run};
+use streams::window_cases::{Case, Crashes, Run, Verdict, native, run};
 
 /// The cases whose operators are built.
 const BUILT: &[&str] = &[
@@ -28,7 +28,7 @@ fn case(name: &str) -> Case {
 }
 
 fn run_cut(case: &Case, mut cut: impl FnMut() -> usize) -> Run {
-    run(case, &mut |params| native(params), &mut cut).expect("the case is sound")
+    run(case, &mut |params| native(params), &mut cut, Crashes::None).expect("the case is sound")
 }
 
 #[test]
@@ -41,6 +41,16 @@ fn every_built_case_passes_row_by_row_and_all_at_once() {
                 Verdict::Passed,
                 "{name} in calls of {rows}"
             );
+        }
+    }
+}
+
+#[test]
+fn every_built_case_passes_with_a_crash_after_every_row() {
+    for name in BUILT {
+        for crashes in [Crashes::Uncommitted, Crashes::Committed] {
+            let run = run(&case(name), &mut |params| native(params), &mut || 1, crashes).unwrap();
+            assert_eq!(run.verdict, Verdict::Passed, "{name}, {crashes:?}");
         }
     }
 }

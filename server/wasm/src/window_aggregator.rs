@@ -70,7 +70,7 @@ impl WindowAggregator for GuestAggregator {
         if self.has_keying { Some(self) } else { None }
     }
 
-    fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError> {
+    fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
         let purpose = CallSettings {
             first_offset: rows.columns().base_offset,
             output: None,
@@ -99,7 +99,7 @@ impl WindowAggregator for GuestAggregator {
         Ok(merged.into_iter().map(Bytes::from).collect())
     }
 
-    fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError> {
+    fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError> {
         let purpose = CallSettings {
             first_offset: firings.first().map_or(0, |firing| firing.window.start.millis()),
             output: Some(output.take()),
@@ -116,21 +116,21 @@ impl WindowAggregator for GuestAggregator {
     }
 }
 
-fn pane(pane: &Pane) -> aggregation::Pane<'_> {
+fn pane<'a>(pane: &Pane<'a>) -> aggregation::Pane<'a> {
     aggregation::Pane {
         window: window(pane.window),
-        key: &pane.key,
-        acc: pane.accumulator.as_deref(),
-        rows: &pane.rows,
+        key: pane.key,
+        acc: pane.accumulator,
+        rows: pane.rows,
         each: pane.each,
     }
 }
 
-fn firing(firing: &Firing) -> aggregation::Firing<'_> {
+fn firing<'a>(firing: &Firing<'a>) -> aggregation::Firing<'a> {
     aggregation::Firing {
         window: window(firing.window),
-        key: &firing.key,
-        acc: &firing.accumulator,
+        key: firing.key,
+        acc: firing.accumulator,
         timestamp: firing.timestamp.millis(),
         reason: match firing.reason {
             FiringReason::OnTime => aggregation::Reason::OnTime,

@@ -1518,7 +1518,7 @@ export interface components {
          * @description Controls when windows emit results.
          * @enum {string}
          */
-        Emit: "update" | "final";
+        Emit: "update" | "final" | "interval";
         /**
          * @description The format of an exported file.
          * @enum {string}
@@ -2092,8 +2092,23 @@ export interface components {
         };
         /** @description A deployed processor. */
         Processor: {
+            /**
+             * Format: int64
+             * @description The memory of each task for open windows.
+             */
+            cache_bytes: number;
             /** @description The topic that stores the processor's state. */
             changelog_topic: string;
+            /**
+             * Format: int64
+             * @description A task commits earlier if this many bytes of its state have changed.
+             */
+            commit_bytes: number;
+            /**
+             * Format: int64
+             * @description The longest time until a task commits its state and position.
+             */
+            commit_interval_ms: number;
             /** @description The configuration, without secret parameters. */
             config: {
                 [key: string]: string;
@@ -2101,6 +2116,11 @@ export interface components {
             /** @description The topic for records that are rejected or that crash the plugin. */
             dead_letter_topic: string;
             emit: components["schemas"]["Emit"];
+            /**
+             * Format: int64
+             * @description The time between two updates of a window, if `emit` is `interval`.
+             */
+            emit_interval_ms?: number | null;
             from: string;
             /**
              * Format: int64
@@ -2150,12 +2170,38 @@ export interface components {
         };
         /** @description The specification of a processor. */
         ProcessorSpec: {
+            /**
+             * Format: int64
+             * @description The memory of each task for open windows. The least recently used ones move to disk. If omitted, a new
+             *     processor gets 64 MiB and an existing one keeps its value.
+             */
+            cache_bytes?: number | null;
+            /**
+             * Format: int64
+             * @description A task commits earlier if this many bytes of its state have changed. If omitted, a new processor gets 8 MiB and an
+             *     existing one keeps its value.
+             */
+            commit_bytes?: number | null;
+            /**
+             * Format: int64
+             * @description The longest time until a task commits its state and position. After a crash, results since the last commit are
+             *     written again. If omitted, a new processor gets 500 and an existing one keeps its value.
+             */
+            commit_interval_ms?: number | null;
             /** @description Values for the module's parameters, by name. */
             config?: {
                 [key: string]: string;
             } | null;
-            /** @description `update` emits a result after each record. `final` emits one result when the window closes. */
+            /**
+             * @description `update` emits a result after each record. `final` emits one result when the window closes. `interval`
+             *     emits at most one update for each key and window per `emit_interval_ms`.
+             */
             emit: components["schemas"]["Emit"];
+            /**
+             * Format: int64
+             * @description The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
+             */
+            emit_interval_ms?: number | null;
             /**
              * @description Start position of a new processor: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
              *     or an RFC 3339 time.

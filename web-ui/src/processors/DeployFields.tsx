@@ -92,10 +92,21 @@ function WindowFields({ form }: FormProps) {
         placeholder="0"
         hint="How long a window waits after its end"
       />
-      <SelectField form={form} field="emit" label="Emit" options={{ update: "every update", final: "one final result" }} />
+      <SelectField
+        form={form}
+        field="emit"
+        label="Emit"
+        options={{ update: "every update", interval: "updates by interval", final: "one final result" }}
+      />
+      <UpdateInterval form={form} />
       <FutureLimit form={form} />
     </div>
   );
+}
+
+function UpdateInterval({ form }: FormProps) {
+  const hint = "The time between two updates of a window";
+  return form.draft.emit === "interval" && <DurationField form={form} field="emitInterval" label="Update interval" hint={hint} />;
 }
 
 function FutureLimit({ form }: FormProps) {
@@ -120,6 +131,7 @@ export function EditableFields({ form }: FormProps) {
           <ModuleSelect form={form} />
         </div>
         <TextField form={form} field="output" label="Output topic" hint="Created if it does not exist" />
+        <UpdateInterval form={form} />
         <FutureLimit form={form} />
       </div>
     </>
@@ -152,7 +164,7 @@ export function ModuleParameters({ form: { draft, errors, set } }: FormProps) {
 }
 
 interface TextFieldProps extends FormProps, Pick<ComponentProps<"input">, "list" | "placeholder"> {
-  field: "name" | "input" | "output" | "size" | "advance" | "grace" | "maxFuture";
+  field: "name" | "input" | "output" | "size" | "advance" | "grace" | "maxFuture" | "emitInterval";
   label: string;
   hint?: string;
 }

@@ -73,7 +73,7 @@ function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }
       <Find label="Filter by key" value={filter} onChange={(text) => change({ filter: text })} />
     </>
   );
-  const summary = emit === "update" && field !== undefined && "Outlined windows may still change.";
+  const summary = emit !== "final" && field !== undefined && "Outlined windows may still change.";
   return (
     <Section title="Latest windows" summary={state.phase === "open" ? summary : <StreamBadge state={state} />} actions={actions}>
       {newest === undefined ? (

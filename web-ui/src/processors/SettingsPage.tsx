@@ -3,13 +3,13 @@ import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { api, responseBody } from "../api/client";
-import { formatDuration } from "../format";
+import { formatBytes, formatDuration } from "../format";
 import { Check } from "../parts/Controls";
 import { Section } from "../parts/Head";
 import { TopicLink } from "../parts/Links";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
 import { useProcessor } from "./current";
-import { windowText } from "./describe";
+import { emitText, windowText } from "./describe";
 import { ConfigFacts, ModuleLink } from "./Parameters";
 
 export function SettingsPage() {
@@ -42,7 +42,13 @@ export function SettingsPage() {
         <dt>Window</dt>
         <dd>{windowText(processor.window)}</dd>
         <dt>Emits</dt>
-        <dd>{processor.emit === "update" ? "updates" : "final results"}</dd>
+        <dd>{emitText(processor)}</dd>
+        <dt>Commits</dt>
+        <dd>
+          within {formatDuration(processor.commit_interval_ms)}, or after {formatBytes(processor.commit_bytes)} of changes
+        </dd>
+        <dt>Memory for windows</dt>
+        <dd>{formatBytes(processor.cache_bytes)} per task</dd>
         <dt>Future event time limit</dt>
         <dd>{processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms)}</dd>
         <dt>Module</dt>

@@ -5,7 +5,7 @@ import { formatCount, formatQuantity, formatRate } from "../format";
 import { TopicLink } from "../parts/Links";
 import { QueryState } from "../parts/Notice";
 import { useProcessor } from "./current";
-import { windowText } from "./describe";
+import { emitText, windowText } from "./describe";
 import { LatestWindows } from "./LatestWindows";
 import { processorStatsQuery, statusQuery, type Task, useModule } from "./queries";
 import { Rejections } from "./Rejections";
@@ -33,9 +33,10 @@ export function StatusPage() {
 }
 
 function Flow({ tasks }: { tasks: Task[] }) {
-  const { name, input, output, module, window, emit } = useProcessor();
+  const processor = useProcessor();
+  const { name, input, output, module, window } = processor;
   const moduleName = useModule(module)?.name;
-  const stats = useQuery(processorStatsQuery).data?.processors.find(({ processor }) => processor.name === name);
+  const stats = useQuery(processorStatsQuery).data?.processors.find((it) => it.processor.name === name);
   const [rateIn, rateOut] = [stats?.rate_in ?? null, stats?.rate_out ?? null];
   const rateMax = Math.max(rateIn ?? 0, rateOut ?? 0);
   const total = (counter: "processed" | "rejected" | "late") => formatCount(tasks.reduce((sum, task) => sum + task[counter], 0));
@@ -56,7 +57,7 @@ function Flow({ tasks }: { tasks: Task[] }) {
       <Pipe rate={rateOut} rateMax={rateMax} unit="results/s" />
       <div>
         <TopicLink topic={output} className="name" />
-        <p>{emit === "update" ? "an update after each record" : "one final result per window"}</p>
+        <p>{emitText(processor)}</p>
       </div>
     </div>
   );

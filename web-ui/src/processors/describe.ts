@@ -2,6 +2,11 @@
 import { formatDuration } from "../format";
 import type { Processor, Status } from "./queries";
 
+export function emitText({ emit, emit_interval_ms: interval }: Processor): string {
+  if (emit === "interval") return `at most one update per window every ${formatDuration(interval ?? 0)}`;
+  return emit === "update" ? "an update after each record" : "one final result per window";
+}
+
 export function windowText({ type, size_ms: size, advance_ms: advance, grace_ms: grace }: Processor["window"]): string {
   const every = advance === undefined || advance === null ? "" : ` every ${formatDuration(advance)}`;
   return `${formatDuration(size)} ${type} windows${every}${grace > 0 ? `, ${formatDuration(grace)} grace` : ""}`;

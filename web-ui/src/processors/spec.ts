@@ -30,7 +30,8 @@ export interface Draft {
   grace: string;
   /** Empty means the default, and `none` means no limit. */
   maxFuture: string;
-  emit: "update" | "final";
+  emit: Processor["emit"];
+  emitInterval: string;
   config: Config;
 }
 
@@ -47,6 +48,7 @@ export const FIELD_NAMES = {
   grace: "window.grace_ms",
   maxFuture: "max_future_ms",
   emit: "emit",
+  emitInterval: "emit_interval_ms",
 } as const;
 
 export function newDraft(module: Module): Draft {
@@ -63,6 +65,7 @@ export function newDraft(module: Module): Draft {
     grace: "",
     maxFuture: "",
     emit: "update",
+    emitInterval: "",
     config: {},
   };
 }
@@ -83,6 +86,7 @@ export function draftOf(module: Module, { name, input, output, window, emit, con
     grace: window.grace_ms ? formatDuration(window.grace_ms) : "",
     maxFuture: processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms),
     emit,
+    emitInterval: processor.emit_interval_ms ? formatDuration(processor.emit_interval_ms) : "",
     config,
   };
 }
@@ -91,7 +95,7 @@ export function draftOf(module: Module, { name, input, output, window, emit, con
 export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
   const { module, input, output, emit, windowType: type } = draft;
   const errors = missingParameters(module.parameters, draft.config);
-  const duration = (field: "size" | "advance" | "grace" | "maxFuture", fallback: number | null = null) => {
+  const duration = (field: "size" | "advance" | "grace" | "maxFuture" | "emitInterval", fallback: number | null = null) => {
     const millis = draft[field].trim() === "" ? fallback : parseDuration(draft[field]);
     if (millis === null) errors.set(FIELD_NAMES[field], "Enter a duration with a unit, such as 30s or 1h 30m");
     return millis ?? Number.NaN;
@@ -105,6 +109,8 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
   if (advance !== undefined && (advance === 0 || advance > size))
     errors.set(FIELD_NAMES.advance, "Must be between 1 ms and the window size");
   const grace = duration("grace", 0);
+  const emitInterval = emit === "interval" ? duration("emitInterval") : undefined;
+  if (emitInterval === 0) errors.set(FIELD_NAMES.emitInterval, "Must be at least 1 ms");
   const position = draft.from === "time" ? (timeOfField(draft.fromValue, "utc") ?? "") : draft.fromValue;
   const spec = {
     module: module.sha256,
@@ -114,6 +120,7 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
     window: { type, size_ms: size, advance_ms: advance, grace_ms: grace },
     max_future_ms: draft.maxFuture.trim().toLowerCase() === "none" ? null : duration("maxFuture", grace + CLOCK_SKEW_MS),
     emit,
+    emit_interval_ms: emitInterval,
     config: withoutEmpty(draft.config),
   };
   return { spec, errors };

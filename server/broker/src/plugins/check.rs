@@ -1,5 +1,7 @@
 //! Validates a processor deployment against its module, its previous version and the other deployments.
 
+use std::time::Duration;
+
 use model::spelling;
 use plugin::deployment::{
     CHANGELOG_SUFFIX, CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, EmitSpec, ProcessorName, WindowKind, WindowSpec,
@@ -46,9 +48,15 @@ pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, WindowErro
     let emit = match deployment.emit {
         EmitSpec::Update => Emit::Update,
         EmitSpec::Final => Emit::Final,
+        EmitSpec::Interval => Emit::Interval,
     };
     let mut options = TaskOptions::new(windows, grace_ms, emit)?;
     options.max_future_ms = deployment.max_future_ms;
+    let state = deployment.state;
+    options.emit_interval = Duration::from_millis(deployment.emit_interval_ms.unwrap_or(0));
+    options.commit_interval = Duration::from_millis(state.commit_interval_ms);
+    options.commit_after_bytes = usize::try_from(state.commit_bytes).unwrap_or(usize::MAX);
+    options.cache_bytes = usize::try_from(state.cache_bytes).unwrap_or(usize::MAX);
     Ok(options)
 }
 
@@ -206,6 +214,8 @@ mod tests {
             },
             emit: EmitSpec::Update,
             config: [("aggregate".to_owned(), "count".to_owned())].into(),
+            emit_interval_ms: None,
+            state: plugin::deployment::StateSettings::default(),
             max_future_ms: None,
             paused: false,
         }

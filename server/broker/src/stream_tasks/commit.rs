@@ -1,4 +1,4 @@
-//! Executes a commit: writes results and dead letters, and then the changelog batch once they are all acknowledged.
+//! Writes the results, dead letters and changelog batches of a task.
 //!
 //! A result that the output topic rejects permanently (too large or invalid) becomes a dead letter, so that it cannot
 //! block its partition. A permanently rejected dead letter is retried without its content, and finally dropped and
@@ -6,37 +6,33 @@
 
 use client::conditional::{Append, ConditionalBatch};
 use client::{Outcome, ProduceRecord, RecordError};
+use model::record_batch::RecordHeader;
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
+use plugin::Window;
 use plugin::logs::Level;
-use streams::{ChangelogRecord, Commit, DeadLetterSource, Refusal, Refused, ResultRow};
+use streams::emit::window_headers;
+use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
 
 use super::changelog;
 use super::dead_letters::{self, own_headers};
 use super::run::{Halt, Job};
 use crate::errors::describe;
 
-/// The maximum number of dropped rows logged individually per commit.
+/// The maximum number of dropped rows logged individually per step.
 const REFUSALS_LOGGED_MAX: usize = 10;
 /// The maximum attempts to write a dead letter. It is reduced after each rejection.
 const LETTER_ATTEMPTS_MAX: usize = 3;
-
-/// The result of a commit.
-pub(super) struct Committed {
-    /// The changelog's end offset.
-    pub(super) end: Offset,
-    /// The number of results that the output topic rejected.
-    pub(super) refused: u64,
-}
+/// A larger commit is encoded on the blocking pool, so that it does not delay clients.
+const INLINE_RECORDS_MAX: usize = 10_000;
 
 impl Job {
-    pub(super) async fn carry_out(&mut self, commit: Commit) -> Result<Committed, Halt> {
-        let Commit {
+    /// Returns when all records are acknowledged. Counts the results that the output topic rejects.
+    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Emit) -> Result<(), Halt> {
+        let Delivery {
             results,
             dead_letters,
             refusals,
-            changelog,
-            ..
-        } = commit;
+        } = delivery;
         let sender = self.sender();
         let mut letters: Vec<ProduceRecord> = dead_letters.iter().map(|letter| sender.letter(letter)).collect();
         for letter in &dead_letters {
@@ -50,31 +46,35 @@ impl Job {
             self.log(Level::Warn, format!("dead letter: {}", letter.reason), fields);
         }
         let before = letters.len();
-        self.deliver(results, &mut letters).await?;
+        self.deliver_results(results, emit, &mut letters).await?;
         let refused = letters.len() - before;
         self.deliver_letters(letters).await?;
-        let end = self.append(&changelog).await?;
+        self.refused += refused as u64;
         self.log_refusals(&refusals);
         self.place.note_skipped(&refusals);
-        Ok(Committed {
-            end,
-            refused: refused as u64,
-        })
+        Ok(())
     }
 
     /// Appends to the changelog as one batch and returns its new end offset.
-    pub(super) async fn append(&mut self, records: &[ChangelogRecord]) -> Result<Offset, Halt> {
+    pub(super) async fn append(&mut self, records: Vec<ChangelogRecord>) -> Result<Offset, Halt> {
+        let count = i64::try_from(records.len()).expect("a batch's records are bounded");
+        let (input, now) = (self.ids.input, self.parts.broker.clock().now());
+        let is_large = records.len() > INLINE_RECORDS_MAX;
+        let encode = move || changelog::batch(input, now, &records);
+        let encoded = if is_large {
+            self.on_pool(encode).await?
+        } else {
+            encode()
+        };
         let parts = &self.parts;
-        let now = parts.broker.clock().now();
         let batch = ConditionalBatch {
             partition: self.changelog.clone(),
             topic_id: self.ids.changelog,
             offset: self.changelog_end,
-            batch: changelog::batch(self.ids.input, now, records).map_err(|error| Halt::Again(describe(&error)))?,
+            batch: encoded.map_err(|error| Halt::Again(describe(&error)))?,
         };
         let reason = match parts.client.append_at(&parts.context, &batch).await {
             Ok(Append::Committed) => {
-                let count = i64::try_from(records.len()).expect("a batch's records are bounded");
                 self.changelog_end = batch.offset.plus(count);
                 return Ok(self.changelog_end);
             }
@@ -85,38 +85,52 @@ impl Job {
     }
 
     /// Writes results to the output topic. Permanently rejected results become dead letters.
-    async fn deliver(&self, results: Vec<ResultRow>, letters: &mut Vec<ProduceRecord>) -> Result<(), Halt> {
+    async fn deliver_results(
+        &self,
+        mut results: Vec<ResultRow>,
+        emit: Emit,
+        letters: &mut Vec<ProduceRecord>,
+    ) -> Result<(), Halt> {
         if results.is_empty() {
             return Ok(());
         }
-        let sender = self.sender();
+        let (sender, mut encoder) = (self.sender(), ResultEncoder { emit, last: None });
         let output = &self.deployment.output;
         let partitions = self.partitions(output).await?;
-        let fits = |result: &ResultRow| result.partition.is_none_or(|partition| partition.get() < partitions);
-        let (results, astray): (Vec<_>, Vec<_>) = results.into_iter().partition(fits);
-        for result in astray {
+        let is_astray = |result: &mut ResultRow| result.partition.is_some_and(|it| it.get() >= partitions);
+        for result in results.extract_if(.., is_astray) {
             let partition = result.partition.map_or(-1, PartitionIndex::get);
             let reason = format!("topic {output} has no partition {partition}");
-            letters.push(self.refuse(&sender, &result, &reason));
+            letters.push(self.refuse(&sender, encoder.record(&result), result.cause, &reason));
         }
-        let records = results.iter().map(record).collect();
-        for (outcome, result) in self.send(output, records).await?.into_iter().zip(&results) {
-            let Err(error) = outcome else {
-                self.place.results().accept();
-                continue;
-            };
-            if !is_caused_by_record(&error) {
-                return Err(Halt::Again(format!("cannot write to {output}: {error}")));
+        let records = results.iter().map(|result| encoder.record(result)).collect();
+        let outcomes = self.send(output, records).await?;
+        // Only the outcomes after the last accepted result count as consecutive rejections.
+        let last_accepted = outcomes.iter().rposition(Result::is_ok);
+        for (index, (outcome, result)) in outcomes.iter().zip(&results).enumerate() {
+            match outcome {
+                Ok(_) if Some(index) == last_accepted => self.place.results().accept(),
+                Ok(_) => {}
+                Err(error) if is_caused_by_record(error) => {
+                    let reason = format!("topic {output} rejected the record: {error}");
+                    letters.push(self.refuse(&sender, encoder.record(result), result.cause, &reason));
+                }
+                Err(error) => return Err(Halt::Again(format!("cannot write to {output}: {error}"))),
             }
-            letters.push(self.refuse(&sender, result, &format!("topic {output} rejected the record: {error}")));
         }
         Ok(())
     }
 
-    fn refuse(&self, sender: &dead_letters::Sender, result: &ResultRow, reason: &str) -> ProduceRecord {
+    fn refuse(
+        &self,
+        sender: &dead_letters::Sender,
+        result: ProduceRecord,
+        cause: Option<Offset>,
+        reason: &str,
+    ) -> ProduceRecord {
         self.log(Level::Warn, format!("dead letter: {reason}"), Vec::new());
         self.place.results().reject(reason);
-        sender.refused_result(result, reason)
+        sender.refused_result(result, cause, reason)
     }
 
     async fn deliver_letters(&self, mut letters: Vec<ProduceRecord>) -> Result<(), Halt> {
@@ -194,13 +208,25 @@ impl Job {
     }
 }
 
-fn record(result: &ResultRow) -> ProduceRecord {
-    ProduceRecord {
-        partition: result.partition,
-        timestamp: Some(result.timestamp),
-        key: result.key.clone(),
-        value: result.value.clone(),
-        headers: own_headers(&result.headers),
+/// Converts results to records. Consecutive results of a window share its headers.
+struct ResultEncoder {
+    emit: Emit,
+    last: Option<(Window, Vec<RecordHeader>)>,
+}
+
+impl ResultEncoder {
+    fn record(&mut self, result: &ResultRow) -> ProduceRecord {
+        self.last.take_if(|(window, _)| *window != result.window);
+        let new = || (result.window, own_headers(&window_headers(result.window, self.emit)));
+        let mut headers = self.last.get_or_insert_with(new).1.clone();
+        headers.extend(own_headers(&result.headers));
+        ProduceRecord {
+            partition: result.partition,
+            timestamp: Some(result.timestamp),
+            key: result.key.clone(),
+            value: result.value.clone(),
+            headers,
+        }
     }
 }
 

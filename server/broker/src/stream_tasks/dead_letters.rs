@@ -1,6 +1,8 @@
 //! The dead-letter record format: the original key, value, headers and timestamp, followed by headers that give the
 //! origin and the reason. The header names are documented in docs/processors.md.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use client::ProduceRecord;
 use model::record_batch::RecordHeader;
@@ -10,7 +12,7 @@ use plugin::dead_letter::{
     WINDOW_START,
 };
 use plugin::{Digest, Header, ProcessorName};
-use streams::{DeadLetter, DeadLetterSource, ResultRow};
+use streams::{DeadLetter, DeadLetterSource};
 
 /// The maximum key size kept when the value is omitted.
 const KEY_BYTES_MAX: usize = 16 << 10;
@@ -49,18 +51,17 @@ impl Sender {
     }
 
     /// Builds the dead letter for a result that the output topic rejected.
-    pub(super) fn refused_result(&self, result: &ResultRow, reason: &str) -> ProduceRecord {
-        let mut headers = own_headers(&result.headers);
-        self.source(result.cause, &mut headers);
-        headers.push(header(OUTPUT, &self.output));
-        self.sign(reason, &mut headers);
-        ProduceRecord {
-            partition: None,
-            timestamp: Some(result.timestamp),
-            key: result.key.clone(),
-            value: result.value.clone(),
-            headers,
-        }
+    pub(super) fn refused_result(
+        &self,
+        mut result: ProduceRecord,
+        cause: Option<Offset>,
+        reason: &str,
+    ) -> ProduceRecord {
+        result.partition = None;
+        self.source(cause, &mut result.headers);
+        result.headers.push(header(OUTPUT, &self.output));
+        self.sign(reason, &mut result.headers);
+        result
     }
 
     fn source(&self, offset: Option<Offset>, headers: &mut Vec<RecordHeader>) {
@@ -112,7 +113,10 @@ fn header(name: &'static str, value: impl std::fmt::Display) -> RecordHeader {
 
 pub(super) fn own_headers(headers: &[Header]) -> Vec<RecordHeader> {
     let headers = headers.iter().map(|header| RecordHeader {
-        key: Bytes::copy_from_slice(header.name.as_bytes()),
+        key: match &header.name {
+            Cow::Borrowed(name) => Bytes::from_static(name.as_bytes()),
+            Cow::Owned(name) => Bytes::copy_from_slice(name.as_bytes()),
+        },
         value: header.value.clone(),
     });
     headers.collect()

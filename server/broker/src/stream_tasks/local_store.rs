@@ -1,8 +1,8 @@
 //! The local state stores of this node's tasks: one fjall database with one keyspace per task (docs/decisions/0010).
 //!
 //! A store writes only data that is already in the changelog. Each write includes the changelog's end offset and the
-//! ids of the changelog and input topics. After any shutdown, a store is therefore either a valid prefix of the
-//! changelog, or is detected as invalid and wiped.
+//! ids of the changelog and input topics. After any shutdown, a store is therefore either completed by replaying
+//! the changelog from that offset, or is detected as invalid and wiped.
 //!
 //! The database is opened when the first task starts. It is never synced, because data lost in a power failure is
 //! restored from the changelog.
@@ -192,7 +192,7 @@ pub(super) struct LocalStore {
     ids: Ids,
     /// The changelog's end when the store was last written; `None` for a new one.
     end: Option<Offset>,
-    /// The applied changes that are not in the changelog yet.
+    /// The applied changes that have not been written yet.
     pending: BTreeMap<Bytes, Option<Bytes>>,
     /// The keyspace has no pane below this key. Scans start here to skip the tombstones of closed windows.
     empty_below: RefCell<Vec<u8>>,
@@ -311,7 +311,18 @@ impl Store for LocalStore {
         Ok(())
     }
 
+    fn write(&mut self) -> Result<(), StoreError> {
+        self.write_pending(self.end)
+    }
+
     fn committed(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
+        self.write_pending(Some(changelog_end))
+    }
+}
+
+impl LocalStore {
+    /// Without an end offset, the store is wiped when it is next opened.
+    fn write_pending(&mut self, end: Option<Offset>) -> Result<(), StoreError> {
         let mut batch = self.database.batch();
         for (key, value) in &self.pending {
             match value {
@@ -325,10 +336,12 @@ impl Store for LocalStore {
                 None => batch.remove(&self.keyspace, &key[..]),
             }
         }
-        batch.insert(&self.keyspace, META, &meta(self.ids, changelog_end)[..]);
+        if let Some(end) = end {
+            batch.insert(&self.keyspace, META, &meta(self.ids, end)[..]);
+        }
         batch.commit().map_err(failed)?;
         self.pending.clear();
-        self.end = Some(changelog_end);
+        self.end = end;
         Ok(())
     }
 }

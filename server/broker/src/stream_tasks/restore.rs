@@ -4,12 +4,14 @@
 //! before any row is read. A crash therefore does not change the start offset, and `latest` means the end of the input
 //! at deployment time.
 
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use client::{Error, FetchLimits, Isolation, Start};
+use metadata::image::ConfigResource;
 use model::record_batch::Record;
 use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
-use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, decode_value, encode_value};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, StateSettings, decode_value, encode_value};
 use plugin::logs::Level;
 use plugin::running::DeploymentError;
 use plugin::{Deployment, WindowAggregator};
@@ -144,7 +146,21 @@ impl Job {
         let mut options = task_options(&self.deployment).map_err(|error| Halt::Stop(error.to_string()))?;
         options.epoch = TaskEpoch::new(self.assignment.leader_epoch.get().unsigned_abs());
         options.revision = revision(&self.deployment);
+        let random = RandomState::new();
+        options.hash_key = [0, 1].map(|part| random.hash_one(part));
+        options.limits.commit_bytes = options.limits.commit_bytes.max(self.commit_bytes_max());
         Ok(options)
+    }
+
+    /// The largest commit that the changelog accepts. Those of release 0.1.0 take about 1 MiB.
+    fn commit_bytes_max(&self) -> usize {
+        let broker = &self.parts.broker;
+        let view = broker.view();
+        let resource = ConfigResource::topic(self.changelog.topic.as_str());
+        let topic = broker.topic_settings(view.image.configs.of(&resource));
+        let batch_bytes = u64::from(topic.max_message_bytes.min(topic.segment_bytes));
+        let state_bytes = batch_bytes.saturating_sub(StateSettings::BATCH_OVERHEAD_BYTES);
+        usize::try_from(state_bytes.min(*StateSettings::COMMIT_BYTES.end())).expect("a commit fits into memory")
     }
 
     /// Returns the local store and the start and end offsets of the changelog range to replay.
@@ -277,6 +293,7 @@ impl Job {
             windows: options.windows(),
             grace_ms: options.grace_ms(),
             emit: options.emit,
+            emitted_below: position,
             counters: Counters::default(),
             rejections: streams::Rejections::default(),
             revision: options.revision,
@@ -285,7 +302,7 @@ impl Job {
             key: ChangelogKey::Progress.encode(),
             value: Some(progress.encode()),
         };
-        let end = self.append(std::slice::from_ref(&record)).await?;
+        let end = self.append(vec![record.clone()]).await?;
         let from = self.deployment.from;
         self.log(
             Level::Info,

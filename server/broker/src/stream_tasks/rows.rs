@@ -1,15 +1,13 @@
-//! Converts input records to row batches for plugins.
+//! Collects fetched records into row batches for plugins. Offsets, timestamps, nulls and headers are preserved.
+//!
+//! Small fetches stay in the processor's cache, and large steps save plugin work. With a backlog, a step therefore
+//! takes several fetches. It never waits for records that have yet to be produced.
 
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex};
 use plugin::{Batch, BatchBuilder};
-use streams::Windows;
 use tracing::warn;
 
-/// The maximum rows per step. A step's results stay in memory until they are delivered.
-const ROWS_PER_STEP_MAX: usize = 2_000;
-/// The maximum folds per step. A fold adds one row to one window.
-const FOLDS_PER_STEP_MAX: usize = 32_768;
 /// The index of a windowed processor's only input.
 const INPUT: u32 = 0;
 
@@ -20,49 +18,80 @@ pub(super) struct Step {
     pub(super) next: Offset,
 }
 
-/// How many rows a step takes so that neither rows nor folds exceed their limit.
-pub(super) fn rows_per_step(windows: &Windows) -> usize {
-    (FOLDS_PER_STEP_MAX / windows.per_row_max()).clamp(1, ROWS_PER_STEP_MAX)
+pub(super) struct Steps {
+    partition: PartitionIndex,
+    /// The step that is being collected begins at `start`. Its rows are below `position`.
+    builder: BatchBuilder,
+    start: Offset,
+    position: Offset,
+    /// The rest of the last fetch, which ended at `fetched`.
+    records: std::vec::IntoIter<Record>,
+    fetched: Offset,
+    has_backlog: bool,
 }
 
-/// Splits the records fetched from `position` into steps. The last step ends at `next`. Offsets, timestamps, nulls and
-/// headers are preserved.
-pub(super) fn steps(
-    partition: PartitionIndex,
-    position: Offset,
-    records: Vec<Record>,
-    next: Offset,
-    rows_max: usize,
-) -> Vec<Step> {
-    let mut steps = Vec::new();
-    let mut builder = BatchBuilder::new(INPUT, partition, position);
-    let mut end = position;
-    for record in records {
-        if record.offset < end {
-            // Only a malformed batch has offsets that do not increase.
-            warn!(%partition, offset = %record.offset, "skipping a record with an out-of-order offset");
-            continue;
+impl Steps {
+    pub(super) fn new(partition: PartitionIndex, position: Offset) -> Self {
+        Steps {
+            partition,
+            builder: BatchBuilder::new(INPUT, partition, position),
+            start: position,
+            position,
+            records: Vec::new().into_iter(),
+            fetched: position,
+            has_backlog: false,
         }
-        let is_full = builder.len() >= rows_max || !push(&mut builder, &record);
-        if is_full {
-            let full = std::mem::replace(&mut builder, BatchBuilder::new(INPUT, partition, record.offset));
-            steps.push(Step {
-                batch: full.finish(),
-                next: record.offset,
-            });
-            let fits = push(&mut builder, &record);
-            assert!(fits, "a record is smaller than an arena");
+    }
+
+    /// Where to fetch once [`Steps::next`] has returned `None`.
+    pub(super) fn fetch_position(&self) -> Offset {
+        self.position
+    }
+
+    /// Takes a fetch that ended at `next`, of a partition that can be read up to `end`.
+    pub(super) fn add(&mut self, records: Vec<Record>, next: Offset, end: Offset) {
+        debug_assert_eq!(self.records.len(), 0, "the last fetch has been used");
+        self.has_backlog = self.position < next && next < end;
+        (self.records, self.fetched) = (records.into_iter(), next);
+    }
+
+    /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`.
+    pub(super) fn next(&mut self, rows_max: usize, bytes_max: usize) -> Option<Step> {
+        while let Some(record) = self.records.as_slice().first() {
+            if record.offset < self.position {
+                // Only a malformed batch has offsets that do not increase.
+                warn!(partition = %self.partition, offset = %record.offset, "skipping a record with an out-of-order offset");
+            } else {
+                if self.builder.is_empty() {
+                    self.builder = BatchBuilder::new(INPUT, self.partition, record.offset);
+                    if self.has_backlog {
+                        self.builder.reserve(rows_max, bytes_max);
+                    }
+                }
+                let is_full = self.builder.len() >= rows_max || self.builder.arena_bytes() >= bytes_max;
+                if is_full || !push(&mut self.builder, record) {
+                    assert!(!self.builder.is_empty(), "a record is smaller than an arena");
+                    self.position = record.offset;
+                    return Some(self.finish());
+                }
+                self.position = record.offset.plus(1);
+            }
+            self.records.next();
         }
-        end = record.offset.plus(1);
+        self.position = self.position.max(self.fetched);
+        // A step without rows moves the position past a gap, which should not wait for the next row.
+        let waits = self.has_backlog && !self.builder.is_empty();
+        (self.start < self.position && !waits).then(|| self.finish())
     }
-    let next = next.max(end);
-    if next > position {
-        steps.push(Step {
-            batch: builder.finish(),
-            next,
-        });
+
+    fn finish(&mut self) -> Step {
+        self.start = self.position;
+        let empty = BatchBuilder::new(INPUT, self.partition, self.position);
+        Step {
+            batch: std::mem::replace(&mut self.builder, empty).finish(),
+            next: self.position,
+        }
     }
-    steps
 }
 
 fn push(builder: &mut BatchBuilder, record: &Record) -> bool {
@@ -96,12 +125,31 @@ mod tests {
         }
     }
 
-    fn cut(position: i64, offsets: &[i64], next: i64, rows_max: usize) -> Vec<(Vec<i64>, i64)> {
+    /// Adds a fetch and returns the steps that it completes, as their offsets and their next position.
+    fn add(steps: &mut Steps, offsets: &[i64], [next, end]: [i64; 2], limits: [usize; 2]) -> Vec<(Vec<i64>, i64)> {
         let records = offsets.iter().map(|offset| record(*offset, Some("k"))).collect();
-        let partition = PartitionIndex::new(0);
-        let steps = steps(partition, Offset::new(position), records, Offset::new(next), rows_max);
+        steps.add(records, Offset::new(next), Offset::new(end));
         let offsets = |step: &Step| step.batch.rows().map(|row| row.offset().get()).collect();
-        steps.iter().map(|step| (offsets(step), step.next.get())).collect()
+        let steps = std::iter::from_fn(|| steps.next(limits[0], limits[1]));
+        steps.map(|step| (offsets(&step), step.next.get())).collect()
+    }
+
+    fn cut(position: i64, offsets: &[i64], next: i64, rows_max: usize) -> Vec<(Vec<i64>, i64)> {
+        let mut steps = Steps::new(PartitionIndex::new(0), Offset::new(position));
+        add(&mut steps, offsets, [next, next], [rows_max, 100])
+    }
+
+    #[test]
+    fn a_step_takes_several_fetches_only_while_there_is_a_backlog() {
+        let mut steps = Steps::new(PartitionIndex::new(0), Offset::ZERO);
+        assert_eq!(add(&mut steps, &[0, 1], [2, 9], [3, 100]), []);
+        assert_eq!(add(&mut steps, &[2, 3], [5, 9], [3, 100]), [(vec![0, 1, 2], 3)]);
+        assert_eq!(steps.fetch_position(), Offset::new(5));
+        assert_eq!(add(&mut steps, &[], [5, 9], [3, 100]), [(vec![3], 5)]);
+        assert_eq!(
+            add(&mut steps, &[5, 6, 7], [9, 9], [3, 3]),
+            [(vec![5, 6], 7), (vec![7], 9)]
+        );
     }
 
     #[test]
@@ -119,8 +167,10 @@ mod tests {
     #[test]
     fn nulls_headers_and_times_stay_as_they_are() {
         let records = vec![record(7, None)];
-        let steps = steps(PartitionIndex::new(2), Offset::new(7), records, Offset::new(8), 9);
-        let row = steps[0].batch.row(0);
+        let mut steps = Steps::new(PartitionIndex::new(2), Offset::new(7));
+        steps.add(records, Offset::new(8), Offset::new(8));
+        let step = steps.next(9, 100).unwrap();
+        let row = step.batch.row(0);
         assert_eq!((row.key(), row.value(), row.timestamp().millis()), (None, None, 70));
         assert_eq!(row.headers().collect::<Vec<_>>(), [(&b"h"[..], None)]);
     }

@@ -7,10 +7,10 @@
 //! ```
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::{FetchLimits, Fetched, Isolation, Start};
-use model::{Offset, PartitionIndex, TopicPartition};
+use model::{Monotonic, Offset, PartitionIndex, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
 use plugin::logs::Level;
 use plugin::report::TaskAssignment;
@@ -24,15 +24,17 @@ use super::back_off::BackOff;
 use super::board::TaskEntry;
 use super::changelog::Ids;
 use super::restore::behind;
-use super::rows::{Step, rows_per_step, steps};
+use super::rows::{Step, Steps};
+use super::step_size::StepSize;
 use super::supervisor::TaskParts;
 use crate::errors::describe;
 
 /// How long one fetch waits for new rows.
 const FETCH_WAIT: Duration = Duration::from_secs(5);
-/// The maximum bytes per fetch.
-const FETCH_BYTES_MAX: usize = 1 << 20;
-const FETCH_RECORDS_MAX: usize = 10_000;
+/// A fetch and its decoded records fit into a core's cache.
+const FETCH_BYTES_MAX: usize = 256 << 10;
+/// The maximum records per fetch. It only matters for large or compressed batches.
+const FETCH_RECORDS_MAX: usize = 65_536;
 /// The interval at which a paused task refreshes the end offset of its input.
 const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -59,16 +61,18 @@ pub(super) enum Halt {
 }
 
 /// A call into a task.
-type Call = Box<dyn FnOnce(&mut Task, &mut Vec<Effect>) + Send>;
+enum Call {
+    Rows(Step),
+    Resume,
+    Flush,
+}
 
-/// The effects of a call other than its commits.
-#[derive(Default)]
-struct Asked {
-    /// The changelog's end offset after the last commit.
-    end: Option<Offset>,
-    back_off: Option<(Duration, String)>,
-    stop: Option<String>,
-    store_failed: Option<String>,
+/// What a call leaves to do once its records are written.
+enum Next {
+    Proceed,
+    Repeat,
+    BackOff(Duration, String),
+    Halt(Halt),
 }
 
 /// The dependencies of one run.
@@ -86,6 +90,8 @@ pub(super) struct Job {
     pub(super) measurements: Arc<Measurements>,
     pub(super) place: Arc<TaskEntry>,
     pub(super) commands: watch::Receiver<Command>,
+    /// The results that the output topic has rejected since the last restore.
+    pub(super) refused: u64,
     pub(super) has_warned_of_partial_results: bool,
 }
 
@@ -172,87 +178,85 @@ impl Job {
     }
 
     async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
-        let mut refused = 0;
-        self.place.show(&task, refused);
+        self.refused = 0;
+        self.place.show(&task, self.refused);
         self.wait_while_paused(task.position()).await?;
         self.place.set_phase(TaskPhase::Running);
-        let resume: Call = Box::new(|task, effects| task.resume(effects));
-        let mut task = self.advance(task, resume, &mut refused).await?;
-        let rows_max = rows_per_step(&task.options().windows());
+        let mut size = StepSize::new(&task.options().windows());
+        let mut task = self.advance(task, Call::Resume, &mut size).await?;
+        let (restored_end, mut steps) = (self.changelog_end, Steps::new(self.partition(), task.position()));
         loop {
-            self.wait_while_paused(task.position()).await?;
-            let position = task.position();
-            let Some(fetched) = self.fetch(position).await? else {
+            if self.changelog_end > restored_end {
+                back_off.reset();
+            }
+            if !self.may_run() {
+                task = self.flush(task, &mut size).await?;
+                // A paused task holds no records.
+                steps = Steps::new(self.partition(), task.position());
+                self.wait_while_paused(task.position()).await?;
+                task = self.advance(task, Call::Resume, &mut size).await?;
                 continue;
-            };
-            let fetched = match fetched {
-                Ok(fetched) => fetched,
-                Err(error) => {
-                    let Some(start) = behind(&error, position) else {
-                        return Err(Halt::Again(describe(&error)));
-                    };
-                    let lost = start.since(position);
-                    warn!(plugin = %self.name, partition = %self.partition(), offset = %position, lost, "rows were deleted before they were read");
-                    let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
-                    self.log(Level::Error, text, Vec::new());
-                    let over = steps(self.partition(), position, Vec::new(), start, rows_max);
-                    task = self.fold(task, over, &mut refused).await?;
-                    continue;
+            }
+            if let Some(step) = steps.next(size.rows(), size.bytes()) {
+                let next = step.next;
+                task = self.advance(task, Call::Rows(step), &mut size).await?;
+                if task.position() < next {
+                    // The task backed off within the step, so the remaining rows are fetched again.
+                    steps = Steps::new(self.partition(), task.position());
                 }
-            };
-            self.place.set_end(fetched.end);
-            let Fetched { mut records, next, .. } = fetched;
-            let Ids { input, changelog } = self.ids;
-            records.retain(|record| !RedriveTarget { input, changelog }.ignores(record));
-            let cut = steps(self.partition(), position, records, next, rows_max);
-            task = self.fold(task, cut, &mut refused).await?;
-            back_off.reset();
-        }
-    }
-
-    /// Processes the steps in order and checks for commands between them.
-    async fn fold(&mut self, mut task: Task, steps: Vec<Step>, refused: &mut u64) -> Result<Task, Halt> {
-        for Step { batch, next } in steps {
-            self.wait_while_paused(task.position()).await?;
-            task.set_wall_clock(self.parts.broker.clock().now());
-            let on_rows: Call = Box::new(move |task, effects| task.on_rows(&batch, next, effects));
-            task = self.advance(task, on_rows, refused).await?;
-            if task.position() < next {
-                // The task backed off within the step, so the remaining rows are fetched again.
-                break;
+            } else if !self.fetch(&mut steps, task.deadline()).await? && self.may_run() {
+                task = self.advance(task, Call::Resume, &mut size).await?;
             }
         }
-        Ok(task)
     }
 
-    /// Calls the task on the blocking pool and executes its effects.
-    async fn advance(&mut self, mut task: Task, call: Call, refused: &mut u64) -> Result<Task, Halt> {
-        let mut call = call;
+    /// Commits before a pause or a stop, so that no result is repeated afterwards.
+    async fn flush(&mut self, task: Task, size: &mut StepSize) -> Result<Task, Halt> {
+        // Deleting a processor also deletes its changelog.
+        if self
+            .parts
+            .broker
+            .view()
+            .image
+            .topics
+            .by_id(self.ids.changelog)
+            .is_none()
+        {
+            self.check_commands()?;
+        }
+        let flushed = self.advance(task, Call::Flush, size).await;
+        if let (Err(Halt::Again(reason)), Err(stop)) = (&flushed, self.check_commands()) {
+            warn!(plugin = %self.name, partition = %self.partition(), reason, "cannot commit before stopping; the latest results will be repeated");
+            return Err(stop);
+        }
+        flushed
+    }
+
+    /// Calls the task on the blocking pool and executes its effects. Returns early if a command arrives.
+    async fn advance(&mut self, mut task: Task, mut call: Call, size: &mut StepSize) -> Result<Task, Halt> {
         loop {
-            let (called, effects) = self.call(task, call).await?;
-            self.warn_of_partial_results(&called);
-            let asked = self.execute(effects, refused).await?;
-            task = self.note(called, asked.end).await?;
-            self.place.show(&task, *refused);
-            if let Some(reason) = asked.store_failed {
-                return Err(Halt::Store(reason));
+            let (effects, next);
+            (task, call, effects) = self.call(task, call, size).await?;
+            self.warn_of_partial_results(&task);
+            (task, next) = self.execute(task, effects).await?;
+            // The status never runs ahead of the changelog, so a crash does not move it back.
+            if task.is_committed() {
+                self.place.show(&task, self.refused);
             }
-            if let Some(reason) = asked.stop {
-                return Err(Halt::Stop(reason));
+            match next {
+                Next::Repeat if self.may_run() => {}
+                Next::Proceed | Next::Repeat => return Ok(task),
+                Next::Halt(halt) => return Err(halt),
+                Next::BackOff(wait, reason) => {
+                    warn!(plugin = %self.name, partition = %self.partition(), reason, "plugin call failed; retrying after a backoff");
+                    let message = format!("retrying in {} ms: {reason}", wait.as_millis());
+                    self.log(Level::Warn, message, Vec::new());
+                    self.place.set_phase(TaskPhase::BackingOff { reason });
+                    self.pause_for(wait).await?;
+                    self.place.set_phase(TaskPhase::Running);
+                    call = Call::Resume;
+                }
             }
-            let Some((wait, reason)) = asked.back_off else {
-                return Ok(task);
-            };
-            warn!(plugin = %self.name, partition = %self.partition(), reason, "plugin call failed; retrying after a backoff");
-            self.log(
-                Level::Warn,
-                format!("retrying in {} ms: {reason}", wait.as_millis()),
-                Vec::new(),
-            );
-            self.place.set_phase(TaskPhase::BackingOff { reason });
-            self.pause_for(wait).await?;
-            self.place.set_phase(TaskPhase::Running);
-            call = Box::new(|task, effects| task.resume(effects));
         }
     }
 
@@ -278,63 +282,96 @@ impl Job {
         }
     }
 
-    async fn call(&self, mut task: Task, call: Call) -> Result<(Task, Vec<Effect>), Halt> {
-        self.on_pool(move || {
-            let mut effects = Vec::new();
-            call(&mut task, &mut effects);
-            (task, effects)
-        })
-        .await
+    async fn call(&self, mut task: Task, call: Call, size: &mut StepSize) -> Result<(Task, Call, Vec<Effect>), Halt> {
+        let clock = self.parts.broker.clock();
+        task.set_wall_clock(clock.now());
+        task.set_clock(clock.monotonic());
+        let (before, traps) = (task.position(), task.calls().traps);
+        let called = self.on_pool(move || {
+            let (mut effects, start) = (Vec::new(), Instant::now());
+            match &call {
+                Call::Rows(step) => task.on_rows(&step.batch, step.next, &mut effects),
+                Call::Resume => task.resume(&mut effects),
+                Call::Flush => task.flush(&mut effects),
+            }
+            (task, call, effects, start.elapsed())
+        });
+        let (task, call, effects, elapsed) = called.await?;
+        match &call {
+            _ if task.calls().traps > traps => size.reset(),
+            Call::Rows(step) if before < task.position() => size.on_step(step.batch.len(), elapsed),
+            _ => {}
+        }
+        Ok((task, call, effects))
     }
 
-    async fn execute(&mut self, effects: Vec<Effect>, refused: &mut u64) -> Result<Asked, Halt> {
-        let mut asked = Asked::default();
+    async fn execute(&mut self, mut task: Task, effects: Vec<Effect>) -> Result<(Task, Next), Halt> {
+        let (mut next, emit) = (Next::Proceed, task.options().emit);
         for effect in effects {
             match effect {
-                Effect::Commit(commit) => {
-                    let committed = self.carry_out(commit).await?;
-                    *refused += committed.refused;
-                    asked.end = Some(committed.end);
-                }
-                Effect::BackOff { wait, reason, .. } => asked.back_off = Some((wait, reason)),
-                Effect::Stop { reason } => asked.stop = Some(reason),
-                Effect::StoreFailed { reason } => asked.store_failed = Some(reason),
+                Effect::Deliver(delivery) => self.deliver(delivery, emit).await?,
+                Effect::Commit(commit) => _ = self.append(commit.changelog).await?,
+                Effect::Checkpoint => task = self.checkpoint(task).await?,
+                Effect::Yield => next = Next::Repeat,
+                Effect::BackOff { wait, reason, .. } => next = Next::BackOff(wait, reason),
+                Effect::Stop { reason } => next = Next::Halt(Halt::Stop(reason)),
+                Effect::StoreFailed { reason } => next = Next::Halt(Halt::Store(reason)),
             }
         }
-        Ok(asked)
+        Ok((task, next))
     }
 
-    /// Commits the changes of the whole step to the store. All of the step's commits must already be in the changelog.
-    async fn note(&self, mut task: Task, end: Option<Offset>) -> Result<Task, Halt> {
-        let Some(end) = end else { return Ok(task) };
-        let stores = self.parts.stores.clone();
+    async fn checkpoint(&self, mut task: Task) -> Result<Task, Halt> {
+        let (stores, end) = (self.parts.stores.clone(), self.changelog_end);
         let written = self.on_pool(move || {
-            let written = task.on_committed(end).inspect_err(|_| stores.give_up());
+            let written = task.checkpoint(end).inspect_err(|_| stores.give_up());
             written.map(|()| task)
         });
         written.await?.map_err(|error| Halt::Again(describe(&error)))
     }
 
-    /// Fetches input records. Returns `None` if a command arrives first.
-    async fn fetch(&mut self, position: Offset) -> Result<Option<Result<Fetched, client::Error>>, Halt> {
+    /// Fetches input records. Returns false if a command arrives or the task's deadline passes first.
+    async fn fetch(&mut self, steps: &mut Steps, deadline: Option<Monotonic>) -> Result<bool, Halt> {
+        let position = steps.fetch_position();
         let limits = FetchLimits {
             records_max: FETCH_RECORDS_MAX,
             bytes_max: FETCH_BYTES_MAX,
             wait: FETCH_WAIT,
             isolation: Isolation::ReadCommitted,
         };
-        let parts = self.parts.clone();
-        let input = self.input.clone();
+        let (parts, input) = (self.parts.clone(), self.input.clone());
+        let until_deadline = deadline.map(|deadline| deadline.since(parts.broker.clock().monotonic()));
         let fetch = parts
             .client
             .fetch(&parts.context, &input, Start::Offset(position), &limits);
-        tokio::select! {
-            fetched = fetch => Ok(Some(fetched)),
-            changed = self.commands.changed() => match changed {
-                Ok(()) => Ok(None),
-                Err(_) => Err(Halt::Asked(None)),
-            },
+        let fetched = tokio::select! {
+            fetched = fetch => fetched,
+            () = tokio::time::sleep(until_deadline.unwrap_or_default()), if deadline.is_some() => return Ok(false),
+            changed = self.commands.changed() => return changed.map(|()| false).map_err(|_| Halt::Asked(None)),
+        };
+        match fetched {
+            Ok(Fetched {
+                mut records, next, end, ..
+            }) => {
+                self.place.set_end(end);
+                let Ids { input, changelog } = self.ids;
+                records.retain(|record| !RedriveTarget { input, changelog }.ignores(record));
+                steps.add(records, next, end);
+            }
+            Err(error) => {
+                let start = behind(&error, position).ok_or_else(|| Halt::Again(describe(&error)))?;
+                let lost = start.since(position);
+                warn!(plugin = %self.name, partition = %self.partition(), offset = %position, lost, "rows were deleted before they were read");
+                let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
+                self.log(Level::Error, text, Vec::new());
+                steps.add(Vec::new(), start, start);
+            }
         }
+        Ok(true)
+    }
+
+    fn may_run(&self) -> bool {
+        self.commands.has_changed().is_ok() && *self.commands.borrow() == Command::Run
     }
 
     async fn wait_while_paused(&mut self, position: Offset) -> Result<(), Halt> {

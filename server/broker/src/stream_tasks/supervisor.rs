@@ -84,7 +84,7 @@ impl Supervisor {
         Supervisor { stop, supervising }
     }
 
-    /// Stops every task after its current step. Tasks still running after `wait` are aborted.
+    /// Stops every task after its current step and a last commit. Tasks still running after `wait` are aborted.
     pub(crate) async fn stop(self, wait: Duration) {
         self.stop.send_replace(true);
         let mut supervising = self.supervising;
@@ -285,6 +285,7 @@ impl Supervision {
             measurements,
             place: place.clone(),
             commands: heard,
+            refused: 0,
             has_warned_of_partial_results: false,
         };
         let task = self.tasks.spawn(job.run());

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use model::Offset;
 use plugin::Digest;
 use plugin::deployment::{
-    DEPLOYMENTS_TOPIC, Deployment, EmitSpec, From, ProcessorName, WindowKind, WindowSpec, encode_value,
+    DEPLOYMENTS_TOPIC, Deployment, EmitSpec, From, ProcessorName, StateSettings, WindowKind, WindowSpec, encode_value,
 };
 use plugin::running::{TaskPhase, TaskStatus};
 use streams::{ChangelogRecord, ScanLimit, Store as _, StoreError};
@@ -44,6 +44,8 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         },
         emit: EmitSpec::Update,
         config: BTreeMap::new(),
+        emit_interval_ms: None,
+        state: StateSettings::default(),
         max_future_ms: None,
         paused: false,
     }
@@ -109,6 +111,55 @@ fn counts_go_on_where_the_last_node_left_them() {
         node.topics_of("p");
         row(&node, "p", "1").await;
         node.await_values("p-out", &["1", "2", "3"]).await;
+        node.stop().await;
+    });
+}
+
+#[test]
+fn a_pause_and_a_stop_commit_however_long_the_interval_is() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        let mut deployed = deployment("p", node.upload("count").await);
+        deployed.state.commit_interval_ms = *StateSettings::COMMIT_INTERVAL_MS.end();
+        deploy(&node, "p", &deployed).await;
+        row(&node, "p", "1").await;
+        node.await_values("p-out", &["1"]).await;
+        assert_eq!(node.records("p-changelog").await.len(), 1, "only the start offset");
+        assert_eq!(await_status(&node, "p", |_| true).await.processed, 0);
+        deployed.paused = true;
+        deploy(&node, "p", &deployed).await;
+        let paused = await_status(&node, "p", |task| task.phase == TaskPhase::Paused).await;
+        assert_eq!(paused.processed, 1);
+        deployed.paused = false;
+        deploy(&node, "p", &deployed).await;
+        row(&node, "p", "1").await;
+        node.await_values("p-out", &["1", "2"]).await;
+        node.stop().await;
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        row(&node, "p", "1").await;
+        node.await_values("p-out", &["1", "2", "3"]).await;
+        node.stop().await;
+    });
+}
+
+#[test]
+fn an_interval_update_comes_without_a_further_row() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        let mut deployed = deployment("p", node.upload("count").await);
+        (deployed.emit, deployed.emit_interval_ms) = (EmitSpec::Interval, Some(200));
+        for _ in 0..3 {
+            row(&node, "p", "1").await;
+        }
+        deploy(&node, "p", &deployed).await;
+        node.await_values("p-out", &["3"]).await;
+        row(&node, "p", "1").await;
+        node.await_values("p-out", &["3", "4"]).await;
         node.stop().await;
     });
 }

@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use client::admin::{ConfigResource, NewTopic};
 use client::{FetchLimits, Isolation, Start, Topic};
 use model::{ErrorCode, TopicName, TopicPartition};
+use plugin::deployment::StateSettings;
 use plugin::{Deployment, ProcessorName};
 
 use super::Writer;
@@ -16,12 +17,13 @@ use crate::problem::Problem;
 
 /// Maximum batch size in the modules and deployments topics. It fits a module chunk plus overhead.
 const INTERNAL_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
-/// Maximum batch size in a changelog. It fits the largest commit (under 1 MiB) plus overhead.
-const CHANGELOG_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
+/// Maximum batch size in a changelog. It fits the largest commit plus overhead.
+const CHANGELOG_MESSAGE_BYTES_MAX: usize =
+    (*StateSettings::COMMIT_BYTES.end() + StateSettings::BATCH_OVERHEAD_BYTES) as usize;
 /// A few records are enough to recognize a changelog.
 const FIRST_RECORDS: FetchLimits = FetchLimits {
     records_max: 10,
-    bytes_max: CHANGELOG_MESSAGE_BYTES_MAX,
+    bytes_max: 1 << 20,
     wait: Duration::ZERO,
     isolation: Isolation::ReadUncommitted,
 };

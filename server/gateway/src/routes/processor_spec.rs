@@ -1,7 +1,9 @@
 //! Parses and validates the body of a deploy request.
 
+use std::ops::RangeInclusive;
+
 use plugin::Digest;
-use plugin::deployment::{Deployment, EmitSpec, From, WindowKind, WindowSpec};
+use plugin::deployment::{Deployment, EMIT_INTERVAL_MS, EmitSpec, From, StateSettings, WindowKind, WindowSpec};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -36,10 +38,30 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = ProcessorWindow, required)]
     window: Option<&'a RawValue>,
-    /// `update` emits a result after each record. `final` emits one result when the window closes.
+    /// `update` emits a result after each record. `final` emits one result when the window closes. `interval`
+    /// emits at most one update for each key and window per `emit_interval_ms`.
     #[serde(borrow, default)]
     #[schema(value_type = Emit, required)]
     emit: Option<&'a RawValue>,
+    /// The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<u64>, minimum = 1, maximum = 86_400_000)]
+    emit_interval_ms: Option<&'a RawValue>,
+    /// The longest time until a task commits its state and position. After a crash, results since the last commit are
+    /// written again. If omitted, a new processor gets 500 and an existing one keeps its value.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<u64>, minimum = 0, maximum = 3_600_000)]
+    commit_interval_ms: Option<&'a RawValue>,
+    /// A task commits earlier if this many bytes of its state have changed. If omitted, a new processor gets 8 MiB and an
+    /// existing one keeps its value.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<u64>, minimum = 1024, maximum = 16_777_216)]
+    commit_bytes: Option<&'a RawValue>,
+    /// The memory of each task for open windows. The least recently used ones move to disk. If omitted, a new
+    /// processor gets 64 MiB and an existing one keeps its value.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<u64>, minimum = 65_536, maximum = 4_294_967_296_u64)]
+    cache_bytes: Option<&'a RawValue>,
     /// How far a record's event time may be ahead of the node's clock; null for no limit. A record beyond the limit
     /// goes to the dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` +
     /// 60000 and an existing one keeps its value.
@@ -95,6 +117,7 @@ pub(crate) enum WindowType {
 pub(crate) enum Emit {
     Update,
     Final,
+    Interval,
 }
 
 impl ProcessorSpec<'_> {
@@ -116,6 +139,7 @@ impl ProcessorSpec<'_> {
         }
         let window: WindowFields<'_> = required("window", self.window)?;
         let window = window.read()?;
+        let emit = emit(self.emit)?;
         let deployment = Deployment {
             version: 1,
             module,
@@ -124,7 +148,9 @@ impl ProcessorSpec<'_> {
             output,
             window,
             max_future_ms: self.max_future_ms(&window)?,
-            emit: emit(self.emit)?,
+            emit,
+            emit_interval_ms: self.emit_interval_ms(emit)?,
+            state: self.state(StateSettings::default())?,
             config: config(self.config)?,
             paused: false,
         };
@@ -144,6 +170,33 @@ impl ProcessorSpec<'_> {
         self.max_future_ms.is_some()
     }
 
+    fn emit_interval_ms(&self, emit: EmitSpec) -> Result<Option<u64>, Problem> {
+        const FIELD: &str = "emit_interval_ms";
+        match (emit, within(FIELD, self.emit_interval_ms, EMIT_INTERVAL_MS)?) {
+            (EmitSpec::Interval, None) => Err(Problem::field(FIELD, "required if emit is interval")),
+            (EmitSpec::Update | EmitSpec::Final, Some(_)) => {
+                Err(Problem::field(FIELD, "allowed only if emit is interval"))
+            }
+            (_, interval) => Ok(interval),
+        }
+    }
+
+    /// Takes the settings that the request omits from `default`.
+    pub(super) fn state(&self, default: StateSettings) -> Result<StateSettings, Problem> {
+        let interval = within(
+            "commit_interval_ms",
+            self.commit_interval_ms,
+            StateSettings::COMMIT_INTERVAL_MS,
+        )?;
+        let commit = within("commit_bytes", self.commit_bytes, StateSettings::COMMIT_BYTES)?;
+        let cache = within("cache_bytes", self.cache_bytes, StateSettings::CACHE_BYTES)?;
+        Ok(StateSettings {
+            commit_interval_ms: interval.unwrap_or(default.commit_interval_ms),
+            commit_bytes: commit.unwrap_or(default.commit_bytes),
+            cache_bytes: cache.unwrap_or(default.cache_bytes),
+        })
+    }
+
     fn max_future_ms(&self, window: &WindowSpec) -> Result<Option<i64>, Problem> {
         match optional::<Option<i64>>("max_future_ms", self.max_future_ms)? {
             None => Ok(Some(window.grace_ms.saturating_add(CLOCK_SKEW_MS))),
@@ -156,6 +209,14 @@ impl ProcessorSpec<'_> {
     }
 }
 
+fn within(field: &'static str, written: Option<&RawValue>, range: RangeInclusive<u64>) -> Result<Option<u64>, Problem> {
+    let check = |value: i64| {
+        let valid = u64::try_from(value).ok().filter(|value| range.contains(value));
+        valid.ok_or_else(|| Problem::field(field, format!("must be between {} and {}", range.start(), range.end())))
+    };
+    optional(field, written)?.map(check).transpose()
+}
+
 /// Distinguishes an explicit `null` from an omitted field.
 fn keep_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
@@ -166,7 +227,8 @@ fn emit(written: Option<&RawValue>) -> Result<EmitSpec, Problem> {
     match text.as_str() {
         "update" => Ok(EmitSpec::Update),
         "final" => Ok(EmitSpec::Final),
-        _ => Err(Problem::field("emit", "must be update or final")),
+        "interval" => Ok(EmitSpec::Interval),
+        _ => Err(Problem::field("emit", "must be update, final or interval")),
     }
 }
 
@@ -234,6 +296,7 @@ impl Emit {
         match emit {
             EmitSpec::Update => Emit::Update,
             EmitSpec::Final => Emit::Final,
+            EmitSpec::Interval => Emit::Interval,
         }
     }
 }

@@ -47,6 +47,15 @@ pub(crate) struct Processor {
     output: String,
     window: ProcessorWindow,
     emit: Emit,
+    /// The time between two updates of a window, if `emit` is `interval`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    emit_interval_ms: Option<u64>,
+    /// The longest time until a task commits its state and position.
+    commit_interval_ms: u64,
+    /// A task commits earlier if this many bytes of its state have changed.
+    commit_bytes: u64,
+    /// The memory of each task for open windows.
+    cache_bytes: u64,
     /// How far a record's event time may be ahead of the node's clock; null for no limit.
     #[schema(required)]
     max_future_ms: Option<i64>,
@@ -98,6 +107,10 @@ impl Processor {
             output: deployment.output.to_string(),
             window: ProcessorWindow::show(&deployment.window),
             emit: Emit::show(deployment.emit),
+            emit_interval_ms: deployment.emit_interval_ms,
+            commit_interval_ms: deployment.state.commit_interval_ms,
+            commit_bytes: deployment.state.commit_bytes,
+            cache_bytes: deployment.state.cache_bytes,
             max_future_ms: deployment.max_future_ms,
             config: shown_config(&deployment.config, [module]),
             dead_letter_topic: name.dead_letter_topic().to_string(),
@@ -137,11 +150,12 @@ pub(crate) async fn deploy(
     check_topics(&name, &wanted)?;
     let mut writer = Writer::begin(&gateway, &context).await?;
     let current = gateway.plugins.processor(&name);
-    // A client that does not know the field must be able to repeat its request without changing the processor.
-    if let Some(current) = &current
-        && !spec.sets_max_future()
-    {
-        wanted.max_future_ms = current.deployment.max_future_ms;
+    // A client that does not know these fields must be able to repeat its request without changing the processor.
+    if let Some(current) = &current {
+        wanted.state = spec.state(current.deployment.state)?;
+        if !spec.sets_max_future() {
+            wanted.max_future_ms = current.deployment.max_future_ms;
+        }
     }
     let (status, deployment) = match &current {
         Some(current) => (StatusCode::OK, after(wanted, &current.deployment)),

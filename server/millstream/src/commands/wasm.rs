@@ -40,7 +40,7 @@ pub(crate) enum Verb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    Deploy(deploy::DeployArgs),
+    Deploy(Box<deploy::DeployArgs>),
     /// List processors or modules.
     List {
         /// List modules instead of processors.
@@ -169,7 +169,7 @@ pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()>
             tell(&show::module_line(&uploaded));
             Ok(())
         }
-        Verb::Deploy(args) => deploy::run(&api, args).await,
+        Verb::Deploy(args) => deploy::run(&api, *args).await,
         Verb::List { modules, output } => list(&api, modules, output).await,
         Verb::Describe { what, output } => describe(&api, &what.resolve(&api).await?, output).await,
         Verb::Status { name, output } => {

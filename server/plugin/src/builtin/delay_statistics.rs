@@ -83,7 +83,7 @@ impl WindowAggregator for DelayStatistics {
         self.keying.as_mut().map(|keying| keying as &mut dyn Keying)
     }
 
-    fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError> {
+    fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
         let mut answer = Accumulated::default();
         let mut delays = Vec::with_capacity(rows.len());
         for row in rows.rows() {
@@ -98,11 +98,8 @@ impl WindowAggregator for DelayStatistics {
             delays.push(delay.ok());
         }
         for pane in panes {
-            let mut state = pane
-                .accumulator
-                .as_deref()
-                .map_or(Ok(Statistics::NONE), Statistics::decode)?;
-            for row in &pane.rows {
+            let mut state = pane.accumulator.map_or(Ok(Statistics::NONE), Statistics::decode)?;
+            for row in pane.rows {
                 if let Some(delay) = delays.get(*row as usize).copied().flatten() {
                     state = state.with(Statistics {
                         count: 1,
@@ -128,12 +125,12 @@ impl WindowAggregator for DelayStatistics {
             .collect()
     }
 
-    fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError> {
+    fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError> {
         for (index, firing) in (0u32..).zip(firings) {
             output.send(OutputRow {
                 origin: Some(index),
-                key: Some(firing.key.clone()),
-                value: Some(Statistics::decode(&firing.accumulator)?.render()),
+                key: Some(Bytes::copy_from_slice(firing.key)),
+                value: Some(Statistics::decode(firing.accumulator)?.render()),
                 ..OutputRow::default()
             })?;
         }
@@ -191,9 +188,9 @@ mod tests {
         };
         let pane = Pane {
             window,
-            key: Bytes::new(),
+            key: b"",
             accumulator: None,
-            rows: vec![0, 1, 2, 3, 4],
+            rows: &[0, 1, 2, 3, 4],
             each: false,
         };
         let answer = plugin.accumulate(&rows, std::slice::from_ref(&pane)).unwrap();
@@ -208,8 +205,8 @@ mod tests {
         );
         let firing = Firing {
             window,
-            key: Bytes::from_static(b"k"),
-            accumulator: answer.accumulators[0].clone(),
+            key: b"k",
+            accumulator: &answer.accumulators[0],
             timestamp: Timestamp::from_millis(1),
             reason: FiringReason::OnTime,
         };

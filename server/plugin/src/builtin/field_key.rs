@@ -118,8 +118,8 @@ mod tests {
             time_field: Some("at".into()),
         };
         let keys = both.assign(&rows).unwrap();
-        assert_eq!(keys.key(0), Some(Some(Bytes::from_static(b"ABC"))));
-        assert_eq!(keys.key(1), Some(Some(Bytes::from_static(b"7"))));
+        assert_eq!(keys.key(0), Some(Some(&b"ABC"[..])));
+        assert_eq!(keys.key(1), Some(Some(&b"7"[..])));
         assert_eq!(
             (keys.key(2), keys.key(5)),
             (Some(None), Some(None)),
@@ -134,6 +134,6 @@ mod tests {
             time_field: Some("at".into()),
         };
         let keys = time_only.assign(&rows).unwrap();
-        assert_eq!(keys.key(2), Some(Some(Bytes::from_static(b"own"))));
+        assert_eq!(keys.key(2), Some(Some(&b"own"[..])));
     }
 }

@@ -36,7 +36,7 @@ impl WindowAggregator for JsonAggregate {
         self.keying.as_mut().map(|keying| keying as &mut dyn Keying)
     }
 
-    fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError> {
+    fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
         let mut answer = Accumulated::default();
         let mut values = Vec::with_capacity(rows.len());
         for row in rows.rows() {
@@ -50,8 +50,8 @@ impl WindowAggregator for JsonAggregate {
             ));
         }
         for pane in panes {
-            let mut state = pane.accumulator.as_deref().map(parse).transpose()?;
-            for row in &pane.rows {
+            let mut state = pane.accumulator.map(parse).transpose()?;
+            for row in pane.rows {
                 if let Some(value) = values.get(*row as usize).and_then(Option::as_ref) {
                     state = Some(self.fold(state, self.lift(value.clone())?)?);
                 }
@@ -73,12 +73,12 @@ impl WindowAggregator for JsonAggregate {
             .collect()
     }
 
-    fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError> {
+    fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError> {
         for (index, firing) in (0u32..).zip(firings) {
             output.send(OutputRow {
                 origin: Some(index),
-                key: Some(firing.key.clone()),
-                value: Some(firing.accumulator.clone()),
+                key: Some(Bytes::copy_from_slice(firing.key)),
+                value: Some(Bytes::copy_from_slice(firing.accumulator)),
                 ..OutputRow::default()
             })?;
         }

@@ -1,21 +1,22 @@
-//! Closes windows. In final mode each pane emits its result. In update mode it is only deleted.
+//! Closes windows. Each pane emits the result that it still owes, and is deleted.
 //!
-//! All windows have the same size, so the store returns panes in closing order. A jump in stream time can close many
-//! panes, so they are closed in slices. A commit can end between slices because the remaining panes stay in the store.
+//! All windows have the same size, so they close in the order of the store's keys. A jump in stream time can close many
+//! panes, so they are closed in slices. A step or a commit can end between slices, because the remaining panes stay.
 
-use std::ops::Range;
+use std::cmp::Ordering;
 
-use bytes::Bytes;
 use model::{Offset, Timestamp};
-use plugin::{CallError, Firing, FiringReason, Output, OutputBounds, Trap, TrapKind};
+use plugin::Window;
 
-use super::commit::{OpenCommit, result_size_bytes};
-use super::work::{Halt, TrapBudget};
-use super::{DeadLetter, DeadLetterSource, Effect, StoredPane, Task};
-use crate::changelog::{ChangelogRecord, pane_bound, pane_key};
-use crate::emit::Emit;
-use crate::store::{ScanLimit, StoreError};
-use crate::task::ResultRow;
+use super::Task;
+use super::firing::{DuePane, DuePanes};
+use super::step::Step;
+use super::work::Halt;
+use crate::changelog::{PaneEncoder, pane_after, pane_bound, pane_record_bytes};
+use crate::store::StoreError;
+
+/// The memory of a tombstone in the store's buffer, apart from its record.
+const BUFFERED_TOMBSTONE_BYTES: usize = 96;
 
 /// A row that advanced stream time, and the new stream time.
 #[derive(Clone, Copy, Debug)]
@@ -25,214 +26,86 @@ pub(super) struct Advance {
 }
 
 impl Task {
-    /// Closes all expired panes. `advances` lists the latest advances of stream time, in order.
-    pub(super) fn close_due(
-        &mut self,
-        advances: &[Advance],
-        budget: &mut TrapBudget,
-        open: &mut OpenCommit,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Halt> {
+    /// Closes all expired panes.
+    pub(super) fn close_due(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
         let Some(bound) = self.watermark.closed_below(self.options.windows().size_ms()) else {
             return Ok(());
         };
-        if bound <= self.done_below {
+        let to = pane_bound(bound);
+        if to <= self.closed_below {
             return Ok(());
         }
-        // Earlier panes are already deleted. Skipping them avoids rescanning tombstones in stores that retain them.
-        let mut from = pane_bound(self.done_below);
-        let to = pane_bound(bound);
         loop {
-            let due = self.next_due(&from, &to)?;
-            let Some(last) = due.last() else {
+            let due = self.next_closed(bound, &to)?;
+            if due.panes.is_empty() {
                 break;
-            };
-            let behind = [&pane_key(last.window.start, &last.key)[..], &[0]].concat();
-            match self.options.emit {
-                Emit::Update => self.tombstone(&due, open, effects)?,
-                Emit::Final => self.fire_finals(&due, advances, budget, open, effects)?,
             }
-            from = Bytes::from(behind);
+            self.fire_due(&due, Task::delete, step)?;
+            // The cache shrinks when a window has closed, so only the tombstones can justify a checkpoint.
+            if step.is_full(&self.options.limits) || self.buffered_tombstone_bytes > self.options.cache_bytes / 4 {
+                return Err(Halt::Yield);
+            }
         }
-        self.done_below = bound;
+        self.cache.forget_below(bound);
+        self.closed_below = to;
         Ok(())
     }
 
-    /// The next expired panes, limited to one call and one commit of tombstones.
-    fn next_due(&self, from: &[u8], to: &[u8]) -> Result<Vec<StoredPane>, StoreError> {
-        let limits = &self.options.limits;
-        let slice = ScanLimit {
-            entries: limits.firings_per_call.max(1),
-            bytes: limits.commit_bytes,
-        };
-        let mut due = self.stored(from, to, slice)?;
-        let mut size_bytes = 0;
-        let fitting = due.iter().take_while(|pane| {
-            size_bytes += tombstone(pane).size_bytes();
-            size_bytes <= limits.commit_bytes
-        });
-        let fitting = fitting.count().max(1);
-        due.truncate(fitting);
-        Ok(due)
-    }
-
-    /// Deletes the panes from the store and adds their tombstones to the commit.
-    fn tombstone(
-        &mut self,
-        panes: &[StoredPane],
-        open: &mut OpenCommit,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Halt> {
-        let tombstones: Vec<_> = panes.iter().map(tombstone).collect();
-        if open.would_exceed(self.options.limits.commit_bytes, &tombstones) {
-            self.flush(open, effects);
-        }
-        self.store.apply(&tombstones)?;
-        open.take_changes(tombstones);
-        Ok(())
-    }
-
-    /// Emits final results. A pane that traps in isolation goes to the dead-letter topic.
-    fn fire_finals(
-        &mut self,
-        due: &[StoredPane],
-        advances: &[Advance],
-        budget: &mut TrapBudget,
-        open: &mut OpenCommit,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Halt> {
-        let mut ranges: Vec<Range<usize>> = std::iter::once(0..due.len()).collect();
-        let mut interrupted = None;
-        while let Some(range) = ranges.pop() {
-            let panes = &due[range.clone()];
-            let firings: Vec<_> = panes.iter().map(final_firing).collect();
-            let trap = match self.fire(&firings, |task, pane| task.cause(&panes[pane], advances)) {
-                Ok(results) => {
-                    budget.any_succeeded = true;
-                    self.tombstone(panes, open, effects)?;
-                    self.take_finals(panes, results, open, effects);
-                    continue;
-                }
-                Err(CallError::Failure(failure)) => return Err(failure.into()),
-                Err(CallError::Trap(trap)) => trap,
-            };
-            self.calls.traps += 1;
-            budget.spend(&trap)?;
-            if range.len() > 1 {
-                let middle = range.start + range.len() / 2;
-                ranges.extend([middle..range.end, range.start..middle]);
-            } else if trap.kind == TrapKind::Interrupted && interrupted.replace(range.start) != Some(range.start) {
-                ranges.push(range);
-            } else {
-                self.tombstone(panes, open, effects)?;
-                self.counters.rejected += 1;
-                open.dead_letters.push(dead_window(&panes[0], trap.reason));
-            }
-        }
-        Ok(())
-    }
-
-    /// Results that are too large for a record become dead letters.
-    fn take_finals(
-        &mut self,
-        panes: &[StoredPane],
-        results: Vec<(usize, ResultRow)>,
-        open: &mut OpenCommit,
-        effects: &mut Vec<Effect>,
-    ) {
-        let limit = self.options.limits.result_bytes;
-        let mut taken = Vec::with_capacity(results.len());
-        for (pane, result) in results {
-            let size = result_size_bytes(&result);
-            if size <= limit {
-                taken.push(result);
-            } else {
-                let reason = format!("the window's result is {size} bytes, the limit is {limit}");
-                self.counters.rejected += 1;
-                open.dead_letters.push(dead_window(&panes[pane], reason));
-            }
-        }
-        open.take_results(taken);
-        if open.has_results_beyond(self.options.limits.results_bytes) {
-            self.flush(open, effects);
-        }
-    }
-
-    /// The first row after which the pane was closed.
-    fn cause(&self, pane: &StoredPane, advances: &[Advance]) -> Option<Offset> {
-        let closes_at = pane.window.end.millis() + self.options.grace_ms();
+    /// The first row after which the window was closed, unless the task has been restored since.
+    pub(super) fn closing_row(&self, window: Window) -> Option<Offset> {
+        let closes_at = window.end.millis() + self.options.grace_ms();
+        let advances = &self.advances;
         let at = advances.partition_point(|advance| advance.stream_time.millis() < closes_at);
         advances.get(at).map(|advance| advance.offset)
     }
 
-    /// Calls the plugin's `fire`. Returns the results in the plugin's order, each with its firing index.
-    pub(super) fn fire(
-        &mut self,
-        firings: &[Firing],
-        cause: impl Fn(&Task, usize) -> Option<Offset>,
-    ) -> Result<Vec<(usize, ResultRow)>, CallError> {
-        let origins = u32::try_from(firings.len()).expect("firings are bounded by the limits");
-        let mut output = Output::new(OutputBounds {
-            outputs: self.options.outputs,
-            origins,
-        });
-        self.calls.guest_calls += 1;
-        self.aggregator.fire(firings, &mut output)?;
-        let rows = output.into_rows();
-        let one_each = rows.len() == firings.len() && rows.iter().all(|row| row.origin.is_none());
-        let mut results = Vec::with_capacity(rows.len());
-        for (index, row) in rows.into_iter().enumerate() {
-            let origin = match row.origin {
-                Some(origin) => origin as usize,
-                None if one_each => index,
-                None => {
-                    let reason = "the plugin emitted a result without identifying its window (`origin`)";
-                    return Err(Trap::new(TrapKind::BadReply, reason).into());
+    /// Merges the next expired panes of the store and the cache. The cache has the newer version.
+    fn next_closed(&mut self, bound: Timestamp, to: &[u8]) -> Result<DuePanes, StoreError> {
+        let page = self.stored_page(&self.closed_below, to)?;
+        let (mut stored, mut cached) = (page.iter().peekable(), self.cache.closed(bound).peekable());
+        let mut due = DuePanes::default();
+        loop {
+            let order = match (stored.peek(), cached.peek()) {
+                (Some(stored), Some((start, cached))) => {
+                    (stored.window.start, &stored.key[..]).cmp(&(*start, cached.key()))
                 }
+                (Some(_), None) => Ordering::Less,
+                // After a page, the store may have more panes that come before the next cached one.
+                (None, Some(_)) if page.is_empty() => Ordering::Greater,
+                (None, _) => return Ok(due),
             };
-            let firing = firings.get(origin).expect("origins are checked when rows are taken");
-            let window = crate::emit::window_headers(firing.window, self.options.emit);
-            results.push((
-                origin,
-                ResultRow {
-                    output: row.output,
-                    partition: row.partition,
-                    timestamp: row.timestamp.unwrap_or(firing.timestamp),
-                    key: row.key,
-                    value: row.value,
-                    headers: window.into_iter().chain(row.headers).collect(),
-                    cause: cause(self, origin),
-                },
-            ));
+            let fits = match (stored.next_if(|_| order.is_le()), cached.next_if(|_| order.is_ge())) {
+                (stored, Some(cached)) => due.push_cached(cached, stored.is_some(), &self.options),
+                (stored, None) => stored.is_some_and(|pane| due.push_stored(pane, self.emitted_below, &self.options)),
+            };
+            if !fits {
+                return Ok(due);
+            }
         }
-        Ok(results)
     }
-}
 
-fn tombstone(pane: &StoredPane) -> ChangelogRecord {
-    ChangelogRecord {
-        key: pane_key(pane.window.start, &pane.key),
-        value: None,
-    }
-}
-
-fn final_firing(pane: &StoredPane) -> Firing {
-    Firing {
-        window: pane.window,
-        key: pane.key.clone(),
-        accumulator: pane.accumulator.clone(),
-        timestamp: pane.timestamp,
-        reason: FiringReason::OnTime,
-    }
-}
-
-fn dead_window(pane: &StoredPane, reason: String) -> DeadLetter {
-    DeadLetter {
-        source: DeadLetterSource::Window(pane.window),
-        key: Some(pane.key.clone()),
-        value: Some(pane.accumulator.clone()),
-        headers: Vec::new(),
-        timestamp: pane.timestamp,
-        reason,
+    /// Deletes the next closed panes wherever they are.
+    fn delete(&mut self, due: &DuePanes, panes: &[DuePane], step: &mut Step<'_>) -> Result<(), Halt> {
+        let tombstone_bytes = panes.iter().map(|pane| pane_record_bytes(due.key(pane), None));
+        self.make_room(tombstone_bytes.sum(), step);
+        self.uncommitted.is_changed = true;
+        let mut encoder = PaneEncoder::default();
+        for pane in panes {
+            // Making room may just have committed the pane, so only the cache knows.
+            let is_in_changelog = !pane.is_cached || self.cache.remove_closed(pane.start);
+            if !is_in_changelog {
+                continue;
+            }
+            let tombstone = encoder.record(pane.start, due.key(pane), None);
+            if pane.is_stored {
+                self.store.apply(std::slice::from_ref(&tombstone))?;
+                self.buffered_tombstone_bytes += tombstone.size_bytes() + BUFFERED_TOMBSTONE_BYTES;
+            }
+            self.uncommitted.add_tombstone(tombstone);
+        }
+        if let Some(last) = panes.last() {
+            self.closed_below = pane_after(last.start, due.key(last));
+        }
+        Ok(())
     }
 }

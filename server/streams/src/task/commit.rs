@@ -1,88 +1,140 @@
-//! Builds and flushes a task's current commit.
+//! Decides when a task commits to its changelog and when it writes its local store.
+//!
+//! A commit is one batch, so it also comes early when the next change would not fit. The store is written far less
+//! often, because a write to it costs several times as much as one to the changelog.
 
-use std::collections::BTreeMap;
+use model::{Monotonic, Offset};
 
-use bytes::Bytes;
-
-use super::{Commit, DeadLetter, Effect, Refusal, ResultRow, Task};
+use super::schedule::Action;
+use super::step::Step;
+use super::{Commit, Effect, Task, TaskState};
 use crate::changelog::ChangelogRecord;
+use crate::store::StoreError;
 
-/// Changes since the last commit. Only the latest state of each pane is kept.
+/// Changes since the last commit, apart from the panes in the cache.
 #[derive(Default)]
-pub(super) struct OpenCommit {
-    pub results: Vec<ResultRow>,
-    pub dead_letters: Vec<DeadLetter>,
-    pub refusals: Vec<Refusal>,
-    changes: BTreeMap<Bytes, Option<Bytes>>,
-    change_bytes: usize,
-    result_bytes: usize,
-    /// Whether the position or state has changed.
-    moved: bool,
+pub(super) struct Uncommitted {
+    tombstones: Vec<ChangelogRecord>,
+    tombstone_bytes: usize,
+    /// Whether anything has changed, if only the progress.
+    pub is_changed: bool,
 }
 
-impl OpenCommit {
-    pub(super) fn would_exceed(&self, commit_bytes: usize, changes: &[ChangelogRecord]) -> bool {
-        !self.changes.is_empty() && self.change_bytes + size_bytes(changes) > commit_bytes
+impl Uncommitted {
+    pub(super) fn add_tombstone(&mut self, tombstone: ChangelogRecord) {
+        self.tombstone_bytes += tombstone.size_bytes();
+        self.tombstones.push(tombstone);
     }
-
-    pub(super) fn has_results_beyond(&self, bytes: usize) -> bool {
-        self.result_bytes > bytes
-    }
-
-    pub(super) fn touch(&mut self) {
-        self.moved = true;
-    }
-
-    pub(super) fn take_changes(&mut self, changes: Vec<ChangelogRecord>) {
-        self.touch();
-        for change in changes {
-            self.change_bytes += change.size_bytes();
-            let key = change.key.clone();
-            if let Some(replaced) = self.changes.insert(change.key, change.value) {
-                self.change_bytes -= ChangelogRecord { key, value: replaced }.size_bytes();
-            }
-        }
-    }
-
-    pub(super) fn take_results(&mut self, results: Vec<ResultRow>) {
-        self.result_bytes += results.iter().map(result_size_bytes).sum::<usize>();
-        self.results.extend(results);
-    }
-}
-
-/// Bytes of a batch of changes.
-pub(super) fn size_bytes(changes: &[ChangelogRecord]) -> usize {
-    changes.iter().map(ChangelogRecord::size_bytes).sum()
-}
-
-pub(super) fn result_size_bytes(result: &ResultRow) -> usize {
-    let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
-    let headers: usize = result
-        .headers
-        .iter()
-        .map(|header| header.name.len() + length(&header.value))
-        .sum();
-    length(&result.key) + length(&result.value) + headers
 }
 
 impl Task {
-    /// Ends the open commit at the task's position.
-    pub(super) fn flush(&self, open: &mut OpenCommit, effects: &mut Vec<Effect>) {
-        let open = std::mem::take(open);
-        if !open.moved {
+    /// Commits and asks for a checkpoint, regardless of the intervals. Call it before the task pauses or ends.
+    pub fn flush(&mut self, effects: &mut Vec<Effect>) {
+        if matches!(self.state, TaskState::Stopped { .. }) {
             return;
         }
-        let progress = self.progress_record();
-        let changes = open
-            .changes
-            .into_iter()
-            .map(|(key, value)| ChangelogRecord { key, value });
-        effects.push(Effect::Commit(Commit {
-            results: open.results,
-            dead_letters: open.dead_letters,
-            refusals: open.refusals,
-            changelog: std::iter::once(progress).chain(changes).collect(),
+        let mut step = Step::new(effects, &self.options.limits);
+        self.commit(&mut step);
+        if self.schedule.is_store_behind {
+            step.push(Effect::Checkpoint);
+        }
+    }
+
+    /// Executes [`Effect::Checkpoint`]: brings the store up to the changelog, which ends at `changelog_end`, and frees
+    /// memory if the cache is full.
+    ///
+    /// # Errors
+    /// If the local store cannot be written. The task must then be restored.
+    ///
+    /// # Panics
+    /// If the task has uncommitted changes.
+    pub fn checkpoint(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
+        assert!(self.is_committed(), "a store holds only committed state");
+        self.cache.store(self.store.as_mut())?;
+        self.store.apply(&[self.progress_record()])?;
+        self.store.committed(changelog_end)?;
+        (self.schedule.is_store_behind, self.buffered_tombstone_bytes) = (false, 0);
+        self.schedule.done(Action::Checkpoint);
+        if self.is_cache_full() {
+            // Freeing a quarter spreads the cost of a checkpoint over many rows.
+            self.cache.evict(self.options.cache_bytes / 4 * 3);
+        }
+        Ok(())
+    }
+
+    /// Whether the position, stream time and counters are those of the last commit.
+    #[must_use]
+    pub fn is_committed(&self) -> bool {
+        !self.uncommitted.is_changed
+    }
+
+    /// When to call [`Task::resume`] if no rows arrive. `None` if nothing is outstanding.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Monotonic> {
+        let (schedule, options) = (&self.schedule, &self.options);
+        let actions = [
+            (self.cache.owes_updates(), Action::Emit, options.emit_interval),
+            (!self.is_committed(), Action::Commit, options.commit_interval),
+            (
+                self.is_committed() && schedule.is_store_behind,
+                Action::Checkpoint,
+                options.checkpoint_interval,
+            ),
+        ];
+        let outstanding = actions.into_iter().filter(|(is_outstanding, ..)| *is_outstanding);
+        outstanding
+            .map(|(_, action, interval)| schedule.next(action, interval))
+            .min()
+    }
+
+    /// Ends a step with a commit and a checkpoint, as far as they are due.
+    pub(super) fn commit_if_due(&mut self, is_halting: bool, step: &mut Step<'_>) {
+        let options = &self.options;
+        let is_due = is_halting
+            || self.is_cache_full()
+            || self.uncommitted_bytes() >= options.commit_after_bytes
+            || self.schedule.is_due(Action::Commit, options.commit_interval);
+        if is_due && !self.is_committed() {
+            self.commit(step);
+            self.schedule.done(Action::Commit);
+        }
+        let is_store_due = self.schedule.is_store_behind
+            && self
+                .schedule
+                .is_due(Action::Checkpoint, self.options.checkpoint_interval);
+        if self.is_committed() && (is_store_due || self.is_cache_full()) {
+            step.push(Effect::Checkpoint);
+        }
+    }
+
+    /// Commits first if changes of this size would not fit into the commit.
+    pub(super) fn make_room(&mut self, size_bytes: usize, step: &mut Step<'_>) {
+        let uncommitted_bytes = self.uncommitted_bytes();
+        if uncommitted_bytes > 0 && uncommitted_bytes + size_bytes > self.options.limits.commit_bytes {
+            self.commit(step);
+        }
+    }
+
+    pub(super) fn is_cache_full(&self) -> bool {
+        self.cache.size_bytes() + self.buffered_tombstone_bytes > self.options.cache_bytes
+    }
+
+    fn uncommitted_bytes(&self) -> usize {
+        self.cache.uncommitted_bytes() + self.uncommitted.tombstone_bytes
+    }
+
+    fn commit(&mut self, step: &mut Step<'_>) {
+        let uncommitted = std::mem::take(&mut self.uncommitted);
+        if !uncommitted.is_changed {
+            return;
+        }
+        let mut changelog = vec![self.progress_record()];
+        changelog.extend(uncommitted.tombstones);
+        self.cache.commit(&mut changelog);
+        self.schedule.is_store_behind = true;
+        step.commit(Commit {
+            changelog,
             position: self.position,
-        }));
+        });
     }
 }

@@ -11,7 +11,12 @@ use crate::changelog::ChangelogRecord;
 /// To be executed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
+    Deliver(Delivery),
     Commit(Commit),
+    /// Call [`checkpoint`](super::Task::checkpoint) before anything else.
+    Checkpoint,
+    /// The task has stopped early to bound its memory. Repeat the call.
+    Yield,
     /// Wait, call [`resume`](super::Task::resume), then continue from the task's position.
     BackOff {
         wait: Duration,
@@ -28,14 +33,19 @@ pub enum Effect {
     },
 }
 
-/// Output and state that belong together.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Commit {
+/// Records to produce. They must be acknowledged before the next commit, and are repeated if the task fails before it.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Delivery {
     pub results: Vec<ResultRow>,
     pub dead_letters: Vec<DeadLetter>,
     /// Rows skipped for some or all of their windows, for logging. The counters already include them.
     pub refusals: Vec<Refusal>,
-    /// One batch, appended when all of the above has been acknowledged.
+}
+
+/// The state that has changed since the last commit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Commit {
+    /// To be appended as one batch.
     pub changelog: Vec<ChangelogRecord>,
     /// The next offset to read after this commit.
     pub position: Offset,
@@ -51,9 +61,10 @@ pub struct ResultRow {
     pub timestamp: Timestamp,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
-    /// `window.start`, `window.end` and `window.kind`, followed by the plugin's headers.
+    pub window: Window,
+    /// The plugin's headers. They follow the [window's](crate::emit::window_headers).
     pub headers: Vec<Header>,
-    /// The row that updated or closed the window. `None` if the result was pending after a restore or back-off.
+    /// The row that updated or closed the window. `None` if it closed before a restore.
     pub cause: Option<Offset>,
 }
 

@@ -1,23 +1,20 @@
 //! Processes one call's rows: assigns keys and windows, accumulates, and emits results in update mode.
 //!
-//! The task's state is not changed. The caller applies or discards the resulting [`FoldOutcome`].
+//! The task's state is not changed, apart from loading panes into the cache. The caller applies or discards the resulting [`FoldOutcome`].
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use model::Timestamp;
-use plugin::{Accumulated, Batch, CallError, Firing, Header, Keys, Row, Trap};
+use plugin::{Batch, CallError, Header, Keys, Row, Trap};
 
 use super::close::Advance;
-use super::commit::{result_size_bytes, size_bytes};
-use super::panes::Panes;
-use super::work::{FoldError, Halt};
+use super::firing::{fire, result_size_bytes};
+use super::panes::{Change, KeyedRow, Panes};
+use super::work::FoldError;
 use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, Task};
-use crate::changelog::{ChangelogError, ChangelogRecord, PaneState, pane_key};
-use crate::emit::Emit;
-use crate::late::admit;
+use crate::changelog::pane_record_bytes;
 use crate::rejections::Rejections;
-use crate::store::StoreError;
 use crate::watermark::Watermark;
 use crate::window::TIME_MS_MAX;
 
@@ -26,8 +23,13 @@ use crate::window::TIME_MS_MAX;
 pub(super) struct FoldOutcome {
     pub watermark: Watermark,
     pub advances: Vec<Advance>,
-    pub changes: Vec<ChangelogRecord>,
+    pub changes: Vec<Change>,
+    /// The plugin's reply, to which `changes` refer.
+    pub accumulators: Vec<Bytes>,
+    /// The size of `changes` in the changelog.
+    pub change_bytes: usize,
     pub results: Vec<ResultRow>,
+    pub result_bytes: usize,
     pub dead_letters: Vec<DeadLetter>,
     pub refusals: Vec<Refusal>,
     pub counters: Counters,
@@ -40,7 +42,10 @@ impl FoldOutcome {
             watermark,
             advances: Vec::new(),
             changes: Vec::new(),
+            accumulators: Vec::new(),
+            change_bytes: 0,
             results: Vec::new(),
+            result_bytes: 0,
             dead_letters: Vec::new(),
             refusals: Vec::new(),
             has_changed_keys: false,
@@ -53,6 +58,9 @@ impl FoldOutcome {
 
     /// Records the outcome of each of this unit's `rows`, in offset order.
     pub(super) fn track_rejections(&self, rows: &Batch, rejections: &mut Rejections) {
+        if self.dead_letters.is_empty() && self.refusals.is_empty() {
+            return rejections.accept();
+        }
         let dead = self.dead_letters.iter().filter_map(|letter| match letter.source {
             DeadLetterSource::Row(offset) => Some((offset, letter.reason.as_str())),
             DeadLetterSource::Window(_) => None,
@@ -100,40 +108,21 @@ impl Task {
             trap,
             given_up: Box::new(unit.clone()),
         })?;
-        let mut panes = Panes::default();
+        let mut panes = Panes::new(self.options.windows(), self.options.emit, batch.len());
         self.admit_rows(batch, keys.as_ref(), &mut unit, &mut panes)?;
         if panes.is_empty() {
             return Ok(unit);
         }
         // A row that fails after this point still advances stream time and keeps its late counts.
-        let blame = |trap, unit: &FoldOutcome| FoldError::Trap {
-            trap,
-            given_up: Box::new(unit.clone()),
-        };
         let given_up = unit.clone();
-        self.calls.guest_calls += 1;
-        let accumulated = self
-            .aggregator
-            .accumulate(batch, panes.as_slice())
-            .and_then(|accumulated| {
-                accumulated.check(panes.as_slice(), batch.len())?;
-                Ok(accumulated)
-            })
-            .map_err(|error| match error {
-                CallError::Failure(failure) => FoldError::Halt(failure.into()),
-                CallError::Trap(trap) => blame(trap, &given_up),
-            })?;
-        let firings = self.take_accumulated(batch, &accumulated, panes, &mut unit);
-        if self.options.emit == Emit::Update && !firings.is_empty() {
-            let (firings, rows): (Vec<_>, Vec<_>) = firings.into_iter().unzip();
-            let results = self.fire(&firings, |_, firing| Some(batch.row(rows[firing]).offset()));
-            let results = results.map_err(|error| match error {
-                CallError::Failure(failure) => FoldError::Halt(failure.into()),
-                CallError::Trap(trap) => blame(trap, &given_up),
-            })?;
-            unit.results = results.into_iter().map(|(_, result)| result).collect();
+        match self.accumulate(batch, &panes, &mut unit) {
+            Ok(()) => self.check_sizes(unit, given_up),
+            Err(CallError::Failure(failure)) => Err(FoldError::Halt(failure.into())),
+            Err(CallError::Trap(trap)) => Err(FoldError::Trap {
+                trap,
+                given_up: Box::new(given_up),
+            }),
         }
-        self.check_sizes(unit, given_up)
     }
 
     fn assign_keys(&mut self, batch: &Batch) -> Result<Option<Keys>, Trap> {
@@ -146,12 +135,13 @@ impl Task {
 
     /// Advances stream time row by row and adds each row to its open windows.
     fn admit_rows(
-        &self,
+        &mut self,
         batch: &Batch,
         keys: Option<&Keys>,
         unit: &mut FoldOutcome,
         panes: &mut Panes,
     ) -> Result<(), FoldError> {
+        self.cache.begin_call();
         let rejected = rejections(keys.map_or(&[], Keys::rejections));
         for row in batch.rows() {
             if let Some(reason) = rejected.get(&row.index()) {
@@ -174,9 +164,7 @@ impl Task {
                 unit.give_up(&row, reason);
                 continue;
             }
-            let key = keys
-                .and_then(|keys| keys.key(row.index()))
-                .unwrap_or_else(|| row.shared_key());
+            let key = keys.and_then(|keys| keys.key(row.index())).unwrap_or_else(|| row.key());
             let Some(key) = key else {
                 unit.counters.null_keys += 1;
                 unit.refusals.push(Refusal {
@@ -185,7 +173,7 @@ impl Task {
                 });
                 continue;
             };
-            unit.has_changed_keys |= keys.is_some() && row.key() != Some(&key[..]);
+            unit.has_changed_keys |= keys.is_some() && row.key() != Some(key);
             if unit.watermark.observe(event_time) {
                 unit.advances.push(Advance {
                     offset: row.offset(),
@@ -212,56 +200,51 @@ impl Task {
             .then(|| format!("event time {event_time} is {ahead_ms} ms in the future; max_future_ms is {limit_ms}"))
     }
 
+    /// A row can be late for older windows and on time for newer ones. Stream time must already include the row.
     fn admit_row(
-        &self,
+        &mut self,
         row: &Row<'_>,
-        key: Bytes,
+        key: &[u8],
         event_time: Timestamp,
         unit: &mut FoldOutcome,
         panes: &mut Panes,
     ) -> Result<(), FoldError> {
-        let admission = admit(event_time, &self.options.windows(), &unit.watermark);
-        if admission.late > 0 {
-            let open = u32::try_from(admission.open.len()).expect("bounded by WINDOWS_PER_ROW_MAX");
-            let why = Refused::Late {
-                windows: admission.late,
-                of: admission.late + open,
-            };
+        let keyed = KeyedRow {
+            index: u32::try_from(row.index()).expect("a batch's rows are bounded"),
+            key,
+            hash: self.cache.hash(key),
+            event_time,
+            stream_time: unit.watermark.stream_time().unwrap_or(event_time),
+        };
+        let (mut late, mut all) = (0, 0);
+        for window in self.options.windows().of(event_time) {
+            all += 1;
+            match unit.watermark.has_closed(window) {
+                true => late += 1,
+                false => panes.put(window.start, &keyed, &mut self.cache, self.store.as_ref())?,
+            }
+        }
+        if late > 0 {
             unit.refusals.push(Refusal {
                 offset: row.offset(),
-                why,
+                why: Refused::Late { windows: late, of: all },
             });
-            unit.counters.late += u64::from(admission.late);
-            unit.counters.late_rows += u64::from(open == 0);
-        }
-        let stream_time = unit.watermark.stream_time().unwrap_or(event_time);
-        for window in admission.open {
-            let place = pane_key(window.start, &key);
-            let pane = match panes.find(&place) {
-                Some(pane) => pane,
-                None => {
-                    let stored = self.store.get(&place)?;
-                    let state = stored.map(PaneState::decode).transpose().map_err(unreadable)?;
-                    panes.open(place, window, key.clone(), state, self.options.emit)
-                }
-            };
-            panes.put(pane, row.index(), event_time, stream_time);
+            unit.counters.late += u64::from(late);
+            unit.counters.late_rows += u64::from(late == all);
         }
         Ok(())
     }
 
-    /// Records the plugin's rejections and new pane states. In update mode, returns each firing with its row.
-    fn take_accumulated(
-        &self,
-        batch: &Batch,
-        accumulated: &Accumulated,
-        panes: Panes,
-        unit: &mut FoldOutcome,
-    ) -> Vec<(Firing, usize)> {
+    /// Records the plugin's rejections and the new pane states. In update mode, also records the results.
+    fn accumulate(&mut self, batch: &Batch, panes: &Panes, unit: &mut FoldOutcome) -> Result<(), CallError> {
+        let rows = panes.rows_by_pane();
+        let arguments = panes.arguments(&rows, &self.cache);
+        self.calls.guest_calls += 1;
+        let reply = self.aggregator.accumulate(batch, &arguments)?;
+        reply.check(&arguments, batch.len())?;
         // Ignore rejections of rows that are in no pane. Whether the plugin sees those rows depends on batching.
-        let folded = panes.rows();
-        let mut rejected = rejections(&accumulated.rejections);
-        rejected.retain(|row, _| folded.contains(row));
+        let mut rejected = rejections(&reply.rejections);
+        rejected.retain(|row, _| panes.has_row(*row));
         for (row, reason) in &rejected {
             unit.give_up(&batch.row(*row), (*reason).to_owned());
         }
@@ -269,34 +252,44 @@ impl Task {
             DeadLetterSource::Row(offset) => Some(offset),
             DeadLetterSource::Window(_) => None,
         });
-        let (changes, firings) = panes.settle(&accumulated.accumulators, |row| rejected.contains_key(&row));
-        unit.changes = changes;
-        firings
+        let is_rejected = |row| rejected.contains_key(&row);
+        let (changes, firings, causes) = panes.settle(batch, &reply.accumulators, &self.cache, is_rejected);
+        if !firings.is_empty() {
+            self.calls.guest_calls += 1;
+            let cause = |at: usize| Some(causes[at]);
+            (unit.results, _) = fire(self.aggregator.as_mut(), self.options.outputs, &firings, cause)?;
+        }
+        (unit.changes, unit.accumulators) = (changes, reply.accumulators);
+        Ok(())
     }
 
     /// State must fit into a commit and each result into a record.
-    fn check_sizes(&self, unit: FoldOutcome, given_up: FoldOutcome) -> Result<FoldOutcome, FoldError> {
+    fn check_sizes(&self, mut unit: FoldOutcome, given_up: FoldOutcome) -> Result<FoldOutcome, FoldError> {
         let limits = &self.options.limits;
-        let state = size_bytes(&unit.changes);
-        let result = unit.results.iter().map(result_size_bytes).max().unwrap_or(0);
-        let reason = if state > limits.commit_bytes {
-            format!(
-                "the row's window state needs {state} bytes, the limit is {}",
-                limits.commit_bytes
-            )
-        } else if result > limits.result_bytes {
-            format!(
-                "a result for this record is {result} bytes, the limit is {}",
-                limits.result_bytes
-            )
-        } else {
-            return Ok(unit);
-        };
-        Err(FoldError::TooLarge {
-            reason,
-            given_up: Box::new(given_up),
-        })
+        let (state, pane) =
+            sum_and_max(unit.changes.iter().map(|change| {
+                pane_record_bytes(self.cache.get(change.id).key(), Some(&change.state(&unit.accumulators)))
+            }));
+        let sizes = unit.results.iter().map(|it| result_size_bytes(it, self.options.emit));
+        let (results, result) = sum_and_max(sizes);
+        let checks = [
+            ("the row's window state needs", pane, limits.pane_bytes),
+            ("the row's window state needs", state, limits.commit_bytes),
+            ("a result for this record is", result, limits.result_bytes),
+        ];
+        if let Some((what, size, limit)) = checks.into_iter().find(|(_, size, limit)| size > limit) {
+            return Err(FoldError::TooLarge {
+                reason: format!("{what} {size} bytes, the limit is {limit}"),
+                given_up: Box::new(given_up),
+            });
+        }
+        (unit.change_bytes, unit.result_bytes) = (state, results);
+        Ok(unit)
     }
+}
+
+fn sum_and_max(sizes: impl Iterator<Item = usize>) -> (usize, usize) {
+    sizes.fold((0, 0), |(sum, max), size| (sum + size, size.max(max)))
 }
 
 /// Maps each rejected row to its first reason.
@@ -308,8 +301,4 @@ fn rejections(rejections: &[plugin::Rejection]) -> BTreeMap<usize, &str> {
             .or_insert(rejection.reason.as_str());
     }
     reasons
-}
-
-fn unreadable(error: ChangelogError) -> FoldError {
-    FoldError::Halt(Halt::from(StoreError(error.into())))
 }

@@ -30,10 +30,14 @@ pub struct Limits {
     /// Maximum changelog bytes per commit, so that the batch fits the topic's message limit. A row whose panes exceed
     /// it goes to the dead-letter topic.
     pub commit_bytes: usize,
+    /// Maximum changelog bytes of one pane. A row that makes it larger goes to the dead-letter topic.
+    pub pane_bytes: usize,
     /// Maximum size of a result. Larger results go to the dead-letter topic.
     pub result_bytes: usize,
-    /// Result bytes after which a commit is flushed.
-    pub results_bytes: usize,
+    /// Bytes of results and commits after which a step yields.
+    pub step_bytes: usize,
+    /// Results after which a step yields.
+    pub step_results: usize,
     /// Maximum traps per step while isolating bad rows. The task then backs off, or stops if no call succeeded.
     pub traps_per_step: u32,
     /// How often a task backs off without progress before it stops.
@@ -45,13 +49,15 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Limits {
-            rows_per_call: 1_000,
-            folds_per_call: 16_384,
+            rows_per_call: 32_768,
+            folds_per_call: 65_536,
             firings_per_call: 4_096,
             call_bytes: 8 << 20,
             commit_bytes: 900 << 10,
+            pane_bytes: 900 << 10,
             result_bytes: 900 << 10,
-            results_bytes: 4 << 20,
+            step_bytes: 4 << 20,
+            step_results: 16_384,
             traps_per_step: 128,
             retries: 5,
             back_off_min: Duration::from_millis(100),
@@ -74,6 +80,18 @@ pub struct TaskOptions {
     windows: Windows,
     grace_ms: i64,
     pub emit: Emit,
+    /// The shortest time between two updates of a window with [`Emit::Interval`].
+    pub emit_interval: Duration,
+    /// The longest time for which a change stays uncommitted. Zero commits after every step.
+    pub commit_interval: Duration,
+    /// A step ends with a commit if this many bytes of state have changed.
+    pub commit_after_bytes: usize,
+    /// The longest time for which the local store lags behind the changelog.
+    pub checkpoint_interval: Duration,
+    /// The memory for panes. A plugin call can exceed it, and is then followed by a checkpoint.
+    pub cache_bytes: usize,
+    /// Keys the hash tables, so that producers cannot choose keys that collide. Results do not depend on it.
+    pub hash_key: [u64; 2],
     /// How many outputs the processor has.
     pub outputs: u32,
     pub invalid_timestamps: InvalidTimestamps,
@@ -88,7 +106,7 @@ pub struct TaskOptions {
 }
 
 impl TaskOptions {
-    /// From the first row, with the default limits.
+    /// From the first row, with the default limits and a commit after every step.
     ///
     /// # Errors
     /// If the grace period is out of range.
@@ -97,6 +115,12 @@ impl TaskOptions {
             windows,
             grace_ms: check_grace(grace_ms)?,
             emit,
+            emit_interval: Duration::ZERO,
+            commit_interval: Duration::ZERO,
+            commit_after_bytes: usize::MAX,
+            checkpoint_interval: Duration::from_secs(10),
+            cache_bytes: 64 << 20,
+            hash_key: [0; 2],
             outputs: 1,
             invalid_timestamps: InvalidTimestamps::DeadLetter,
             max_future_ms: None,

@@ -1,156 +1,195 @@
-//! Groups one call's rows into panes and applies the plugin's reply.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Groups one call's rows into panes and interprets the plugin's reply. Nothing is allocated for a single row or pane.
 
 use bytes::Bytes;
-use model::Timestamp;
-use plugin::{Firing, Pane, Window};
+use model::{Offset, Timestamp};
+use plugin::{Batch, Firing, Pane};
 
-use crate::changelog::{ChangelogRecord, PaneState};
+use super::cache::{Cache, PaneId, Touched};
+use crate::changelog::PaneState;
 use crate::emit::{Emit, update_reason};
+use crate::store::{Store, StoreError};
+use crate::window::Windows;
 
 /// One row in one pane.
 struct Fold {
-    row: usize,
-    pane: usize,
+    row: u32,
+    /// The pane's place in the call.
+    place: u32,
     event_time: Timestamp,
     /// Stream time after the row.
     stream_time: Timestamp,
 }
 
-#[derive(Default)]
+/// A row that has been admitted to at least one window.
+pub(super) struct KeyedRow<'a> {
+    pub index: u32,
+    pub key: &'a [u8],
+    pub hash: u64,
+    pub event_time: Timestamp,
+    /// Stream time after the row.
+    pub stream_time: Timestamp,
+}
+
+/// The new state of a pane.
+#[derive(Clone)]
+pub(super) struct Change {
+    pub id: PaneId,
+    timestamp: Timestamp,
+    updated_by: Option<Offset>,
+    /// An index into the plugin's reply.
+    accumulator: usize,
+}
+
+impl Change {
+    pub(super) fn state<'a>(&self, accumulators: &'a [Bytes]) -> PaneState<'a> {
+        PaneState {
+            timestamp: self.timestamp,
+            updated_by: self.updated_by,
+            accumulator: &accumulators[self.accumulator],
+        }
+    }
+}
+
 pub(super) struct Panes {
-    panes: Vec<Pane>,
-    /// The key of each pane in the store.
-    keys: Vec<Bytes>,
-    /// The greatest event time in each pane before these rows.
-    timestamps: Vec<Option<Timestamp>>,
-    places: BTreeMap<Bytes, usize>,
+    windows: Windows,
+    emit: Emit,
+    /// Each pane and its number of rows.
+    panes: Vec<(PaneId, u32)>,
     /// Row by row, and within a row by window start.
     folds: Vec<Fold>,
     size_bytes: usize,
 }
 
 impl Panes {
+    pub(super) fn new(windows: Windows, emit: Emit, rows: usize) -> Self {
+        Panes {
+            windows,
+            emit,
+            panes: Vec::new(),
+            folds: Vec::with_capacity(rows),
+            size_bytes: 0,
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.panes.is_empty()
     }
 
-    pub(super) fn as_slice(&self) -> &[Pane] {
-        &self.panes
-    }
-
-    /// Bytes of the accumulators that were in the store.
+    /// Bytes of the accumulators before these rows.
     pub(super) fn size_bytes(&self) -> usize {
         self.size_bytes
     }
 
-    /// The pane that the store keeps under `key`, if a row has opened it.
-    pub(super) fn find(&self, key: &Bytes) -> Option<usize> {
-        self.places.get(key).copied()
-    }
-
-    /// Adds a pane with the state stored under `stored_key`.
-    pub(super) fn open(
+    /// Puts the next row into the window that begins at `start`.
+    pub(super) fn put(
         &mut self,
-        stored_key: Bytes,
-        window: Window,
-        key: Bytes,
-        state: Option<PaneState>,
-        emit: Emit,
-    ) -> usize {
-        let (timestamp, accumulator) = match state {
-            Some(state) => (Some(state.timestamp), Some(state.accumulator)),
-            None => (None, None),
+        start: Timestamp,
+        row: &KeyedRow<'_>,
+        cache: &mut Cache,
+        store: &dyn Store,
+    ) -> Result<(), StoreError> {
+        let next_place = u32::try_from(self.panes.len()).expect("the folds of a call are bounded");
+        let place = match cache.touch(start, (row.key, row.hash), next_place, store)? {
+            Touched::Again(place) => place,
+            Touched::First(id) => {
+                self.size_bytes += cache.get(id).state().map_or(0, |state| state.accumulator.len());
+                self.panes.push((id, 0));
+                next_place
+            }
         };
-        self.size_bytes += accumulator.as_ref().map_or(0, Bytes::len);
-        let (rows, each) = (Vec::new(), emit == Emit::Update);
-        self.panes.push(Pane {
-            window,
-            key,
-            accumulator,
-            rows,
-            each,
-        });
-        self.timestamps.push(timestamp);
-        self.keys.push(stored_key.clone());
-        self.places.insert(stored_key, self.panes.len() - 1);
-        self.panes.len() - 1
-    }
-
-    /// Puts the next row into a pane.
-    pub(super) fn put(&mut self, pane: usize, row: usize, event_time: Timestamp, stream_time: Timestamp) {
-        let index = u32::try_from(row).expect("a batch's rows are bounded");
-        self.panes[pane].rows.push(index);
+        self.panes[place as usize].1 += 1;
         self.folds.push(Fold {
-            row,
-            pane,
-            event_time,
-            stream_time,
+            row: row.index,
+            place,
+            event_time: row.event_time,
+            stream_time: row.stream_time,
         });
+        Ok(())
     }
 
-    /// The rows that are in a pane.
-    pub(super) fn rows(&self) -> BTreeSet<usize> {
-        self.folds.iter().map(|fold| fold.row).collect()
+    pub(super) fn has_row(&self, row: usize) -> bool {
+        let found = self.folds.binary_search_by_key(&row, |fold| fold.row as usize);
+        found.is_ok()
     }
 
-    /// Applies accumulators whose count is already validated. Returns the changed panes and, for `each` panes, the
-    /// firings with their rows in row order.
-    pub(super) fn settle(
-        self,
-        accumulators: &[Bytes],
-        is_rejected: impl Fn(usize) -> bool,
-    ) -> (Vec<ChangelogRecord>, Vec<(Firing, usize)>) {
-        let Panes {
-            panes,
-            keys,
-            mut timestamps,
-            folds,
-            ..
-        } = self;
-        // The index of each pane's next accumulator in the reply.
-        let mut places: Vec<usize> = Vec::with_capacity(panes.len());
-        let mut place = 0;
-        for pane in &panes {
-            places.push(place);
-            place += pane.accumulators();
+    /// The rows of the first pane, then those of the second, and so on.
+    pub(super) fn rows_by_pane(&self) -> Vec<u32> {
+        let mut next = self.first_indexes(|rows| rows);
+        let mut rows = vec![0; self.folds.len()];
+        for fold in &self.folds {
+            rows[next[fold.place as usize]] = fold.row;
+            next[fold.place as usize] += 1;
         }
-        let mut states: Vec<Option<Bytes>> = vec![None; panes.len()];
-        let mut firings = Vec::new();
-        for fold in folds {
-            let pane = &panes[fold.pane];
-            let accumulator = &accumulators[places[fold.pane]];
-            places[fold.pane] += usize::from(pane.each);
-            if is_rejected(fold.row) {
+        rows
+    }
+
+    /// The panes as the plugin takes them. `rows` is [`Panes::rows_by_pane`].
+    pub(super) fn arguments<'a>(&self, mut rows: &'a [u32], cache: &'a Cache) -> Vec<Pane<'a>> {
+        let argument = |&(id, count): &(PaneId, u32)| {
+            let pane = cache.get(id);
+            Pane {
+                window: self.windows.starting_at(id.start),
+                key: pane.key(),
+                accumulator: pane.state().map(|state| state.accumulator),
+                rows: rows.split_off(..count as usize).expect("each fold has a row"),
+                each: self.emit == Emit::Update,
+            }
+        };
+        self.panes.iter().map(argument).collect()
+    }
+
+    /// Interprets accumulators whose count is already validated. Returns the changed panes and, with [`Emit::Update`],
+    /// the firings with their rows in row order.
+    pub(super) fn settle<'a>(
+        &self,
+        batch: &Batch,
+        accumulators: &'a [Bytes],
+        cache: &'a Cache,
+        is_rejected: impl Fn(usize) -> bool,
+    ) -> (Vec<Change>, Vec<Firing<'a>>, Vec<Offset>) {
+        let each = self.emit == Emit::Update;
+        let mut next = self.first_indexes(|rows| if each { rows } else { 1 });
+        let mut changes: Vec<Option<Change>> = vec![None; self.panes.len()];
+        let (mut firings, mut causes) = (Vec::new(), Vec::new());
+        for fold in &self.folds {
+            let place = fold.place as usize;
+            let (id, accumulator) = (self.panes[place].0, next[place]);
+            next[place] += usize::from(each);
+            if is_rejected(fold.row as usize) {
                 continue;
             }
-            let timestamp = timestamps[fold.pane].map_or(fold.event_time, |before| before.max(fold.event_time));
-            timestamps[fold.pane] = Some(timestamp);
-            states[fold.pane] = Some(accumulator.clone());
-            if pane.each {
-                let reason = update_reason(pane.window, fold.stream_time);
-                let (window, key, accumulator) = (pane.window, pane.key.clone(), accumulator.clone());
-                firings.push((
-                    Firing {
-                        window,
-                        key,
-                        accumulator,
-                        timestamp,
-                        reason,
-                    },
-                    fold.row,
-                ));
+            let before = changes[place].as_ref().map(|change| change.timestamp);
+            let before = before.or_else(|| Some(cache.get(id).state()?.timestamp));
+            let timestamp = before.map_or(fold.event_time, |before| before.max(fold.event_time));
+            let offset = || batch.row(fold.row as usize).offset();
+            changes[place] = Some(Change {
+                id,
+                timestamp,
+                updated_by: (self.emit == Emit::Interval).then(offset),
+                accumulator,
+            });
+            if each {
+                let window = self.windows.starting_at(id.start);
+                firings.push(Firing {
+                    window,
+                    key: cache.get(id).key(),
+                    accumulator: &accumulators[accumulator],
+                    timestamp,
+                    reason: update_reason(window, fold.stream_time),
+                });
+                causes.push(offset());
             }
         }
-        let changes = keys.into_iter().zip(states.into_iter().zip(timestamps));
-        let changes = changes.filter_map(|(key, state)| match state {
-            (Some(accumulator), Some(timestamp)) => {
-                let value = Some(PaneState { timestamp, accumulator }.encode());
-                Some(ChangelogRecord { key, value })
-            }
-            _ => None,
-        });
-        (changes.collect(), firings)
+        (changes.into_iter().flatten().collect(), firings, causes)
+    }
+
+    /// Where each pane begins in a list that has `length(rows)` entries for it.
+    fn first_indexes(&self, length: impl Fn(usize) -> usize) -> Vec<usize> {
+        let mut end = 0;
+        let first = |(_, rows): &(PaneId, u32)| {
+            let next = end + length(*rows as usize);
+            std::mem::replace(&mut end, next)
+        };
+        self.panes.iter().map(first).collect()
     }
 }

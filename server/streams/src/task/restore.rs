@@ -6,8 +6,13 @@
 use model::{Offset, Timestamp};
 use plugin::WindowAggregator;
 
+use super::cache::Cache;
+use super::commit::Uncommitted;
+use super::schedule::Schedule;
+use super::updates::Emission;
 use super::{Calls, Counters, Task, TaskOptions, TaskState};
-use crate::changelog::{ChangelogError, ChangelogKey, ChangelogRecord, PaneState, Progress, TaskEpoch};
+use crate::changelog::{ChangelogError, ChangelogKey, ChangelogRecord, PaneState, Progress, TaskEpoch, pane_bound};
+use crate::emit::Emit;
 use crate::store::{Store, StoreError};
 use crate::watermark::Watermark;
 
@@ -70,7 +75,7 @@ impl Restoration {
                 }
             }
             ChangelogKey::Pane { .. } => {
-                record.value.clone().map(PaneState::decode).transpose()?;
+                record.value.as_deref().map(PaneState::decode).transpose()?;
             }
         }
         if !self.skipping {
@@ -113,9 +118,21 @@ impl Restoration {
             }
         }
         let stream_time = progress.as_ref().and_then(|progress| progress.stream_time);
+        let position = progress.as_ref().map_or(options.start, |progress| progress.position);
+        let emitted_below = progress.as_ref().map_or(position, |progress| progress.emitted_below);
+        let first_pane = pane_bound(Timestamp::from_millis(0));
+        let owes_updates = options.emit == Emit::Interval && emitted_below < position;
         Ok(Task {
+            cache: Cache::new(options.hash_key),
+            uncommitted: Uncommitted::default(),
+            schedule: Schedule::default(),
+            emission: owes_updates.then(|| Emission::Stored(first_pane.clone())),
+            emitted_below,
+            advances: Vec::new(),
+            buffered_tombstone_bytes: 0,
+            closed_below: first_pane,
             watermark: Watermark::new(stream_time, options.grace_ms()),
-            position: progress.as_ref().map_or(options.start, |progress| progress.position),
+            position,
             counters: progress
                 .as_ref()
                 .map_or_else(Counters::default, |progress| progress.counters),
@@ -128,7 +145,6 @@ impl Restoration {
             calls: Calls::default(),
             attempt: 0,
             state: TaskState::Running,
-            done_below: Timestamp::from_millis(0),
         })
     }
 }

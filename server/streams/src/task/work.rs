@@ -3,18 +3,21 @@
 //! A call that traps is rolled back and bisected until one row traps on its own. That row goes to the dead-letter topic
 //! and the others are processed. A call whose state does not fit in one commit is split the same way.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use model::Offset;
 use plugin::{Batch, Failure, Trap, TrapKind};
 
-use super::commit::OpenCommit;
+use super::Task;
 use super::fold::FoldOutcome;
-use super::{Effect, Limits, Task};
+use super::step::Step;
 use crate::store::StoreError;
 
 /// The reason a step ended early. Outcomes that were already applied are kept.
 pub(super) enum Halt {
+    /// The effects or the cache have reached their size limit.
+    Yield,
     BackOff(String),
     Stop(String),
     /// The local store cannot be read.
@@ -66,41 +69,27 @@ impl From<Failure> for Halt {
     }
 }
 
-/// The number of traps still allowed in a step.
-pub(super) struct TrapBudget {
-    left: u32,
-    /// Whether any call in this step has succeeded.
-    pub any_succeeded: bool,
-}
-
-impl TrapBudget {
-    pub(super) fn new(limits: &Limits) -> Self {
-        TrapBudget {
-            left: limits.traps_per_step,
-            any_succeeded: false,
-        }
+impl Task {
+    /// Finishes what an earlier step left undone, and emits the updates that are due.
+    pub(super) fn catch_up(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
+        self.close_due(step)?;
+        self.continue_emission(step)?;
+        self.emit_if_due(step)
     }
 
-    pub(super) fn spend(&mut self, trap: &Trap) -> Result<(), Halt> {
-        self.left = self.left.saturating_sub(1);
-        match (self.left, self.any_succeeded) {
+    pub(super) fn count_trap(&mut self, trap: &Trap, step: &mut Step<'_>) -> Result<(), Halt> {
+        self.calls.traps += 1;
+        step.traps_left = step.traps_left.saturating_sub(1);
+        match (step.traps_left, step.any_succeeded) {
             (1.., _) => Ok(()),
             (0, true) => Err(Halt::BackOff(format!("too many traps; last trap: {trap}"))),
             (0, false) => Err(Halt::Stop(format!("the plugin traps on every call; last trap: {trap}"))),
         }
     }
-}
 
-impl Task {
-    pub(super) fn work(
-        &mut self,
-        batch: &Batch,
-        next: Offset,
-        open: &mut OpenCommit,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Halt> {
-        let mut budget = TrapBudget::new(&self.options.limits);
-        self.close_due(&[], &mut budget, open, effects)?;
+    pub(super) fn work(&mut self, batch: &Batch, next: Offset, step: &mut Step<'_>) -> Result<(), Halt> {
+        self.close_due(step)?;
+        self.continue_emission(step)?;
         let first = batch
             .rows()
             .position(|row| row.offset() >= self.position)
@@ -108,22 +97,29 @@ impl Task {
         let mut ranges = cut(first..batch.len(), self.options.rows_per_call());
         // A busy machine can cause a timeout, so an isolated row is retried once.
         let mut interrupted = None;
+        let position = self.position;
         while let Some(range) = ranges.pop() {
+            if self.position > position && (step.is_full(&self.options.limits) || self.is_cache_full()) {
+                self.emit_if_due(step)?;
+                return Err(Halt::Yield);
+            }
             let end = ranges
                 .last()
                 .map_or(next, |following| batch.row(following.start).offset());
-            let rows = batch.slice(range.clone());
+            let rows = match range.len() == batch.len() {
+                true => Cow::Borrowed(batch),
+                false => Cow::Owned(batch.slice(range.clone())),
+            };
             let setback = match self.fold(&rows) {
                 Ok(unit) => {
-                    budget.any_succeeded = true;
-                    self.settle(unit, &rows, end, &mut budget, open, effects)?;
+                    step.any_succeeded = true;
+                    self.settle(unit, &rows, end, step)?;
                     continue;
                 }
                 Err(setback) => setback,
             };
             if let FoldError::Trap { trap, .. } = &setback {
-                self.calls.traps += 1;
-                budget.spend(trap)?;
+                self.count_trap(trap, step)?;
                 let alone = range.len() == 1 && trap.kind == TrapKind::Interrupted;
                 if alone && interrupted.replace(range.start) != Some(range.start) {
                     ranges.push(range);
@@ -141,44 +137,33 @@ impl Task {
                 | FoldError::TooLarge { reason, given_up } => {
                     let mut unit = *given_up;
                     unit.give_up(&batch.row(range.start), reason);
-                    self.settle(unit, &rows, end, &mut budget, open, effects)?;
+                    self.settle(unit, &rows, end, step)?;
                 }
             }
         }
         if self.position < next {
             self.position = next;
-            open.touch();
+            self.uncommitted.is_changed = true;
         }
-        Ok(())
+        self.emit_if_due(step)
     }
 
-    /// Applies an outcome to the task and the open commit, then closes expired windows.
-    fn settle(
-        &mut self,
-        unit: FoldOutcome,
-        rows: &Batch,
-        end: Offset,
-        budget: &mut TrapBudget,
-        open: &mut OpenCommit,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Halt> {
-        if open.would_exceed(self.options.limits.commit_bytes, &unit.changes) {
-            self.flush(open, effects);
+    /// Applies an outcome to the task, then closes expired windows.
+    fn settle(&mut self, unit: FoldOutcome, rows: &Batch, end: Offset, step: &mut Step<'_>) -> Result<(), Halt> {
+        self.make_room(unit.change_bytes, step);
+        for change in &unit.changes {
+            self.cache.update(change.id, &change.state(&unit.accumulators));
         }
-        self.store.apply(&unit.changes)?;
         self.watermark = unit.watermark;
         self.counters.add(&unit.counters);
         self.has_changed_keys |= unit.has_changed_keys;
         unit.track_rejections(rows, &mut self.rejections);
-        self.position = end;
-        open.take_changes(unit.changes);
-        open.take_results(unit.results);
-        open.dead_letters.extend(unit.dead_letters);
-        open.refusals.extend(unit.refusals);
-        if open.has_results_beyond(self.options.limits.results_bytes) {
-            self.flush(open, effects);
-        }
-        self.close_due(&unit.advances, budget, open, effects)
+        (self.position, self.advances) = (end, unit.advances);
+        self.uncommitted.is_changed = true;
+        step.add_results(unit.results, unit.result_bytes);
+        step.delivery.dead_letters.extend(unit.dead_letters);
+        step.delivery.refusals.extend(unit.refusals);
+        self.close_due(step)
     }
 }
 

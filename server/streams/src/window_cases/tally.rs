@@ -1,9 +1,16 @@
 //! Runs cases and counts the results.
 
-use super::{Case, CaseError, Plugins, Verdict, run};
+use super::{Case, CaseError, Crashes, Plugins, Verdict, run};
 
-/// The batch sizes that each case runs with.
-const CUTS: &[usize] = &[1, 7, usize::MAX];
+/// The batch sizes and crashes that each case runs with.
+const RUNS: &[(usize, Crashes)] = &[
+    (1, Crashes::None),
+    (2, Crashes::None),
+    (7, Crashes::None),
+    (usize::MAX, Crashes::None),
+    (1, Crashes::Uncommitted),
+    (1, Crashes::Committed),
+];
 
 /// The results so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -16,13 +23,13 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Runs a case with every batch size and returns the report lines. All runs must pass.
+    /// Runs a case with every batch size and kind of crash, and returns the report lines. All runs must pass.
     ///
     /// # Errors
     /// If the case is invalid.
     pub fn judge(&mut self, case: &Case, plugins: Plugins<'_>) -> Result<Vec<String>, CaseError> {
-        for cut in CUTS {
-            let run = run(case, plugins, &mut || *cut)?;
+        for (cut, crashes) in RUNS {
+            let run = run(case, plugins, &mut || *cut, *crashes)?;
             self.guest_calls += run.guest_calls;
             match run.verdict {
                 Verdict::Passed => {}
@@ -37,7 +44,8 @@ impl Tally {
                     } else {
                         cut.to_string()
                     };
-                    let head = format!("FAIL {} ({}), {rows} rows a call", case.name, case.description);
+                    let (name, description) = (&case.name, &case.description);
+                    let head = format!("FAIL {name} ({description}), {rows} rows a call, crashes: {crashes:?}");
                     let differences = differences.iter().map(|line| format!("     {line}"));
                     return Ok(std::iter::once(head).chain(differences).collect());
                 }

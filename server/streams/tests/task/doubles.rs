@@ -11,8 +11,7 @@ use plugin::{
     OutputRow, Pane, Rejection, Row, Trap, TrapKind, WindowAggregator,
 };
 use streams::{
-    ChangelogRecord, Commit, DeadLetter, DeadLetterSource, Effect, MemoryStore, Refusal, Refused, ResultRow, Task,
-    TaskOptions,
+    ChangelogRecord, DeadLetter, DeadLetterSource, Effect, MemoryStore, Refusal, Refused, ResultRow, Task, TaskOptions,
 };
 
 /// The plugin behaviour that a row triggers.
@@ -139,13 +138,9 @@ impl WindowAggregator for Listing {
         if self.keyed { Some(self) } else { None }
     }
 
-    fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError> {
+    fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
         let mut wishes = self.wishes.lock().expect("no test panics while it holds the wishes");
-        let brought = panes
-            .iter()
-            .filter_map(|pane| pane.accumulator.as_ref())
-            .map(Bytes::len)
-            .sum();
+        let brought = panes.iter().filter_map(|pane| pane.accumulator).map(<[u8]>::len).sum();
         wishes.accumulator_bytes.push(brought);
         if !wishes.failures.is_empty()
             && let Some(failure) = wishes.failures.remove(0)
@@ -163,8 +158,8 @@ impl WindowAggregator for Listing {
         let rejections = rejecting(rows, Behaviour::Reject.value());
         let mut accumulators = Vec::new();
         for pane in panes {
-            let mut list = pane.accumulator.as_ref().map_or(Vec::new(), |list| list.to_vec());
-            for row in &pane.rows {
+            let mut list = pane.accumulator.unwrap_or_default().to_vec();
+            for row in pane.rows {
                 if rejections.iter().all(|rejection| rejection.row != *row) {
                     let separator = if list.is_empty() { "" } else { "," };
                     list.extend(format!("{separator}{}", rows.row(*row as usize).offset()).bytes());
@@ -193,7 +188,7 @@ impl WindowAggregator for Listing {
             .collect())
     }
 
-    fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError> {
+    fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError> {
         let mut wishes = self.wishes.lock().expect("no test panics while it holds the wishes");
         wishes.reasons.extend(firings.iter().map(|firing| firing.reason));
         for (index, firing) in (0u32..).zip(firings) {
@@ -206,8 +201,8 @@ impl WindowAggregator for Listing {
             }
             output.send(OutputRow {
                 origin: (!wishes.no_origins).then_some(index),
-                key: Some(firing.key.clone()),
-                value: Some(firing.accumulator.clone()),
+                key: Some(Bytes::copy_from_slice(firing.key)),
+                value: Some(Bytes::copy_from_slice(firing.accumulator)),
                 ..OutputRow::default()
             })?;
         }
@@ -225,7 +220,6 @@ pub(crate) struct Seen {
     pub(crate) key: String,
     pub(crate) start: i64,
     pub(crate) end: i64,
-    pub(crate) kind: String,
     pub(crate) rows: String,
     pub(crate) timestamp: i64,
 }
@@ -233,22 +227,17 @@ pub(crate) struct Seen {
 impl Seen {
     pub(crate) fn of(result: &ResultRow) -> Seen {
         let text = |bytes: &Option<Bytes>| String::from_utf8_lossy(bytes.as_deref().unwrap_or_default()).into_owned();
-        let header = |place: usize, name: &str| {
-            assert_eq!(result.headers[place].name, name);
-            text(&result.headers[place].value)
-        };
         Seen {
             key: text(&result.key),
-            start: header(0, "window.start").parse().expect("a number"),
-            end: header(1, "window.end").parse().expect("a number"),
-            kind: header(2, "window.kind"),
+            start: result.window.start.millis(),
+            end: result.window.end.millis(),
             rows: text(&result.value),
             timestamp: result.timestamp.millis(),
         }
     }
 }
 
-/// The output and changelog that have been committed.
+/// The output and changelog that have been written.
 #[derive(Default)]
 pub(crate) struct Shell {
     pub(crate) results: Vec<Seen>,
@@ -258,16 +247,41 @@ pub(crate) struct Shell {
     pub(crate) refusals: Vec<Refusal>,
     pub(crate) changelog: Vec<ChangelogRecord>,
     pub(crate) commits: usize,
+    /// The largest commit, without its progress record.
+    pub(crate) commit_bytes_max: usize,
+    pub(crate) checkpoints: usize,
+    pub(crate) yields: usize,
+    /// The lengths of `results`, `dead` and `refusals` at the last commit.
+    pub(crate) committed: [usize; 3],
     pub(crate) back_offs: Vec<u64>,
     pub(crate) stopped: Option<String>,
     pub(crate) store_failed: Option<String>,
 }
 
 impl Shell {
-    pub(crate) fn execute(&mut self, effects: Vec<Effect>) {
+    /// Returns whether the task has yielded.
+    pub(crate) fn execute(&mut self, task: &mut Task, effects: Vec<Effect>) -> bool {
+        let yields = self.yields;
         for effect in effects {
             match effect {
-                Effect::Commit(commit) => self.commit(commit),
+                Effect::Deliver(delivery) => {
+                    self.results.extend(delivery.results.iter().map(Seen::of));
+                    self.causes.extend(delivery.results.iter().map(|result| result.cause));
+                    self.dead.extend(delivery.dead_letters);
+                    self.refusals.extend(delivery.refusals);
+                }
+                Effect::Commit(commit) => {
+                    let bytes = commit.changelog[1..].iter().map(ChangelogRecord::size_bytes).sum();
+                    self.commit_bytes_max = self.commit_bytes_max.max(bytes);
+                    self.changelog.extend(commit.changelog);
+                    self.commits += 1;
+                    self.committed = [self.results.len(), self.dead.len(), self.refusals.len()];
+                }
+                Effect::Checkpoint => {
+                    task.checkpoint(offset(self.changelog.len())).expect("the store works");
+                    self.checkpoints += 1;
+                }
+                Effect::Yield => self.yields += 1,
                 Effect::BackOff { wait, .. } => {
                     self.back_offs
                         .push(u64::try_from(wait.as_millis()).expect("a wait is short"));
@@ -276,15 +290,28 @@ impl Shell {
                 Effect::StoreFailed { reason } => self.store_failed = Some(reason),
             }
         }
+        self.yields > yields
     }
 
-    pub(crate) fn commit(&mut self, commit: Commit) {
-        self.results.extend(commit.results.iter().map(Seen::of));
-        self.causes.extend(commit.results.iter().map(|result| result.cause));
-        self.dead.extend(commit.dead_letters);
-        self.refusals.extend(commit.refusals);
-        self.changelog.extend(commit.changelog);
-        self.commits += 1;
+    /// Repeats a call until the task no longer yields.
+    pub(crate) fn run(&mut self, task: &mut Task, call: impl Fn(&mut Task, &mut Vec<Effect>)) {
+        for _ in 0..10_000 {
+            let mut effects = Vec::new();
+            call(task, &mut effects);
+            if !self.execute(task, effects) {
+                return;
+            }
+        }
+        panic!("the task yields without progress");
+    }
+
+    /// Takes back the output since the last commit, as an aborted transaction would, and returns its results.
+    pub(crate) fn abort(&mut self) -> Vec<Seen> {
+        let [results, dead, refusals] = self.committed;
+        self.dead.truncate(dead);
+        self.refusals.truncate(refusals);
+        self.causes.truncate(results);
+        self.results.split_off(results)
     }
 
     /// The latest value for each key, without tombstones.
@@ -334,8 +361,7 @@ pub(crate) fn restore(options: &TaskOptions, plugin: Box<Listing>, changelog: Ve
 
 /// Feeds all events in one call.
 pub(crate) fn feed(task: &mut Task, events: &[Event], shell: &mut Shell) {
-    let mut effects = Vec::new();
     let first = usize::try_from(task.position().get()).expect("not negative");
-    task.on_rows(&batch(events, first, events.len()), offset(events.len()), &mut effects);
-    shell.execute(effects);
+    let rows = batch(events, first, events.len());
+    shell.run(task, |task, effects| task.on_rows(&rows, offset(events.len()), effects));
 }

@@ -1,7 +1,11 @@
 //! Tests the windowed task with a brute-force oracle, worked examples and misbehaving plugins.
 
 #[cfg(test)]
+mod disk_store;
+#[cfg(test)]
 mod doubles;
+#[cfg(test)]
+mod intervals;
 #[cfg(test)]
 mod oracle;
 #[cfg(test)]

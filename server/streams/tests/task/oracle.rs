@@ -71,7 +71,8 @@ impl Expected {
             let pane = self.open.entry((start, key.to_owned())).or_insert((String::new(), 0));
             let separator = if pane.0.is_empty() { "" } else { "," };
             *pane = (format!("{}{separator}{offset}", pane.0), pane.1.max(event.time));
-            if rules.emit == Emit::Update {
+            // Interval updates are a selection of these.
+            if rules.emit != Emit::Final {
                 let (rows, timestamp) = pane.clone();
                 self.give(offset, start, key, rows, timestamp, rules);
             }
@@ -91,12 +92,10 @@ impl Expected {
     }
 
     fn give(&mut self, cause: i64, start: i64, key: &str, rows: String, timestamp: i64, rules: Rules) {
-        let (key, kind) = (key.to_owned(), rules.emit.kind().to_owned());
         self.results.push(Seen {
-            key,
+            key: key.to_owned(),
             start,
             end: start + rules.size,
-            kind,
             rows,
             timestamp,
         });

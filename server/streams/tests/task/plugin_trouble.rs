@@ -231,6 +231,16 @@ fn a_window_that_outgrows_a_commit_takes_no_more_rows() {
 }
 
 #[test]
+fn a_pane_has_its_own_limit_in_a_larger_commit() {
+    let mut options = options(Emit::Final);
+    options.limits.pane_bytes = 120;
+    let (mut task, _, mut shell) = task(&options);
+    feed(&mut task, &rows(100, &[], Behaviour::Fold), &mut shell);
+    assert!(shell.dead[0].reason.contains("the limit is 120"), "{:?}", shell.dead);
+    assert_eq!(task.counters().processed, 100);
+}
+
+#[test]
 fn a_row_that_is_too_large_has_moved_stream_time() {
     let mut options = options(Emit::Final);
     options.limits.commit_bytes = 60;
@@ -267,40 +277,25 @@ fn many_windows_that_close_at_once_fill_several_commits() {
         let mut options = options(emit);
         options.limits.commit_bytes = 100;
         let (mut task, _, mut shell) = task(&options);
-        let mut effects = Vec::new();
-        task.on_rows(
-            &crate::doubles::batch(&events, 0, 9),
-            crate::doubles::offset(9),
-            &mut effects,
-        );
-        for effect in &effects {
-            let streams::Effect::Commit(commit) = effect else {
-                panic!("{effect:?}")
-            };
-            let bytes: usize = commit.changelog[1..]
-                .iter()
-                .map(streams::ChangelogRecord::size_bytes)
-                .sum();
-            assert!(bytes <= 100, "{bytes}");
-        }
-        shell.execute(effects);
+        feed(&mut task, &events, &mut shell);
+        assert!(shell.commit_bytes_max <= 100, "{}", shell.commit_bytes_max);
         assert_eq!(shell.results.len(), results);
         assert_eq!(shell.compacted().len(), 2, "progress and the pane that is open");
     }
 }
 
 #[test]
-fn a_commit_ends_when_it_holds_enough_results() {
+fn a_step_yields_when_it_holds_enough_results() {
     let mut options = options(Emit::Update);
     options.limits.rows_per_call = 1;
-    options.limits.results_bytes = 100;
+    options.limits.step_bytes = 100;
     let (mut task, _, mut shell) = task(&options);
     feed(&mut task, &rows(10, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.results.len(), 10);
     assert!(
-        (4..=6).contains(&shell.commits),
-        "a result takes about 50 bytes: {} commits",
-        shell.commits
+        (3..=5).contains(&shell.yields),
+        "a result takes about 50 bytes: {} yields",
+        shell.yields
     );
 }
 

@@ -1,17 +1,21 @@
 //! Tests that committed output matches the oracle for any input, batching and crash point.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use model::Timestamp;
+use model::{Monotonic, Timestamp};
 use plugin::Batch;
 use proptest::prelude::*;
-use streams::{ChangelogRecord, Effect, Emit, Hopping, Limits, TaskEpoch, TaskOptions, TaskState, Tumbling, Windows};
+use streams::{Effect, Emit, Hopping, Limits, Restoration, Task, TaskEpoch, TaskOptions, TaskState, Tumbling, Windows};
 
-use crate::doubles::{Behaviour, Event, Listing, Seen, Shell, batch, offset, restore};
+use crate::disk_store::DiskStore;
+use crate::doubles::{Behaviour, Event, Listing, Seen, Shell, batch, feed, offset, restore};
 use crate::oracle::{Expected, Rules, expected};
 
 fn any_event() -> impl Strategy<Value = Event> {
-    let key = prop_oneof![8 => Just(Some("a")), 6 => Just(Some("b")), 3 => Just(Some("")), 1 => Just(None)];
+    // The long keys differ only after the prefix by which the cache sorts.
+    let rare = prop::sample::select(&["", "a\0", "a key of 17 bytes", "a key of 17 byteZ"][..]).prop_map(Some);
+    let key = prop_oneof![8 => Just(Some("a")), 6 => Just(Some("b")), 6 => rare, 1 => Just(None)];
     let conduct = prop_oneof![
         20 => Just(Behaviour::Fold),
         1 => Just(Behaviour::RejectKey),
@@ -40,9 +44,8 @@ fn any_events() -> impl Strategy<Value = Vec<Event>> {
     })
 }
 
-fn any_rules() -> impl Strategy<Value = Rules> {
-    let emit = prop_oneof![Just(Emit::Update), Just(Emit::Final)];
-    (1..12i64, 1..12i64, 0..8i64, emit).prop_map(|(size, advance, grace, emit)| Rules {
+fn any_rules(emits: &'static [Emit]) -> impl Strategy<Value = Rules> {
+    (1..12i64, 1..12i64, 0..8i64, prop::sample::select(emits)).prop_map(|(size, advance, grace, emit)| Rules {
         size,
         advance: advance.min(size),
         grace,
@@ -66,88 +69,178 @@ fn options(rules: Rules) -> TaskOptions {
 
 fn check(expected: &Expected, shell: &Shell) -> Result<(), TestCaseError> {
     prop_assert_eq!(&shell.results, &expected.results);
-    prop_assert_eq!(shell.dead_rows(), &expected.dead[..]);
-    prop_assert_eq!(shell.refused_rows(), &expected.refused[..]);
     for (cause, expected) in shell.causes.iter().zip(&expected.causes) {
         // A result that was still due when the task was restored has lost its cause.
         prop_assert!(cause.is_none_or(|cause| cause.get() == *expected));
     }
+    check_rejections(expected, shell)
+}
+
+fn check_rejections(expected: &Expected, shell: &Shell) -> Result<(), TestCaseError> {
+    prop_assert_eq!(shell.dead_rows(), &expected.dead[..]);
+    prop_assert_eq!(shell.refused_rows(), &expected.refused[..]);
     Ok(())
 }
 
-/// The rows in one call, and the number of effects after which the task crashes, if any.
+/// Interval updates must be true intermediate results, in order, and end with the last one of each window.
+fn check_updates(expected: &Expected, shell: &Shell) -> Result<(), TestCaseError> {
+    let by_pane = |results: &[Seen]| {
+        let mut panes: BTreeMap<_, Vec<Seen>> = BTreeMap::new();
+        for seen in results {
+            panes
+                .entry((seen.start, seen.key.clone()))
+                .or_default()
+                .push(seen.clone());
+        }
+        panes
+    };
+    let (all, mut emitted) = (by_pane(&expected.results), by_pane(&shell.results));
+    prop_assert!(all.keys().eq(emitted.keys()), "{:?}", emitted);
+    for (all, emitted) in all.values().zip(emitted.values_mut()) {
+        // A commit in the middle of an emission does not record how far it got.
+        emitted.dedup();
+        let mut later = all.iter();
+        prop_assert!(emitted.iter().all(|seen| later.any(|it| it == seen)), "{:?}", emitted);
+        prop_assert_eq!(emitted.last(), all.last());
+    }
+    check_rejections(expected, shell)
+}
+
+/// One call into the task.
 #[derive(Clone, Debug)]
 struct Step {
     rows: usize,
-    dies_after: Option<usize>,
-    compacts: bool,
+    elapsed_ms: u64,
+    crash: Option<Crash>,
+}
+
+#[derive(Clone, Debug)]
+struct Crash {
+    /// The number of effects that are executed first.
+    after: usize,
+    store: StoreFate,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum StoreFate {
+    Kept,
+    /// A checkpoint that was about to run has written its panes, but not its offset.
+    Torn,
+    /// The task moves to another node, which finds a compacted changelog.
+    Lost,
 }
 
 fn any_steps() -> impl Strategy<Value = Vec<Step>> {
-    let step = (1..15usize, prop::option::weighted(0.4, 0..4usize), any::<bool>());
-    let step = step.prop_map(|(rows, dies_after, compacts)| Step {
+    let store = prop::sample::select(&[StoreFate::Kept, StoreFate::Torn, StoreFate::Lost][..]);
+    let crash = (0..5usize, store).prop_map(|(after, store)| Crash { after, store });
+    let step = (0..15usize, 0..8u64, prop::option::weighted(0.25, crash));
+    let step = step.prop_map(|(rows, elapsed_ms, crash)| Step {
         rows,
-        dies_after,
-        compacts,
+        elapsed_ms,
+        crash,
     });
-    prop::collection::vec(step, 1..20)
+    prop::collection::vec(step, 1..30)
 }
 
-/// Runs to the end of the events; results that left without their commit are returned.
-fn run_with_deaths(events: &[Event], options: &mut TaskOptions, steps: &[Step], shell: &mut Shell) -> Vec<Seen> {
-    let plugin = || {
-        Box::new(Listing {
+/// Small limits and intervals, so that every kind of commit, yield and eviction happens.
+fn any_options() -> impl Strategy<Value = (Rules, TaskOptions)> {
+    let size = |small: std::ops::Range<usize>| prop_oneof![small, Just(1 << 20)];
+    let calls = (1..8usize, 1..4usize, size(0..100), size(1..5));
+    let bytes = (size(0..200), size(0..400), size(0..4_000));
+    let intervals = [0..20u64, 0..20u64, 0..40u64].prop_map(|it| it.map(Duration::from_millis));
+    let rules = any_rules(&[Emit::Update, Emit::Final, Emit::Interval]);
+    (rules, calls, bytes, intervals, any::<[u64; 2]>()).prop_map(|(rules, calls, bytes, intervals, hash_key)| {
+        let mut options = options(rules);
+        let (per_row, limits) = (options.windows().per_row_max(), &mut options.limits);
+        (
+            limits.rows_per_call,
+            limits.firings_per_call,
+            limits.call_bytes,
+            limits.step_results,
+        ) = calls;
+        // Large enough for the panes of any one row.
+        limits.commit_bytes = 256 * per_row + bytes.0;
+        (options.commit_after_bytes, options.cache_bytes) = (bytes.1, bytes.2);
+        [
+            options.emit_interval,
+            options.commit_interval,
+            options.checkpoint_interval,
+        ] = intervals;
+        options.hash_key = hash_key;
+        (rules, options)
+    })
+}
+
+/// A task and everything that outlives it.
+struct World {
+    options: TaskOptions,
+    shell: Shell,
+    store: DiskStore,
+    now: Monotonic,
+    /// The results that were written and then not committed.
+    aborted: Vec<Seen>,
+}
+
+impl World {
+    fn restore(&self) -> Task {
+        let mut restoration = Restoration::new(self.options.clone(), self.store.reopen()).unwrap();
+        for record in &self.shell.changelog[self.store.end()..] {
+            restoration.apply(record.clone()).unwrap();
+        }
+        restoration.committed(offset(self.shell.changelog.len())).unwrap();
+        let plugin = Listing {
             keyed: true,
             ..Listing::default()
-        })
-    };
-    let mut leaked = Vec::new();
-    let mut task = restore(options, plugin(), vec![]);
-    for step in steps.iter().cycle() {
+        };
+        let mut task = restoration.finish(Box::new(plugin)).unwrap();
+        task.set_clock(self.now);
+        task
+    }
+
+    fn step(&mut self, mut task: Task, events: &[Event], step: &Step) -> Task {
+        self.now = self.now.plus(Duration::from_millis(step.elapsed_ms));
+        task.set_clock(self.now);
         let first = usize::try_from(task.position().get()).unwrap();
-        if first >= events.len() {
-            break;
-        }
         let end = events.len().min(first + step.rows);
         // The call brings rows from before the position too, as a read of whole batches does.
         let rows = batch(events, first.saturating_sub(3), end);
         let mut effects = Vec::new();
-        task.on_rows(&rows, offset(end), &mut effects);
+        match step.rows {
+            0 => task.resume(&mut effects),
+            _ => task.on_rows(&rows, offset(end), &mut effects),
+        }
         assert_eq!(*task.state(), TaskState::Running);
-        for effect in &effects {
-            let Effect::Commit(commit) = effect else { continue };
-            // The progress record comes on top.
-            let bytes: usize = commit.changelog[1..].iter().map(ChangelogRecord::size_bytes).sum();
-            assert!(bytes <= options.limits.commit_bytes, "a commit of {bytes} bytes");
+        let Some(crash) = &step.crash else {
+            self.shell.execute(&mut task, effects);
+            return task;
+        };
+        let lost = effects.split_off(crash.after.min(effects.len()));
+        self.shell.execute(&mut task, effects);
+        match crash.store {
+            StoreFate::Torn if lost.first() == Some(&Effect::Checkpoint) => {
+                self.store.tear_next_checkpoint();
+                task.checkpoint(offset(self.shell.changelog.len())).unwrap_err();
+            }
+            StoreFate::Kept | StoreFate::Torn => {}
+            StoreFate::Lost => (self.store, self.shell.changelog) = (DiskStore::default(), self.shell.compacted()),
         }
-        let lives = step
-            .dies_after
-            .map_or(effects.len(), |dies_after| effects.len().min(dies_after));
-        let dies = step.dies_after.is_some();
-        let rest = effects.split_off(lives);
-        shell.execute(effects);
-        if !dies {
-            continue;
-        }
-        if let Some(Effect::Commit(commit)) = rest.first() {
-            leaked.extend(commit.results.iter().map(Seen::of));
-        }
-        options.epoch = TaskEpoch::new(options.epoch.get() + 1);
-        if step.compacts {
-            shell.changelog = shell.compacted();
-        }
-        task = restore(options, plugin(), shell.changelog.clone());
-        let mut effects = Vec::new();
-        task.resume(&mut effects);
-        shell.execute(effects);
-        // Repeated crashes without progress would loop forever, so the next call does not crash.
-        let end = events.len().min(usize::try_from(task.position().get()).unwrap() + 1);
-        let mut effects = Vec::new();
-        let first = usize::try_from(task.position().get()).unwrap();
-        task.on_rows(&batch(events, first, end), offset(end), &mut effects);
-        shell.execute(effects);
+        self.aborted.extend(self.shell.abort());
+        self.options.epoch = TaskEpoch::new(self.options.epoch.get() + 1);
+        self.restore()
     }
-    leaked
+
+    /// Processes the remaining events and follows the task's deadlines until it has none.
+    fn finish(&mut self, task: &mut Task, events: &[Event]) {
+        feed(task, events, &mut self.shell);
+        // At most a commit and a checkpoint, before and after an emission.
+        for _ in 0..=5 {
+            let Some(deadline) = task.deadline() else { return };
+            self.now = self.now.max(deadline);
+            task.set_clock(self.now);
+            self.shell.run(task, Task::resume);
+        }
+        panic!("the task never comes to rest");
+    }
 }
 
 proptest! {
@@ -156,7 +249,7 @@ proptest! {
     #[test]
     fn the_task_does_what_the_rules_say_however_rows_are_cut(
         events in any_events(),
-        rules in any_rules(),
+        rules in any_rules(&[Emit::Update, Emit::Final]),
         cuts in prop::collection::vec(1..20usize, 1..10),
         rows_per_call in 1..20usize,
     ) {
@@ -169,9 +262,7 @@ proptest! {
         let mut first = 0;
         while first < events.len() {
             let end = events.len().min(first + cuts.next().unwrap());
-            let mut effects = Vec::new();
-            task.on_rows(&batch(&events, first, end), offset(end), &mut effects);
-            shell.execute(effects);
+            feed(&mut task, &events[..end], &mut shell);
             first = end;
         }
         check(&expected, &shell)?;
@@ -186,43 +277,47 @@ proptest! {
         }).collect();
         prop_assert_eq!(panes, expected.open.into_iter().collect::<Vec<_>>());
     }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(10_000))]
 
     #[test]
-    fn deaths_between_effects_lose_and_repeat_nothing_that_was_committed(
+    fn crashes_between_effects_lose_and_repeat_nothing_that_was_committed(
         events in any_events(),
-        rules in any_rules(),
+        (rules, options) in any_options(),
         steps in any_steps(),
-        rows_per_call in 1..6usize,
-        firings_per_call in 1..4usize,
-        room in 0..200usize,
-        call_bytes in 0..100usize,
     ) {
         let expected = expected(&events, rules);
-        let mut options = options(rules);
-        options.limits.rows_per_call = rows_per_call;
-        options.limits.firings_per_call = firings_per_call;
-        // Small commits, yet large enough for the panes of any one row.
-        let pane = 64 + 3 * events.len();
-        options.limits.commit_bytes = pane * options.windows().per_row_max() + room;
-        options.limits.call_bytes = call_bytes;
-        let mut shell = Shell::default();
-        let leaked = run_with_deaths(&events, &mut options, &steps, &mut shell);
-        check(&expected, &shell)?;
-        if rules.emit == Emit::Final {
-            let windows: BTreeSet<_> = shell.results.iter().map(|seen| (seen.start, &seen.key)).collect();
-            prop_assert_eq!(windows.len(), shell.results.len(), "a window was final twice");
+        let (shell, store, now, aborted) = Default::default();
+        let mut world = World { options, shell, store, now, aborted };
+        let mut task = world.restore();
+        for step in &steps {
+            task = world.step(task, &events, step);
         }
-        for seen in leaked {
-            prop_assert!(shell.results.contains(&seen), "{:?} left once and never again", seen);
+        world.finish(&mut task, &events);
+        let World { options, shell, aborted, .. } = &world;
+        match rules.emit {
+            Emit::Interval => check_updates(&expected, shell)?,
+            Emit::Update | Emit::Final => check(&expected, shell)?,
         }
-        // The compacted changelog is enough to restore.
-        options.limits.call_bytes = Limits::default().call_bytes;
-        let compacted = restore(&options, Box::default(), shell.compacted());
-        let whole = restore(&options, Box::default(), shell.changelog.clone());
-        prop_assert_eq!(compacted.counters(), expected.counters);
-        prop_assert_eq!(compacted.position(), whole.position());
-        prop_assert_eq!(compacted.panes(None, 10_000).unwrap(), whole.panes(None, 10_000).unwrap());
-        prop_assert_eq!(compacted.panes(None, 10_000).unwrap().len(), expected.open.len());
+        prop_assert!(shell.commit_bytes_max <= options.limits.commit_bytes);
+        prop_assert_eq!(shell.committed[0], shell.results.len(), "results without a commit");
+        let true_results: BTreeSet<_> = expected.results.iter().collect();
+        for seen in aborted {
+            prop_assert!(true_results.contains(seen), "{:?} was written before a crash, and is wrong", seen);
+        }
+        // The store and the compacted changelog each have the whole state.
+        prop_assert_eq!(world.store.end(), shell.changelog.len());
+        let panes = task.panes(None, usize::MAX).unwrap();
+        prop_assert_eq!(panes.len(), expected.open.len());
+        for mut restored in [world.restore(), restore(options, Box::default(), shell.compacted())] {
+            prop_assert_eq!((restored.counters(), restored.position()), (expected.counters, offset(events.len())));
+            prop_assert_eq!(&restored.panes(None, usize::MAX).unwrap(), &panes);
+            let mut after = Shell::default();
+            after.run(&mut restored, Task::resume);
+            prop_assert_eq!(after.results, []);
+        }
     }
 }
 
@@ -237,9 +332,7 @@ fn an_empty_read_moves_the_position_past_a_gap() {
     let mut task = restore(&options(rules), Box::default(), vec![]);
     let empty: Batch = batch(&[], 0, 0);
     let mut shell = Shell::default();
-    let mut effects = Vec::new();
-    task.on_rows(&empty, offset(7), &mut effects);
-    shell.execute(effects);
+    shell.run(&mut task, |task, effects| task.on_rows(&empty, offset(7), effects));
     assert_eq!(
         restore(&options(rules), Box::default(), shell.changelog).position(),
         offset(7)

@@ -1,7 +1,5 @@
 //! Tests restoring from valid and invalid changelogs.
 
-use std::sync::{Arc, Mutex};
-
 use bytes::Bytes;
 use model::Offset;
 use streams::changelog::ChangelogKey;
@@ -10,6 +8,7 @@ use streams::{
     TaskOptions, TaskState, Tumbling, Windows,
 };
 
+use crate::disk_store::DiskStore;
 use crate::doubles::{Listing, PluginControls, Shell, event, feed, offset, restore, retry};
 
 fn options(size: i64, epoch: u32) -> TaskOptions {
@@ -67,16 +66,13 @@ fn a_result_that_was_due_comes_after_the_restore_without_new_rows() {
     assert_eq!(shell.back_offs.len(), 1);
     let mut again = restore(&options, Box::default(), shell.changelog.clone());
     assert_eq!(again.position(), offset(2));
-    let mut effects = Vec::new();
-    again.resume(&mut effects);
-    shell.execute(effects);
+    shell.run(&mut again, Task::resume);
     assert_eq!(shell.results.len(), 1);
     assert_eq!(shell.results[0].rows, "0");
     // The same without a restore.
     wishes.lock().unwrap().trap_at_firing.clear();
-    let mut effects = Vec::new();
-    task.resume(&mut effects);
-    assert_eq!(effects.len(), 1);
+    shell.run(&mut task, Task::resume);
+    assert_eq!(shell.results[1..], shell.results[..1]);
 }
 
 #[test]
@@ -150,9 +146,7 @@ fn a_store_that_holds_the_beginning_needs_only_the_rest() {
     let mut shell = Shell::default();
     let mut task = restore(&options(10, 0), Box::default(), vec![]);
     for end in [2, 4] {
-        let mut effects = Vec::new();
-        task.on_rows(&crate::doubles::batch(&events, end - 2, end), offset(end), &mut effects);
-        shell.execute(effects);
+        feed(&mut task, &events[..end], &mut shell);
     }
     for kept in 0..=shell.changelog.len() {
         let mut store = MemoryStore::new();
@@ -167,39 +161,17 @@ fn a_store_that_holds_the_beginning_needs_only_the_rest() {
     }
 }
 
-/// A store that outlives its task.
-#[derive(Clone, Default)]
-struct SharedStore(Arc<Mutex<MemoryStore>>);
-
-impl Store for SharedStore {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.0.lock().unwrap().get(key)
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8], limit: ScanLimit) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        self.0.lock().unwrap().scan(from, to, limit)
-    }
-
-    fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError> {
-        self.0.lock().unwrap().apply(changes)
-    }
-
-    fn committed(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
-        self.0.lock().unwrap().committed(changelog_end)
-    }
-}
-
 #[test]
 fn a_store_that_holds_everything_needs_nothing_of_the_changelog() {
-    let store = SharedStore::default();
+    let store = DiskStore::default();
     let restored = || {
-        let restoration = Restoration::new(options(10, 0), Box::new(store.clone())).unwrap();
+        let restoration = Restoration::new(options(10, 0), store.reopen()).unwrap();
         restoration.finish(Box::<Listing>::default()).unwrap()
     };
     let mut shell = Shell::default();
     let mut task = restored();
     feed(&mut task, &[event("k", 1), event("k", 2), event("k", 13)], &mut shell);
-    task.on_committed(offset(shell.changelog.len())).unwrap();
+    shell.run(&mut task, Task::flush);
     let again = restored();
     assert_eq!((again.position(), again.counters()), (task.position(), task.counters()));
     assert_eq!(again.stream_time(), task.stream_time());
@@ -222,6 +194,10 @@ impl Store for Damaged {
     }
 
     fn apply(&mut self, _: &[ChangelogRecord]) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn write(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
 

@@ -82,10 +82,9 @@ fn a_result_tells_its_window_and_the_greatest_time_in_it() {
     let events = [event("k", 4_000), event("k", 1_000), event("k", 20_000)];
     let (_, shell) = counts(tumbling(), 0, Emit::Final, &events);
     let seen = &shell.results[0];
-    assert_eq!((seen.start, seen.end, seen.kind.as_str()), (0, 5_000, "final"));
+    assert_eq!((seen.start, seen.end), (0, 5_000));
     assert_eq!(
         (seen.key.as_str(), seen.rows.as_str(), seen.timestamp),
         ("k", "0,1", 4_000)
     );
-    assert_eq!(counts(tumbling(), 0, Emit::Update, &events).1.results[0].kind, "update");
 }

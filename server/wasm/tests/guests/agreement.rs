@@ -7,7 +7,7 @@ use plugin::{Batch, OutputBounds, WindowAggregator};
 use proptest::prelude::*;
 use streams::changelog::Progress;
 use streams::window_cases::{Case, CaseError, Params, Tally};
-use streams::{Commit, Effect, Emit, Hopping, MemoryStore, Task, TaskOptions, TaskState, Windows};
+use streams::{Effect, Emit, Hopping, MemoryStore, Task, TaskOptions, TaskState, Windows};
 
 use crate::fixtures::{Event, aggregator, batch, module, settings};
 
@@ -57,8 +57,8 @@ fn every_built_window_case_passes_with_a_guest() {
     assert!(tally.guest_calls > 0);
 }
 
-/// The commits that a task produces with `rows` rows per call.
-fn commits(plugin: Box<dyn WindowAggregator>, events: &Batch, rows: usize, emit: Emit) -> Vec<Commit> {
+/// The effects that a task produces with `rows` rows per call.
+fn effects(plugin: Box<dyn WindowAggregator>, events: &Batch, rows: usize, emit: Emit) -> Vec<Effect> {
     let windows = Windows::Hopping(Hopping::new(60, 20).unwrap());
     let options = TaskOptions::new(windows, 10, emit).unwrap();
     let mut task = Task::restore(options, plugin, Box::new(MemoryStore::new()), []).unwrap();
@@ -73,20 +73,27 @@ fn commits(plugin: Box<dyn WindowAggregator>, events: &Batch, rows: usize, emit:
 }
 
 /// Removes allowed differences: error wording and field order.
-fn comparable(effect: Effect) -> Commit {
-    let Effect::Commit(mut commit) = effect else {
-        panic!("{effect:?}");
-    };
-    commit.dead_letters.iter_mut().for_each(|letter| letter.reason.clear());
-    let mut progress = Progress::decode(commit.changelog[0].value.take().unwrap()).unwrap();
-    progress.rejections.last_reason = None;
-    commit.changelog[0].value = Some(progress.encode());
-    for result in &mut commit.results {
-        let value: serde_json::Value = serde_json::from_slice(result.value.as_deref().unwrap()).unwrap();
-        let fields: std::collections::BTreeMap<_, _> = value.as_object().unwrap().iter().collect();
-        result.value = Some(format!("{fields:?}").into());
+fn comparable(mut effect: Effect) -> Effect {
+    match &mut effect {
+        Effect::Commit(commit) => {
+            let mut progress = Progress::decode(commit.changelog[0].value.take().unwrap()).unwrap();
+            progress.rejections.last_reason = None;
+            commit.changelog[0].value = Some(progress.encode());
+        }
+        Effect::Deliver(delivery) => {
+            delivery
+                .dead_letters
+                .iter_mut()
+                .for_each(|letter| letter.reason.clear());
+            for result in &mut delivery.results {
+                let value: serde_json::Value = serde_json::from_slice(result.value.as_deref().unwrap()).unwrap();
+                let fields: std::collections::BTreeMap<_, _> = value.as_object().unwrap().iter().collect();
+                result.value = Some(format!("{fields:?}").into());
+            }
+        }
+        other => panic!("{other:?}"),
     }
-    commit
+    effect
 }
 
 fn any_value() -> impl Strategy<Value = String> {
@@ -126,8 +133,8 @@ proptest! {
         let config: &[_] = if fields { &[("key_field", "origin"), ("time_field", "at")] } else { &[] };
         let emit = if updates { Emit::Update } else { Emit::Final };
         prop_assert_eq!(
-            commits(aggregator("delay-statistics", config), &events, rows, emit),
-            commits(Box::new(native), &events, rows, emit)
+            effects(aggregator("delay-statistics", config), &events, rows, emit),
+            effects(Box::new(native), &events, rows, emit)
         );
     }
 

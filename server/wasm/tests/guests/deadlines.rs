@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use model::Timestamp;
 use plugin::host::InstanceLimits;
 use plugin::{Accumulated, CallError, Pane, TrapKind, Window, WindowAggregator};
@@ -30,9 +29,9 @@ fn spin(guest: &mut dyn WindowAggregator, rounds: u64) -> Result<Accumulated, Ca
             start: Timestamp::from_millis(0),
             end: Timestamp::from_millis(10),
         },
-        key: Bytes::from_static(b"k"),
+        key: b"k",
         accumulator: None,
-        rows: vec![0],
+        rows: &[0],
         each: false,
     };
     guest.accumulate(&rows(&[&format!("spin {rounds}")]), &[pane])

@@ -1,6 +1,5 @@
 //! Tests guests that misbehave at startup, while emitting results and between calls.
 
-use bytes::Bytes;
 use model::Timestamp;
 use plugin::host::ModuleError;
 use plugin::{
@@ -28,9 +27,9 @@ fn evil(wish: &str, config: &[(&str, &str)]) -> Box<dyn WindowAggregator> {
 fn count(guest: &mut dyn WindowAggregator, wish: &str) -> Result<u64, CallError> {
     let pane = Pane {
         window: WINDOW,
-        key: Bytes::from_static(b"k"),
+        key: b"k",
         accumulator: None,
-        rows: vec![0, 1],
+        rows: &[0, 1],
         each: false,
     };
     let answer = guest.accumulate(&rows(&["count", wish]), &[pane])?;
@@ -41,13 +40,13 @@ fn count(guest: &mut dyn WindowAggregator, wish: &str) -> Result<u64, CallError>
 fn fire(guest: &mut dyn WindowAggregator) -> Result<usize, CallError> {
     let firing = Firing {
         window: WINDOW,
-        key: Bytes::from_static(b"k"),
-        accumulator: Bytes::from_static(&[1; 8]),
+        key: b"k",
+        accumulator: &[1; 8],
         timestamp: Timestamp::from_millis(5),
         reason: FiringReason::OnTime,
     };
     let mut output = Output::new(OutputBounds { outputs: 1, origins: 2 });
-    guest.fire(&[firing.clone(), firing], &mut output)?;
+    guest.fire(&[firing, firing], &mut output)?;
     Ok(output.rows().len())
 }
 

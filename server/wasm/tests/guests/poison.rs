@@ -33,14 +33,16 @@ fn run(wish: &str) -> Outcome {
     task.on_rows(&rows(&values), end, &mut effects);
     let (mut results, mut dead) = (Vec::new(), Vec::new());
     for effect in effects {
-        let Effect::Commit(commit) = effect else {
-            panic!("{effect:?}");
+        let delivery = match effect {
+            Effect::Deliver(delivery) => delivery,
+            Effect::Commit(_) => continue,
+            other => panic!("{other:?}"),
         };
-        results.extend(commit.results.iter().map(|result| {
+        results.extend(delivery.results.iter().map(|result| {
             let count: [u8; 8] = result.value.as_deref().unwrap().try_into().unwrap();
             u64::from_le_bytes(count)
         }));
-        dead.extend(commit.dead_letters);
+        dead.extend(delivery.dead_letters);
     }
     Outcome { results, dead, task }
 }

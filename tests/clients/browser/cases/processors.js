@@ -255,6 +255,18 @@ test("the_processor_form_sets_and_removes_the_future_limit", async (browser) => 
   await remove(name);
 });
 
+test("the_processor_form_changes_the_update_interval_and_keeps_the_state_settings", async (browser) => {
+  const { name } = await api.deploy(await api.topic(), { emit: "interval", emit_interval_ms: 1000, cache_bytes: 1 << 20 });
+  const page = await browser.page(`processors/${name}/settings`);
+  await press(page, "Edit");
+  await page.getByLabel("Update interval").fill("1m 30s");
+  await save(page, "Save changes");
+  await page.getByText("at most one update per window every 90 s").waitFor();
+  const saved = await get(`processors/${name}`);
+  assert.deepEqual([saved.emit_interval_ms, saved.cache_bytes], [90_000, 1 << 20]);
+  await remove(name);
+});
+
 test("a_processor_without_results_offers_a_command_that_works", async (browser) => {
   const { name } = await api.deploy(await api.topic(), { config: { value_field: "it's $HOME" } });
   const page = await browser.page(`processors/${name}`);

@@ -1,6 +1,5 @@
 //! Two owners of one changelog partition. The test plays the one on another broker.
 
-use bytes::Bytes;
 use client::CallContext;
 use client::conditional::{Append, ConditionalBatch};
 use model::{Offset, Timestamp};
@@ -20,8 +19,8 @@ async fn commit_as(node: &TestNode, epoch: u32, offset: i64) -> Append {
     let stored = node.records("p-changelog").await;
     let mut progress = Progress::decode(stored[1].value.clone().unwrap()).unwrap();
     progress.epoch = TaskEpoch::new(epoch);
-    let mut pane = PaneState::decode(stored[2].value.clone().unwrap()).unwrap();
-    pane.accumulator = Bytes::from_static(b"70");
+    let mut pane = PaneState::decode(stored[2].value.as_ref().unwrap()).unwrap();
+    pane.accumulator = b"70";
     let records = [(1, progress.encode()), (2, pane.encode())].map(|(at, value)| ChangelogRecord {
         key: stored[at].key.clone().unwrap(),
         value: Some(value),

@@ -130,7 +130,7 @@ struct Counter {
 }
 
 impl WindowAggregator for Counter {
-    fn accumulate(&mut self, rows: &Batch, panes: &[Pane]) -> Result<Accumulated, CallError> {
+    fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
         let pokes = rows.rows().any(|row| row.value() == Some(b"poke"));
         match self.word.as_str() {
             "panics" if pokes => panic!("poked"),
@@ -146,7 +146,7 @@ impl WindowAggregator for Counter {
         self.count.merge(pairs)
     }
 
-    fn fire(&mut self, firings: &[Firing], output: &mut Output) -> Result<(), CallError> {
+    fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError> {
         self.count.fire(firings, output)
     }
 }

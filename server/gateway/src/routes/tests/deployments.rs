@@ -239,6 +239,9 @@ async fn a_processor_gets_the_topics_that_it_needs() {
     }
     expected["version"] = 1.into();
     expected["max_future_ms"] = 60_000.into();
+    expected["commit_interval_ms"] = 500.into();
+    expected["commit_bytes"] = (8 << 20).into();
+    expected["cache_bytes"] = (64 << 20).into();
     expected["future_rows"] = 0.into();
     expected["last_rejection"] = serde_json::Value::Null;
     expected["config"] = serde_json::json!({});
@@ -817,6 +820,51 @@ async fn plugins_are_bound_to_a_topic_and_taken_away() {
         server.json("GET", "topics/one/plugins", "").await.1,
         serde_json::json!({"config": {}})
     );
+}
+
+#[tokio::test]
+async fn state_settings_are_checked_and_kept_when_omitted() {
+    let server = TestServer::open(Limits::default()).await;
+    let omitted = spec(&server.module(AGGREGATOR).await);
+    let with = |field: &str, value: i64| {
+        let mut spec = omitted.clone();
+        spec[field] = value.into();
+        spec
+    };
+    server.deploy("p", &omitted).await;
+    let (_, body) = server.deploy("p", &with("commit_interval_ms", 500)).await;
+    assert_eq!(body["version"], 1, "a default that is written out changes nothing");
+    let stored = server.node.records(DEPLOYMENTS_TOPIC).pop().unwrap().value.unwrap();
+    assert!(!String::from_utf8_lossy(&stored).contains("state"));
+    let ranges = [
+        ("commit_interval_ms", 0, 3_600_000),
+        ("commit_bytes", 1 << 10, 16 << 20),
+        ("cache_bytes", 64 << 10, 4 << 30),
+    ];
+    for (field, min, max) in ranges {
+        for valid in [min, max] {
+            server.deploy("p", &with(field, valid)).await;
+            assert_eq!(server.deploy("p", &omitted).await.1[field], valid);
+        }
+        for invalid in [min - 1, max + 1] {
+            assert_eq!(server.deploy("p", &with(field, invalid)).await.1["field"], field);
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_emit_interval_belongs_to_that_emit_mode_only() {
+    let server = TestServer::open(Limits::default()).await;
+    let mut spec = spec(&server.module(AGGREGATOR).await);
+    for (emit, interval) in [("final", Some(5)), ("interval", None), ("interval", Some(0))] {
+        (spec["emit"], spec["emit_interval_ms"]) = (emit.into(), interval.into());
+        assert_eq!(server.deploy("p", &spec).await.1["field"], "emit_interval_ms");
+    }
+    for (status, interval) in [(201, 5), (200, 6)] {
+        spec["emit_interval_ms"] = interval.into();
+        let (found, body) = server.deploy("p", &spec).await;
+        assert_eq!((found, body["emit_interval_ms"].as_i64()), (status, Some(interval)));
+    }
 }
 
 #[tokio::test]

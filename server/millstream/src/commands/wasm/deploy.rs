@@ -21,6 +21,7 @@ use crate::commands::digest;
 use crate::commands::duration::duration_argument;
 use crate::commands::http::{HttpClient, Payload};
 use crate::commands::offset_argument::OffsetArgument;
+use crate::commands::size::size_argument;
 use crate::commands::time::{TIME_FORMS, time_argument};
 use crate::output::{print_json, tell};
 
@@ -69,9 +70,24 @@ pub(crate) struct DeployArgs {
     /// grace period plus one minute.
     #[arg(long, value_name = "DURATION|none", value_parser = max_future)]
     max_future: Option<MaxFuture>,
-    /// When to emit results: after every record (update), or once when the window closes (final).
+    /// When to emit results: after every record (update), once when the window closes (final), or once per
+    /// --emit-interval for each window that has changed (interval).
     #[arg(short, long, value_enum, default_value_t = Emit::Update)]
     emit: Emit,
+    /// Time between two updates of a window, with --emit interval.
+    #[arg(long, value_name = "DURATION", value_parser = duration_argument, required_if_eq("emit", "interval"))]
+    emit_interval: Option<i64>,
+    /// Longest time until a task commits its state and position (500ms for a new processor).
+    ///
+    /// After a crash, the results since the last commit are written again.
+    #[arg(long, value_name = "DURATION", value_parser = duration_argument)]
+    commit_interval: Option<i64>,
+    /// Commit earlier if this much of a task's state has changed (8MiB for a new processor).
+    #[arg(long, value_name = "SIZE", value_parser = size_argument)]
+    commit_bytes: Option<i64>,
+    /// Memory of each task for open windows; the least recently used ones move to disk (64MiB for a new processor).
+    #[arg(long, value_name = "SIZE", value_parser = size_argument)]
+    cache_bytes: Option<i64>,
     /// Where a new processor starts: earliest, latest, offset:N, time:MILLISECONDS, or a time.
     ///
     /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
@@ -139,6 +155,7 @@ enum WindowKind {
 enum Emit {
     Update,
     Final,
+    Interval,
 }
 
 /// The name of a value, which is the same on the command line and in the HTTP API.
@@ -208,6 +225,17 @@ fn request(args: &DeployArgs, module: &str) -> anyhow::Result<Value> {
     });
     if let Some(MaxFuture(limit)) = args.max_future {
         body["max_future_ms"] = json!(limit);
+    }
+    let settings = [
+        ("emit_interval_ms", args.emit_interval),
+        ("commit_interval_ms", args.commit_interval),
+        ("commit_bytes", args.commit_bytes),
+        ("cache_bytes", args.cache_bytes),
+    ];
+    for (field, value) in settings {
+        if let Some(value) = value {
+            body[field] = value.into();
+        }
     }
     Ok(body)
 }
@@ -289,6 +317,10 @@ mod tests {
         for (options, field, expected) in [
             ("--max-future 2m", "max_future_ms", json!(120_000)),
             ("--max-future none", "max_future_ms", Value::Null),
+            ("--emit interval --emit-interval 5s", "emit_interval_ms", json!(5_000)),
+            ("--commit-interval 0ms", "commit_interval_ms", json!(0)),
+            ("--commit-bytes 4096", "commit_bytes", json!(4_096)),
+            ("--cache-bytes 1MiB", "cache_bytes", json!(1_048_576)),
             ("--from 1970-01-02", "from", json!("time:86400000")),
             ("--from time:1970-01-01T00:00:01Z", "from", json!("time:1000")),
         ] {

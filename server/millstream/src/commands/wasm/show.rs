@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::commands::duration::shown;
+use crate::commands::size::shown_size;
 use crate::commands::time::utc;
 use crate::output::{Table, print_line};
 
@@ -143,7 +144,15 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
         ),
         ("emit", cell(processor, "emit")),
     ];
-    for (what, value) in rows {
+    // A node of an earlier release reports none of these.
+    let setting = |what, field, show: fn(i64) -> String| Some((what, show(processor[field].as_i64()?)));
+    let settings = [
+        setting("emit interval", "emit_interval_ms", shown),
+        setting("commit interval", "commit_interval_ms", shown),
+        setting("commit bytes", "commit_bytes", shown_size),
+        setting("cache bytes", "cache_bytes", shown_size),
+    ];
+    for (what, value) in rows.into_iter().chain(settings.into_iter().flatten()) {
         table.row([what.to_owned(), value]);
     }
     if let Some(config) = processor["config"].as_object() {

@@ -1,0 +1,84 @@
+//! Chooses how many rows a task passes to its plugin at a time.
+//!
+//! A plugin pays for each pane in a call, so larger calls are cheaper when keys repeat. They must stay well within the
+//! plugin's time limit, so the size grows only while there is a backlog and calls are quick.
+
+use std::time::Duration;
+
+use streams::Windows;
+
+/// The smallest step, unless its rows would be added to more than `FOLDS_MIN` windows in total.
+const ROWS_MIN: usize = 1_024;
+const FOLDS_MIN: usize = 16_384;
+/// The largest step, likewise. The task's own limits for one call are the same.
+const ROWS_MAX: usize = 32_768;
+const FOLDS_MAX: usize = 65_536;
+/// The times of a step below which it doubles and above which it halves. A plugin call may take 100 ms.
+const QUICK: Duration = Duration::from_millis(20);
+const SLOW: Duration = Duration::from_millis(50);
+const BYTES_MIN: usize = 1 << 20;
+/// The byte limit grows with the row limit, as if rows had this size.
+const BYTES_PER_ROW: usize = 128;
+
+pub(super) struct StepSize {
+    rows: usize,
+    min: usize,
+    max: usize,
+}
+
+impl StepSize {
+    pub(super) fn new(windows: &Windows) -> Self {
+        let rows = |rows: usize, folds: usize| (folds / windows.per_row_max()).clamp(1, rows);
+        let (min, max) = (rows(ROWS_MIN, FOLDS_MIN), rows(ROWS_MAX, FOLDS_MAX));
+        StepSize { rows: min, min, max }
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.rows
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        (self.rows * BYTES_PER_ROW).max(BYTES_MIN)
+    }
+
+    pub(super) fn on_step(&mut self, rows: usize, elapsed: Duration) {
+        if elapsed > SLOW {
+            self.rows = (self.rows / 2).max(self.min);
+        } else if elapsed < QUICK && 2 * rows > self.rows {
+            self.rows = (2 * self.rows).min(self.max);
+        }
+    }
+
+    /// Isolating a bad row takes longer in a large step, and the size itself may have caused the trap.
+    pub(super) fn reset(&mut self) {
+        self.rows = self.min;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streams::{Hopping, Tumbling};
+
+    use super::*;
+
+    #[test]
+    fn steps_grow_only_with_a_backlog_and_a_quick_plugin() {
+        let mut size = StepSize::new(&Windows::Tumbling(Tumbling::new(10).unwrap()));
+        size.on_step(100, Duration::ZERO);
+        size.on_step(ROWS_MIN, QUICK);
+        assert_eq!((size.rows(), size.bytes()), (ROWS_MIN, BYTES_MIN));
+        (0..10).for_each(|_| size.on_step(size.rows(), Duration::ZERO));
+        assert_eq!((size.rows(), size.bytes()), (ROWS_MAX, 4 << 20));
+        size.on_step(1, 2 * SLOW);
+        assert_eq!(size.rows(), ROWS_MAX / 2);
+        size.reset();
+        size.on_step(ROWS_MIN, 2 * SLOW);
+        assert_eq!(size.rows(), ROWS_MIN);
+    }
+
+    #[test]
+    fn overlapping_windows_take_fewer_rows() {
+        let size = StepSize::new(&Windows::Hopping(Hopping::new(1_000, 1).unwrap()));
+        assert_eq!((size.min, size.max), (16, 65));
+    }
+}

@@ -1,0 +1,237 @@
+//! Turns panes into results, and isolates the panes on which the plugin traps.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use model::{Offset, Timestamp};
+use plugin::{CallError, Firing, FiringReason, Output, OutputBounds, Trap, TrapKind, WindowAggregator};
+
+use super::cache::CachedPane;
+use super::step::Step;
+use super::work::Halt;
+use super::{DeadLetter, DeadLetterSource, Limits, ResultRow, StoredPane, Task, TaskOptions};
+use crate::changelog::{PaneState, pane_record_bytes};
+use crate::emit::{Emit, update_reason, window_header_bytes};
+
+/// A pane that is to be closed or to emit an update.
+pub(super) struct DuePane {
+    pub start: Timestamp,
+    /// Ranges of [`DuePanes::bytes`].
+    key: Range<usize>,
+    accumulator: Range<usize>,
+    timestamp: Timestamp,
+    updated_by: Option<Offset>,
+    /// Whether the pane has a result that has not been emitted.
+    owes_result: bool,
+    pub is_cached: bool,
+    pub is_stored: bool,
+}
+
+/// As many panes as fit into one call, and their tombstones into one commit.
+#[derive(Default)]
+pub(super) struct DuePanes {
+    pub panes: Vec<DuePane>,
+    bytes: Vec<u8>,
+    size_bytes: usize,
+}
+
+impl DuePanes {
+    pub(super) fn key(&self, pane: &DuePane) -> &[u8] {
+        &self.bytes[pane.key.clone()]
+    }
+
+    /// Returns false if there is no room. `is_stored` tells that the store has a version of the pane.
+    pub(super) fn push_cached(
+        &mut self,
+        (start, pane): (Timestamp, &CachedPane),
+        is_stored: bool,
+        options: &TaskOptions,
+    ) -> bool {
+        let state = pane.state().expect("only panes with a state are due");
+        let Some(due) = self.push(start, pane.key(), &state, &options.limits) else {
+            return false;
+        };
+        due.owes_result = options.emit == Emit::Final || pane.is_unemitted;
+        (due.is_cached, due.is_stored) = (true, is_stored);
+        true
+    }
+
+    /// Returns false if there is no room.
+    pub(super) fn push_stored(&mut self, pane: &StoredPane, emitted_below: Offset, options: &TaskOptions) -> bool {
+        let Some(due) = self.push(pane.window.start, &pane.key, &pane.state(), &options.limits) else {
+            return false;
+        };
+        due.owes_result = options.emit == Emit::Final || pane.updated_by >= Some(emitted_below);
+        true
+    }
+
+    fn push(&mut self, start: Timestamp, key: &[u8], state: &PaneState<'_>, limits: &Limits) -> Option<&mut DuePane> {
+        self.size_bytes += pane_record_bytes(key, Some(state));
+        let is_full =
+            self.panes.len() >= limits.firings_per_call || self.size_bytes > limits.pane_bytes.min(limits.commit_bytes);
+        if is_full && !self.panes.is_empty() {
+            return None;
+        }
+        let mut copy = |part: &[u8]| {
+            self.bytes.extend_from_slice(part);
+            self.bytes.len() - part.len()..self.bytes.len()
+        };
+        let pane = DuePane {
+            start,
+            key: copy(key),
+            accumulator: copy(state.accumulator),
+            timestamp: state.timestamp,
+            updated_by: state.updated_by,
+            owes_result: false,
+            is_cached: false,
+            is_stored: true,
+        };
+        self.panes.push(pane);
+        self.panes.last_mut()
+    }
+}
+
+/// Records that some panes need no further firing. It may commit the state from before.
+pub(super) type Finish = fn(&mut Task, &DuePanes, &[DuePane], &mut Step<'_>) -> Result<(), Halt>;
+
+impl Task {
+    /// Emits the results that the panes owe, and finishes all of them in order. A pane that traps on its own goes to the
+    /// dead-letter topic.
+    pub(super) fn fire_due(&mut self, due: &DuePanes, finish: Finish, step: &mut Step<'_>) -> Result<(), Halt> {
+        let mut ranges: Vec<Range<usize>> = std::iter::once(0..due.panes.len()).collect();
+        let mut interrupted = None;
+        while let Some(range) = ranges.pop() {
+            let panes = &due.panes[range.clone()];
+            let owing = panes.iter().filter(|pane| pane.owes_result);
+            let (firings, causes): (Vec<_>, Vec<_>) = owing.map(|pane| self.firing(due, pane)).unzip();
+            if firings.is_empty() {
+                finish(self, due, panes, step)?;
+                continue;
+            }
+            self.calls.guest_calls += 1;
+            let trap = match fire(self.aggregator.as_mut(), self.options.outputs, &firings, |at| {
+                causes[at]
+            }) {
+                Ok((results, origins)) => {
+                    step.any_succeeded = true;
+                    finish(self, due, panes, step)?;
+                    self.take_results(results, origins.into_iter().map(|at| &firings[at]), step);
+                    continue;
+                }
+                Err(CallError::Failure(failure)) => return Err(failure.into()),
+                Err(CallError::Trap(trap)) => trap,
+            };
+            self.count_trap(&trap, step)?;
+            if range.len() > 1 {
+                let middle = range.start + range.len() / 2;
+                ranges.extend([middle..range.end, range.start..middle]);
+            } else if trap.kind == TrapKind::Interrupted && interrupted.replace(range.start) != Some(range.start) {
+                ranges.push(range);
+            } else {
+                finish(self, due, panes, step)?;
+                self.give_up_window(&firings[0], trap.reason, step);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the firing and the row that caused it.
+    fn firing<'a>(&self, due: &'a DuePanes, pane: &DuePane) -> (Firing<'a>, Option<Offset>) {
+        let window = self.options.windows().starting_at(pane.start);
+        let (reason, cause) = match self.options.emit {
+            Emit::Final => (FiringReason::OnTime, self.closing_row(window)),
+            Emit::Update | Emit::Interval => {
+                let stream_time = self.stream_time().unwrap_or(pane.timestamp);
+                (update_reason(window, stream_time), pane.updated_by)
+            }
+        };
+        let firing = Firing {
+            window,
+            key: due.key(pane),
+            accumulator: &due.bytes[pane.accumulator.clone()],
+            timestamp: pane.timestamp,
+            reason,
+        };
+        (firing, cause)
+    }
+
+    /// Results that are too large for a record become dead letters. `firings` has an entry for each result.
+    fn take_results<'a>(
+        &mut self,
+        mut results: Vec<ResultRow>,
+        mut firings: impl Iterator<Item = &'a Firing<'a>>,
+        step: &mut Step<'_>,
+    ) {
+        let (limit, mut taken_bytes) = (self.options.limits.result_bytes, 0);
+        results.retain(|result| {
+            let firing = firings.next().expect("each result has a firing");
+            let size = result_size_bytes(result, self.options.emit);
+            if size > limit {
+                let reason = format!("the window's result is {size} bytes, the limit is {limit}");
+                self.give_up_window(firing, reason, step);
+                return false;
+            }
+            taken_bytes += size;
+            true
+        });
+        step.add_results(results, taken_bytes);
+    }
+
+    fn give_up_window(&mut self, firing: &Firing<'_>, reason: String, step: &mut Step<'_>) {
+        self.counters.rejected += 1;
+        self.uncommitted.is_changed = true;
+        step.delivery.dead_letters.push(DeadLetter {
+            source: DeadLetterSource::Window(firing.window),
+            key: Some(Bytes::copy_from_slice(firing.key)),
+            value: Some(Bytes::copy_from_slice(firing.accumulator)),
+            headers: Vec::new(),
+            timestamp: firing.timestamp,
+            reason,
+        });
+    }
+}
+
+/// Calls the plugin's `fire`. Returns the results in the plugin's order, and the index of the firing of each.
+pub(super) fn fire(
+    aggregator: &mut dyn WindowAggregator,
+    outputs: u32,
+    firings: &[Firing<'_>],
+    cause: impl Fn(usize) -> Option<Offset>,
+) -> Result<(Vec<ResultRow>, Vec<usize>), CallError> {
+    let origins = u32::try_from(firings.len()).expect("firings are bounded by the limits");
+    let mut output = Output::new(OutputBounds { outputs, origins });
+    aggregator.fire(firings, &mut output)?;
+    let rows = output.into_rows();
+    let one_each = rows.len() == firings.len() && rows.iter().all(|row| row.origin.is_none());
+    let (mut results, mut origins) = (Vec::with_capacity(rows.len()), Vec::with_capacity(rows.len()));
+    for (index, row) in rows.into_iter().enumerate() {
+        let origin = match row.origin {
+            Some(origin) => origin as usize,
+            None if one_each => index,
+            None => {
+                let reason = "the plugin emitted a result without identifying its window (`origin`)";
+                return Err(Trap::new(TrapKind::BadReply, reason).into());
+            }
+        };
+        let firing = firings.get(origin).expect("origins are checked when rows are taken");
+        origins.push(origin);
+        results.push(ResultRow {
+            output: row.output,
+            partition: row.partition,
+            timestamp: row.timestamp.unwrap_or(firing.timestamp),
+            key: row.key,
+            value: row.value,
+            window: firing.window,
+            headers: row.headers,
+            cause: cause(origin),
+        });
+    }
+    Ok((results, origins))
+}
+
+pub(super) fn result_size_bytes(result: &ResultRow, emit: Emit) -> usize {
+    let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
+    let headers = result.headers.iter();
+    let headers: usize = headers.map(|header| header.name.len() + length(&header.value)).sum();
+    length(&result.key) + length(&result.value) + window_header_bytes(result.window, emit) + headers
+}

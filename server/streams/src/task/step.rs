@@ -1,0 +1,60 @@
+//! Collects the effects of one call into a task.
+
+use super::{Commit, Delivery, Effect, Limits, ResultRow};
+use crate::changelog::ChangelogRecord;
+
+pub(super) struct Step<'a> {
+    effects: &'a mut Vec<Effect>,
+    /// Output since the last effect.
+    pub delivery: Delivery,
+    /// The size of all results and commits so far.
+    size_bytes: usize,
+    results: usize,
+    /// The number of traps that are still allowed.
+    pub traps_left: u32,
+    /// Whether any plugin call has succeeded.
+    pub any_succeeded: bool,
+}
+
+impl<'a> Step<'a> {
+    pub(super) fn new(effects: &'a mut Vec<Effect>, limits: &Limits) -> Self {
+        Step {
+            effects,
+            delivery: Delivery::default(),
+            size_bytes: 0,
+            results: 0,
+            traps_left: limits.traps_per_step,
+            any_succeeded: false,
+        }
+    }
+
+    pub(super) fn add_results(&mut self, results: Vec<ResultRow>, size_bytes: usize) {
+        self.size_bytes += size_bytes;
+        self.results += results.len();
+        match self.delivery.results.is_empty() {
+            true => self.delivery.results = results,
+            false => self.delivery.results.extend(results),
+        }
+    }
+
+    pub(super) fn commit(&mut self, commit: Commit) {
+        self.size_bytes += commit.changelog.iter().map(ChangelogRecord::size_bytes).sum::<usize>();
+        self.push(Effect::Commit(commit));
+    }
+
+    /// Adds an effect after the output so far.
+    pub(super) fn push(&mut self, effect: Effect) {
+        self.deliver();
+        self.effects.push(effect);
+    }
+
+    pub(super) fn deliver(&mut self) {
+        if self.delivery != Delivery::default() {
+            self.effects.push(Effect::Deliver(std::mem::take(&mut self.delivery)));
+        }
+    }
+
+    pub(super) fn is_full(&self, limits: &Limits) -> bool {
+        self.size_bytes > limits.step_bytes || self.results >= limits.step_results
+    }
+}

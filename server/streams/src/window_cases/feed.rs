@@ -1,0 +1,140 @@
+//! Feeds a case's input to a task, and crashes the task on request. A row's offset is its index in the input.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use model::{Offset, PartitionIndex, Timestamp};
+use plugin::{Batch, BatchBuilder, WindowAggregator};
+use serde_json::Value;
+
+use super::{CaseError, Input};
+use crate::changelog::ChangelogRecord;
+use crate::store::MemoryStore;
+use crate::task::{Delivery, Effect, Task, TaskOptions, TaskState};
+
+/// Whether the task loses its memory and its local store after each call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crashes {
+    None,
+    /// The commit interval is longer than the case, so each new task repeats all output.
+    Uncommitted,
+    /// Each call commits, so each new task continues from the changelog.
+    Committed,
+}
+
+pub(super) struct Fed {
+    pub task: Task,
+    /// Output that was repeated after a crash counts once.
+    pub deliveries: Vec<Delivery>,
+    pub faults: Vec<String>,
+    pub guest_calls: u64,
+}
+
+type NewPlugin<'a> = &'a mut dyn FnMut() -> Result<Box<dyn WindowAggregator>, CaseError>;
+
+/// What outlives a task.
+#[derive(Default)]
+struct Written {
+    changelog: Vec<ChangelogRecord>,
+    deliveries: Vec<Delivery>,
+    /// The number of deliveries before the last commit.
+    committed: usize,
+}
+
+pub(super) fn feed(
+    options: &TaskOptions,
+    input: &[Input],
+    plugin: NewPlugin<'_>,
+    cut: &mut dyn FnMut() -> usize,
+    crashes: Crashes,
+) -> Result<Fed, CaseError> {
+    let mut options = options.clone();
+    if crashes != Crashes::Committed {
+        options.commit_interval = Duration::from_secs(1);
+    }
+    let mut restore = |changelog: &[ChangelogRecord]| {
+        Task::restore(
+            options.clone(),
+            plugin()?,
+            Box::new(MemoryStore::new()),
+            changelog.to_vec(),
+        )
+        .map_err(|error| CaseError::Param("input", error.to_string()))
+    };
+    let (mut task, mut written) = (restore(&[])?, Written::default());
+    let (mut calls, mut faults, mut guest_calls): (Vec<Range<usize>>, _, _) = (Vec::new(), Vec::new(), 0);
+    let mut at = 0;
+    while at < input.len() && *task.state() == TaskState::Running {
+        let rows = at..input.len().min(at.saturating_add(cut().max(1)));
+        at = rows.end;
+        written.call(&mut task, input, rows.clone());
+        calls.push(rows);
+        if crashes == Crashes::None || *task.state() != TaskState::Running {
+            continue;
+        }
+        guest_calls += task.calls().guest_calls;
+        let uncommitted = written.deliveries.split_off(written.committed);
+        task = restore(&written.changelog)?;
+        for rows in &calls {
+            if offset(rows.end) > task.position() {
+                written.call(&mut task, input, rows.clone());
+            }
+        }
+        if written.deliveries[written.committed..] != uncommitted {
+            faults.push(format!(
+                "the output was repeated differently after a crash at input {at}"
+            ));
+        }
+    }
+    Ok(Fed {
+        guest_calls: guest_calls + task.calls().guest_calls,
+        task,
+        deliveries: written.deliveries,
+        faults,
+    })
+}
+
+impl Written {
+    fn call(&mut self, task: &mut Task, input: &[Input], rows: Range<usize>) {
+        let batch = batch(input, rows.clone());
+        loop {
+            let mut effects = Vec::new();
+            task.on_rows(&batch, offset(rows.end), &mut effects);
+            let yields = effects.last() == Some(&Effect::Yield);
+            for effect in effects {
+                match effect {
+                    Effect::Deliver(delivery) => self.deliveries.push(delivery),
+                    Effect::Commit(commit) => {
+                        self.changelog.extend(commit.changelog);
+                        self.committed = self.deliveries.len();
+                    }
+                    Effect::Checkpoint => {
+                        let written = task.checkpoint(offset(self.changelog.len()));
+                        written.expect("a store in memory does not fail");
+                    }
+                    // The task's state tells the same.
+                    Effect::Yield | Effect::BackOff { .. } | Effect::Stop { .. } | Effect::StoreFailed { .. } => {}
+                }
+            }
+            if !yields {
+                return;
+            }
+        }
+    }
+}
+
+fn batch(input: &[Input], rows: Range<usize>) -> Batch {
+    let mut builder = BatchBuilder::new(0, PartitionIndex::new(0), offset(rows.start));
+    for (index, row) in rows.clone().zip(&input[rows]) {
+        let (key, value) = (row.key.as_ref(), row.value.as_ref().map(Value::to_string));
+        let (key, value) = (key.map(String::as_bytes), value.as_ref().map(String::as_bytes));
+        let time = Timestamp::from_millis(row.timestamp);
+        let pushed = builder.push(offset(index), time, key, value, std::iter::empty());
+        pushed.expect("a case is small");
+    }
+    builder.finish()
+}
+
+fn offset(index: usize) -> Offset {
+    Offset::new(i64::try_from(index).expect("a case is small"))
+}

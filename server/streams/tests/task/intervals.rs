@@ -1,0 +1,146 @@
+//! Tests when a task commits, emits interval updates, writes its store and evicts panes.
+
+use std::time::Duration;
+
+use model::Monotonic;
+use streams::{Emit, Restoration, Task, TaskOptions, Tumbling, Windows};
+
+use crate::disk_store::DiskStore;
+use crate::doubles::{Event, Listing, Shell, event, feed, restore};
+
+struct Run {
+    task: Task,
+    shell: Shell,
+    store: DiskStore,
+    events: Vec<Event>,
+}
+
+/// Windows of 10 ms. Updates every 100 ms, commits every second, checkpoints every 10 s.
+fn options(emit: Emit) -> TaskOptions {
+    let mut options = TaskOptions::new(Windows::Tumbling(Tumbling::new(10).unwrap()), 0, emit).unwrap();
+    options.emit_interval = Duration::from_millis(100);
+    options.commit_interval = Duration::from_secs(1);
+    options
+}
+
+impl Run {
+    fn new(options: TaskOptions) -> Run {
+        let store = DiskStore::default();
+        let restoration = Restoration::new(options, store.reopen()).unwrap();
+        let mut task = restoration.finish(Box::<Listing>::default()).unwrap();
+        task.set_clock(Monotonic::default());
+        Run {
+            task,
+            shell: Shell::default(),
+            store,
+            events: Vec::new(),
+        }
+    }
+
+    /// Feeds rows, or none, at a time. Returns the new results as `key=rows`.
+    fn at(&mut self, now_ms: u64, rows: &[(&'static str, i64)]) -> Vec<String> {
+        let before = self.shell.results.len();
+        self.events.extend(rows.iter().map(|(key, time)| event(key, *time)));
+        self.task.set_clock(Monotonic::from_millis(now_ms));
+        match rows.is_empty() {
+            true => self.shell.run(&mut self.task, Task::resume),
+            false => feed(&mut self.task, &self.events, &mut self.shell),
+        }
+        let new = self.shell.results[before..].iter();
+        new.map(|seen| format!("{}={}", seen.key, seen.rows)).collect()
+    }
+
+    fn deadline_ms(&self) -> Option<u128> {
+        self.task.deadline().map(|it| it.since_start().as_millis())
+    }
+}
+
+const NONE: [&str; 0] = [];
+
+#[test]
+fn results_leave_at_once_and_state_once_per_interval() {
+    let mut run = Run::new(options(Emit::Update));
+    assert_eq!(run.at(1, &[("a", 1)]), ["a=0"]);
+    assert_eq!(run.at(999, &[("a", 2)]), ["a=0,1"]);
+    assert_eq!((run.shell.commits, run.deadline_ms()), (0, Some(1_000)));
+    run.at(1_000, &[]);
+    assert_eq!(
+        run.shell.changelog.len(),
+        2,
+        "the progress and the latest state of the pane"
+    );
+    assert_eq!((run.store.end(), run.deadline_ms()), (0, Some(10_000)));
+    run.at(5_000, &[("a", 3)]);
+    assert_eq!(
+        run.shell.commits, 2,
+        "a row after a quiet interval is committed at once"
+    );
+    run.at(10_000, &[]);
+    assert_eq!((run.store.end(), run.deadline_ms()), (4, None));
+}
+
+#[test]
+fn enough_changed_bytes_commit_early() {
+    let mut options = options(Emit::Final);
+    options.commit_after_bytes = 100;
+    let mut run = Run::new(options);
+    run.at(1, &[("a", 1), ("a", 1), ("a", 1)]);
+    assert_eq!(run.shell.commits, 0);
+    run.at(2, &[("b", 1)]);
+    assert_eq!(run.shell.commits, 1);
+}
+
+#[test]
+fn a_window_that_closes_before_its_first_commit_never_reaches_the_changelog() {
+    let mut run = Run::new(options(Emit::Final));
+    assert_eq!(run.at(1, &[("b", 1), ("a", 1), ("c", 10)]), ["a=1", "b=0"]);
+    run.shell.run(&mut run.task, Task::flush);
+    assert_eq!(run.shell.changelog.len(), 2, "the progress and the open pane");
+    assert_eq!(run.store.reads(), 1, "only the progress was looked up");
+}
+
+#[test]
+fn a_window_gets_one_update_per_interval_and_its_last_when_it_closes() {
+    let mut run = Run::new(options(Emit::Interval));
+    assert_eq!(run.at(10, &[("a", 1), ("b", 1), ("a", 2)]), NONE);
+    assert_eq!(run.deadline_ms(), Some(100));
+    assert_eq!(run.at(100, &[]), ["a=0,2", "b=1"]);
+    assert_eq!(run.at(199, &[("a", 3)]), NONE);
+    assert_eq!(run.at(200, &[("a", 4)]), ["a=0,2,3,4"]);
+    assert_eq!(run.at(210, &[("b", 5), ("c", 10)]), ["b=1,5"]);
+    assert_eq!(run.at(300, &[]), ["c=6"]);
+    assert_eq!(run.at(400, &[]), NONE);
+}
+
+#[test]
+fn an_update_that_was_committed_but_not_emitted_follows_the_restore() {
+    let mut run = Run::new(options(Emit::Interval));
+    run.at(100, &[("a", 1), ("b", 1)]);
+    run.at(110, &[("b", 1)]);
+    run.shell.run(&mut run.task, Task::flush);
+    assert_eq!(run.shell.results.len(), 2, "a commit emits nothing");
+    run.task = restore(&options(Emit::Interval), Box::default(), run.shell.compacted());
+    assert_eq!(run.at(0, &[]), ["b=1,2"]);
+}
+
+#[test]
+fn a_full_cache_evicts_the_least_recently_touched_panes() {
+    const COLD: [&str; 12] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"];
+    let mut options = options(Emit::Final);
+    options.cache_bytes = 1_500;
+    let mut run = Run::new(options);
+    for key in COLD {
+        run.at(1, &[(key, 1), ("hot", 1)]);
+    }
+    assert!(run.shell.checkpoints > 0);
+    let reads = run.store.reads();
+    run.at(1, &[("hot", 1), ("l", 1)]);
+    assert_eq!(run.store.reads(), reads);
+    run.at(1, &[("a", 1)]);
+    assert_eq!(run.store.reads(), reads + 1);
+    let results = run.at(1, &[("z", 10)]);
+    assert_eq!(
+        (results.len(), &results[..2]),
+        (13, &["a=0,26".to_owned(), "b=2".to_owned()][..])
+    );
+}
