@@ -262,6 +262,24 @@ def a_crash_repeats_the_results_since_the_last_commit(node):
     assert [json.loads(message.value()) for message in node.read("t-out")] == [1, 2, 3, 4, 3, 4]
 
 
+def a_changelog_that_refuses_commits_stops_the_task_until_it_is_resumed(node):
+    def limit(size):
+        change = json.dumps({"configs": {"max.message.bytes": size}}).encode()
+        node.http("PATCH", "/api/v1/topics/u-changelog/configs", change)
+
+    node.create("u-in", 1)
+    node.deploy("u", module=node.upload("window-aggregates"))
+    node.await_status("u", state="running")
+    limit(1_000)
+    node.send("u-in", [(f"k{row}", "1") for row in range(300)])
+    (task,) = node.await_status("u", state="stopped")["tasks"]
+    assert "max.message.bytes" in task["reason"], task
+    assert len(node.read("u-out")) <= 300, "results were repeated"
+    limit(1 << 20)
+    node.http("POST", "/api/v1/processors/u/resume", b"{}")
+    node.await_status("u", state="running", processed=300)
+
+
 def a_lost_or_foreign_store_is_made_anew(node):
     node.create("c-in", 1)
     node.deploy("c", module=node.upload("window-aggregates"))
@@ -408,6 +426,7 @@ def final_results_come_once(node):
     node.deploy("k", module=node.upload("window-aggregates"), emit="final")
     node.send("k-in", [("k", "1")] * 3 + [("k", "1", START + MINUTE)])
     node.await_latest("k-out", {("k", START): 3})
+    node.await_status("k", processed=4)
     node.server.kill()
     node.server.start()
     # Late for a window that has closed.
@@ -671,6 +690,7 @@ CASES = [
     kill_9_in_the_middle_loses_and_doubles_nothing,
     state_beyond_the_cache_survives_kill_9_in_every_emit_mode,
     a_crash_repeats_the_results_since_the_last_commit,
+    a_changelog_that_refuses_commits_stops_the_task_until_it_is_resumed,
     a_lost_or_foreign_store_is_made_anew,
     state_outlives_the_rows_it_was_made_of,
     a_paused_processor_reads_nothing_and_goes_on,

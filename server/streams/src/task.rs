@@ -105,6 +105,8 @@ pub struct Task {
     position: Offset,
     counters: Counters,
     rejections: Rejections,
+    /// Whether the task was restored from the commit of an earlier epoch.
+    is_inherited: bool,
     has_changed_keys: bool,
     wall_clock: Option<Timestamp>,
     calls: Calls,

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use model::spelling;
 use plugin::deployment::{
-    CHANGELOG_SUFFIX, CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, EmitSpec, ProcessorName, WindowKind, WindowSpec,
+    CHANGELOG_SUFFIX, CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, EmitSpec, ProcessorName, WindowKind,
+    WindowSpec, encode_value,
 };
 use plugin::host::ModuleInfo;
 use plugin::running::{Deployed, DeploymentError};
@@ -161,13 +162,19 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
 /// Checks that the existing state stays usable. State is stored per input partition and window.
 fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), DeploymentError> {
     let changed = [
-        ("input", known.input != deployment.input),
-        ("window", known.window != deployment.window),
-        ("emit", known.emit != deployment.emit),
+        (
+            "input",
+            encode_value(&known.input.as_str()),
+            encode_value(&deployment.input.as_str()),
+        ),
+        ("window", encode_value(&known.window), encode_value(&deployment.window)),
+        ("emit", encode_value(&known.emit), encode_value(&deployment.emit)),
     ];
-    match changed.iter().find(|(_, changed)| *changed) {
-        Some((what, _)) => Err(DeploymentError::OrphansState(format!(
-            "`{what}` differs from the current deployment, so the existing state cannot be reused"
+    match changed.iter().find(|(_, old, new)| old != new) {
+        Some((what, old, new)) => Err(DeploymentError::OrphansState(format!(
+            "`{what}` would change from {} to {}, so the existing state cannot be reused",
+            String::from_utf8_lossy(old),
+            String::from_utf8_lossy(new)
         ))),
         None => Ok(()),
     }

@@ -64,6 +64,13 @@ impl TaskEntry {
         }
     }
 
+    /// Whether the task has begun or ceased to reject everything since its status was published.
+    pub(super) fn hides_change_of_rejecting(&self, task: &Task) -> bool {
+        let processed = task.counters().processed;
+        let is_rejecting = task.rejections().is_persistent(processed) || self.results().is_persistent(processed);
+        is_rejecting != self.lock().is_rejecting
+    }
+
     /// Publishes the task's current status. `refused` is the number of results that the output topic has rejected since
     /// the task started.
     pub(super) fn show(&self, task: &Task, refused: u64) {

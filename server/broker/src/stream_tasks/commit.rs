@@ -15,6 +15,7 @@ use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refuse
 
 use super::changelog;
 use super::dead_letters::{self, own_headers};
+use super::restore::COMMIT_BYTES_MIN;
 use super::run::{Halt, Job};
 use crate::errors::describe;
 
@@ -79,6 +80,15 @@ impl Job {
                 return Ok(self.changelog_end);
             }
             Ok(Append::Conflict) => format!("it no longer ends at offset {}", batch.offset),
+            // A retry would write the same results again, and fail again.
+            Err(error) if is_too_large(error.code()) && self.commit_bytes_max() < COMMIT_BYTES_MIN => {
+                return Err(Halt::Stop(format!(
+                    "{} does not accept a commit of {} bytes: set its max.message.bytes and segment.bytes to at least \
+                     1048576, then resume the processor",
+                    self.changelog,
+                    batch.batch.len()
+                )));
+            }
             Err(error) => describe(&error),
         };
         Err(Halt::Again(format!("cannot append to {}: {reason}", self.changelog)))
@@ -232,12 +242,10 @@ impl ResultEncoder {
 
 /// Whether the record itself caused the error, so that a retry would fail again.
 fn is_caused_by_record(error: &RecordError) -> bool {
-    let own = matches!(
-        error.code,
-        ErrorCode::MessageTooLarge
-            | ErrorCode::RecordListTooLarge
-            | ErrorCode::InvalidRecord
-            | ErrorCode::InvalidTimestamp
-    );
-    own && !error.outcome_open
+    let is_invalid = matches!(error.code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp);
+    (is_invalid || is_too_large(error.code)) && !error.outcome_open
+}
+
+fn is_too_large(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)
 }

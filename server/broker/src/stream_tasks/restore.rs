@@ -32,6 +32,8 @@ use crate::plugins::{instance_settings, task_options};
 const MODULE_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The maximum bytes per changelog fetch.
 const FETCH_BYTES_MAX: usize = 4 << 20;
+/// A commit must hold the largest pane. With a lower limit, valid rows would become dead letters.
+pub(super) const COMMIT_BYTES_MIN: usize = 900 << 10;
 
 /// The state of a changelog replay.
 struct Replay {
@@ -148,12 +150,12 @@ impl Job {
         options.revision = revision(&self.deployment);
         let random = RandomState::new();
         options.hash_key = [0, 1].map(|part| random.hash_one(part));
-        options.limits.commit_bytes = options.limits.commit_bytes.max(self.commit_bytes_max());
+        options.limits.commit_bytes = self.commit_bytes_max().max(COMMIT_BYTES_MIN);
         Ok(options)
     }
 
     /// The largest commit that the changelog accepts. Those of release 0.1.0 take about 1 MiB.
-    fn commit_bytes_max(&self) -> usize {
+    pub(super) fn commit_bytes_max(&self) -> usize {
         let broker = &self.parts.broker;
         let view = broker.view();
         let resource = ConfigResource::topic(self.changelog.topic.as_str());

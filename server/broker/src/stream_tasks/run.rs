@@ -64,6 +64,8 @@ pub(super) enum Halt {
 enum Call {
     Rows(Step),
     Resume,
+    Claim,
+    Commit,
     Flush,
 }
 
@@ -93,6 +95,7 @@ pub(super) struct Job {
     /// The results that the output topic has rejected since the last restore.
     pub(super) refused: u64,
     pub(super) has_warned_of_partial_results: bool,
+    pub(super) has_warned_of_full_cache: bool,
 }
 
 impl Job {
@@ -181,8 +184,9 @@ impl Job {
         self.refused = 0;
         self.place.show(&task, self.refused);
         self.wait_while_paused(task.position()).await?;
-        self.place.set_phase(TaskPhase::Running);
         let mut size = StepSize::new(&task.options().windows());
+        let task = self.advance(task, Call::Claim, &mut size).await?;
+        self.place.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
         let (restored_end, mut steps) = (self.changelog_end, Steps::new(self.partition(), task.position()));
         loop {
@@ -212,21 +216,12 @@ impl Job {
 
     /// Commits before a pause or a stop, so that no result is repeated afterwards.
     async fn flush(&mut self, task: Task, size: &mut StepSize) -> Result<Task, Halt> {
-        // Deleting a processor also deletes its changelog.
-        if self
-            .parts
-            .broker
-            .view()
-            .image
-            .topics
-            .by_id(self.ids.changelog)
-            .is_none()
-        {
-            self.check_commands()?;
-        }
         let flushed = self.advance(task, Call::Flush, size).await;
         if let (Err(Halt::Again(reason)), Err(stop)) = (&flushed, self.check_commands()) {
-            warn!(plugin = %self.name, partition = %self.partition(), reason, "cannot commit before stopping; the latest results will be repeated");
+            let deployed = self.parts.deployments.all().unwrap_or_default();
+            if deployed.iter().any(|it| it.deployed.name == self.name) {
+                warn!(plugin = %self.name, partition = %self.partition(), reason, "cannot commit before stopping; the latest results will be repeated");
+            }
             return Err(stop);
         }
         flushed
@@ -244,7 +239,11 @@ impl Job {
                 self.place.show(&task, self.refused);
             }
             match next {
-                Next::Repeat if self.may_run() => {}
+                Next::Repeat if self.may_run() || matches!(call, Call::Flush) => {}
+                // An operator should not have to wait a commit interval to see that a task rejects its input.
+                Next::Proceed if !task.is_committed() && self.place.hides_change_of_rejecting(&task) => {
+                    call = Call::Commit;
+                }
                 Next::Proceed | Next::Repeat => return Ok(task),
                 Next::Halt(halt) => return Err(halt),
                 Next::BackOff(wait, reason) => {
@@ -292,6 +291,8 @@ impl Job {
             match &call {
                 Call::Rows(step) => task.on_rows(&step.batch, step.next, &mut effects),
                 Call::Resume => task.resume(&mut effects),
+                Call::Claim => task.claim(&mut effects),
+                Call::Commit => task.commit_now(&mut effects),
                 Call::Flush => task.flush(&mut effects),
             }
             (task, call, effects, start.elapsed())
@@ -310,7 +311,21 @@ impl Job {
         for effect in effects {
             match effect {
                 Effect::Deliver(delivery) => self.deliver(delivery, emit).await?,
-                Effect::Commit(commit) => _ = self.append(commit.changelog).await?,
+                Effect::Commit(commit) => {
+                    // Deleting a processor also deletes its changelog.
+                    if self
+                        .parts
+                        .broker
+                        .view()
+                        .image
+                        .topics
+                        .by_id(self.ids.changelog)
+                        .is_none()
+                    {
+                        self.check_commands()?;
+                    }
+                    self.append(commit.changelog).await?;
+                }
                 Effect::Checkpoint => task = self.checkpoint(task).await?,
                 Effect::Yield => next = Next::Repeat,
                 Effect::BackOff { wait, reason, .. } => next = Next::BackOff(wait, reason),
@@ -321,7 +336,15 @@ impl Job {
         Ok((task, next))
     }
 
-    async fn checkpoint(&self, mut task: Task) -> Result<Task, Halt> {
+    async fn checkpoint(&mut self, mut task: Task) -> Result<Task, Halt> {
+        if task.is_cache_full() && !std::mem::replace(&mut self.has_warned_of_full_cache, true) {
+            let message = format!(
+                "the open windows need more than cache_bytes ({}); processing is slower, and commits and interval \
+                 updates come early",
+                task.options().cache_bytes
+            );
+            self.log(Level::Warn, message, Vec::new());
+        }
         let (stores, end) = (self.parts.stores.clone(), self.changelog_end);
         let written = self.on_pool(move || {
             let written = task.checkpoint(end).inspect_err(|_| stores.give_up());

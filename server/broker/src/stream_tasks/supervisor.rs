@@ -287,6 +287,7 @@ impl Supervision {
             commands: heard,
             refused: 0,
             has_warned_of_partial_results: false,
+            has_warned_of_full_cache: false,
         };
         let task = self.tasks.spawn(job.run());
         self.keys.insert(task.id(), key.clone());

@@ -146,6 +146,31 @@ fn a_pause_and_a_stop_commit_however_long_the_interval_is() {
 }
 
 #[test]
+fn rejecting_and_a_full_cache_are_reported_however_long_the_interval_is() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        let mut deployed = deployment("p", node.upload("count").await);
+        deployed.state.commit_interval_ms = *StateSettings::COMMIT_INTERVAL_MS.end();
+        // Every row exceeds this limit.
+        deployed.max_future_ms = Some(i64::MIN);
+        deploy(&node, "p", &deployed).await;
+        row(&node, "p", "1").await;
+        assert_eq!(await_status(&node, "p", |task| task.is_rejecting).await.rejected, 1);
+        (deployed.version, deployed.max_future_ms, deployed.state.cache_bytes) = (2, None, 1);
+        deploy(&node, "p", &deployed).await;
+        await_status(&node, "p", |task| !task.is_rejecting && task.processed == 1).await;
+        row(&node, "p", "1").await;
+        await_status(&node, "p", |task| task.processed == 2).await;
+        let logs = node.plugins.running().logs(&ProcessorName::new("p").unwrap()).unwrap();
+        let logs = logs.entries(0, usize::MAX);
+        assert!(logs.iter().any(|it| it.message.contains("cache_bytes")), "{logs:?}");
+        node.stop().await;
+    });
+}
+
+#[test]
 fn an_interval_update_comes_without_a_further_row() {
     run(async {
         let folder = tempfile::tempdir().unwrap();

@@ -7,8 +7,9 @@ use model::{Monotonic, Offset};
 
 use super::schedule::Action;
 use super::step::Step;
-use super::{Commit, Effect, Task, TaskState};
+use super::{Commit, Effect, Task};
 use crate::changelog::ChangelogRecord;
+use crate::emit::Emit;
 use crate::store::StoreError;
 
 /// Changes since the last commit, apart from the panes in the cache.
@@ -28,16 +29,33 @@ impl Uncommitted {
 }
 
 impl Task {
-    /// Commits and asks for a checkpoint, regardless of the intervals. Call it before the task pauses or ends.
+    /// Emits outstanding interval updates, commits and asks for a checkpoint, regardless of the intervals. Call it
+    /// before the task pauses or ends.
     pub fn flush(&mut self, effects: &mut Vec<Effect>) {
-        if matches!(self.state, TaskState::Stopped { .. }) {
-            return;
-        }
-        let mut step = Step::new(effects, &self.options.limits);
-        self.commit(&mut step);
-        if self.schedule.is_store_behind {
-            step.push(Effect::Checkpoint);
-        }
+        self.advance(effects, |task, step| {
+            if task.options.emit == Emit::Interval {
+                task.close_due(step)?;
+                task.emit_now(step)?;
+            }
+            task.schedule.is_checkpoint_forced = true;
+            task.commit(step);
+            Ok(())
+        });
+    }
+
+    /// Commits if the changelog was last written in an earlier epoch. Call it first after a restore: if a last commit of
+    /// the previous owner is on its way, one of the two is refused before this task has written any result.
+    pub fn claim(&mut self, effects: &mut Vec<Effect>) {
+        self.uncommitted.is_changed |= std::mem::take(&mut self.is_inherited);
+        self.commit_now(effects);
+    }
+
+    /// Commits regardless of the interval.
+    pub fn commit_now(&mut self, effects: &mut Vec<Effect>) {
+        self.advance(effects, |task, step| {
+            task.commit(step);
+            Ok(())
+        });
     }
 
     /// Executes [`Effect::Checkpoint`]: brings the store up to the changelog, which ends at `changelog_end`, and frees
@@ -98,10 +116,11 @@ impl Task {
             self.commit(step);
             self.schedule.done(Action::Commit);
         }
-        let is_store_due = self.schedule.is_store_behind
-            && self
+        let is_store_due = std::mem::take(&mut self.schedule.is_checkpoint_forced)
+            || self
                 .schedule
                 .is_due(Action::Checkpoint, self.options.checkpoint_interval);
+        let is_store_due = is_store_due && self.schedule.is_store_behind;
         if self.is_committed() && (is_store_due || self.is_cache_full()) {
             step.push(Effect::Checkpoint);
         }
@@ -115,7 +134,9 @@ impl Task {
         }
     }
 
-    pub(super) fn is_cache_full(&self) -> bool {
+    /// Whether the next checkpoint will evict panes.
+    #[must_use]
+    pub fn is_cache_full(&self) -> bool {
         self.cache.size_bytes() + self.buffered_tombstone_bytes > self.options.cache_bytes
     }
 

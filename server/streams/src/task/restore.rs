@@ -128,6 +128,7 @@ impl Restoration {
             schedule: Schedule::default(),
             emission: owes_updates.then(|| Emission::Stored(first_pane.clone())),
             emitted_below,
+            is_inherited: progress.as_ref().is_some_and(|progress| progress.epoch < options.epoch),
             advances: Vec::new(),
             buffered_tombstone_bytes: 0,
             closed_below: first_pane,

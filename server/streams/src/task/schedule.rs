@@ -20,6 +20,7 @@ pub(super) struct Schedule {
     last: [Monotonic; 3],
     /// Whether the changelog has commits that the store lacks.
     pub is_store_behind: bool,
+    pub is_checkpoint_forced: bool,
 }
 
 impl Schedule {

@@ -1,4 +1,4 @@
-//! Emits the updates of [`Emit::Interval`]: one for each pane that has changed since the last time.
+//! Emits the updates of [`Emit::Interval`](crate::Emit::Interval): one for each pane that has changed since the last time.
 //!
 //! An emission can span several steps, but no row is processed until it has ended. Its end therefore covers all rows
 //! below the position. A full cache starts an emission early, because a pane that owes an update cannot be evicted.
@@ -12,7 +12,6 @@ use super::schedule::Action;
 use super::step::Step;
 use super::work::Halt;
 use crate::changelog::{pane_after, pane_bound};
-use crate::emit::Emit;
 use crate::window::TIME_MS_MAX;
 
 /// An emission in progress.
@@ -25,7 +24,15 @@ pub(super) enum Emission {
 impl Task {
     pub(super) fn emit_if_due(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
         let is_due = self.schedule.is_due(Action::Emit, self.options.emit_interval) || self.is_cache_full();
-        if self.options.emit == Emit::Interval && is_due && self.cache.owes_updates() {
+        match is_due {
+            true => self.emit_now(step),
+            false => Ok(()),
+        }
+    }
+
+    /// All expired panes must have been closed.
+    pub(super) fn emit_now(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
+        if self.cache.owes_updates() {
             self.emission = Some(Emission::Cached);
         }
         self.continue_emission(step)

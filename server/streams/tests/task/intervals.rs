@@ -117,10 +117,23 @@ fn an_update_that_was_committed_but_not_emitted_follows_the_restore() {
     let mut run = Run::new(options(Emit::Interval));
     run.at(100, &[("a", 1), ("b", 1)]);
     run.at(110, &[("b", 1)]);
-    run.shell.run(&mut run.task, Task::flush);
+    run.shell.run(&mut run.task, Task::commit_now);
     assert_eq!(run.shell.results.len(), 2, "a commit emits nothing");
     run.task = restore(&options(Emit::Interval), Box::default(), run.shell.compacted());
     assert_eq!(run.at(0, &[]), ["b=1,2"]);
+}
+
+#[test]
+fn a_flush_leaves_nothing_outstanding() {
+    let mut options = options(Emit::Interval);
+    (options.limits.firings_per_call, options.limits.step_results) = (1, 1);
+    let mut run = Run::new(options);
+    assert_eq!(run.at(1, &[("a", 1), ("b", 1)]), NONE);
+    run.shell.run(&mut run.task, Task::flush);
+    assert_eq!(
+        (run.shell.results.len(), run.store.end(), run.deadline_ms()),
+        (2, 3, None)
+    );
 }
 
 #[test]

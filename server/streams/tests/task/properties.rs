@@ -206,6 +206,8 @@ impl World {
         let rows = batch(events, first.saturating_sub(3), end);
         let mut effects = Vec::new();
         match step.rows {
+            0 if step.elapsed_ms == 0 => task.flush(&mut effects),
+            0 if step.elapsed_ms == 1 => task.commit_now(&mut effects),
             0 => task.resume(&mut effects),
             _ => task.on_rows(&rows, offset(end), &mut effects),
         }

@@ -107,6 +107,17 @@ fn the_commits_of_an_owner_that_lost_the_task_are_passed_over() {
 }
 
 #[test]
+fn a_new_owner_claims_the_changelog_before_it_processes_anything() {
+    for (epoch, commits) in [(2, 1), (3, 2)] {
+        let mut shell = written(2);
+        let mut task = restore(&options(10, epoch), Box::default(), shell.changelog.clone());
+        shell.run(&mut task, Task::claim);
+        assert_eq!(shell.commits, commits);
+        assert_eq!(refusal(options(10, 2), shell.changelog).is_some(), epoch > 2);
+    }
+}
+
+#[test]
 fn a_changelog_of_other_windows_or_a_later_owner_is_refused() {
     let shell = written(5);
     assert!(refusal(options(10, 5), shell.changelog.clone()).is_none());

@@ -74,18 +74,18 @@ pub(crate) struct DeployArgs {
     /// --emit-interval for each window that has changed (interval).
     #[arg(short, long, value_enum, default_value_t = Emit::Update)]
     emit: Emit,
-    /// Time between two updates of a window, with --emit interval.
+    /// Time between two updates of a window, with --emit interval: 1ms to 1d.
     #[arg(long, value_name = "DURATION", value_parser = duration_argument, required_if_eq("emit", "interval"))]
     emit_interval: Option<i64>,
-    /// Longest time until a task commits its state and position (500ms for a new processor).
+    /// Longest time until a task commits its state and position (0ms to 1h; 500ms for a new processor).
     ///
-    /// After a crash, the results since the last commit are written again.
+    /// After a crash, the results since the last commit are written again. `wasm status` shows the last commit.
     #[arg(long, value_name = "DURATION", value_parser = duration_argument)]
     commit_interval: Option<i64>,
-    /// Commit earlier if this much of a task's state has changed (8MiB for a new processor).
+    /// Commit earlier if this much of a task's state has changed (1KiB to 16MiB; 8MiB for a new processor).
     #[arg(long, value_name = "SIZE", value_parser = size_argument)]
     commit_bytes: Option<i64>,
-    /// Memory of each task for open windows; the least recently used ones move to disk (64MiB for a new processor).
+    /// Memory of each task for open windows; the least recently used ones move to disk (64KiB to 4GiB; 64MiB for a new processor).
     #[arg(long, value_name = "SIZE", value_parser = size_argument)]
     cache_bytes: Option<i64>,
     /// Where a new processor starts: earliest, latest, offset:N, time:MILLISECONDS, or a time.
