@@ -337,7 +337,10 @@ mod tests {
         ];
         for (what, change) in changes {
             let refused = verdict("a", change);
-            assert!(refused.starts_with(&format!("`{what}` differs")), "{refused}");
+            assert!(
+                refused.starts_with(&format!("`{what}` would change from ")),
+                "{refused}"
+            );
             assert_eq!(verdict("b", change), "fine");
         }
     }

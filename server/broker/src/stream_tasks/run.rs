@@ -313,15 +313,8 @@ impl Job {
                 Effect::Deliver(delivery) => self.deliver(delivery, emit).await?,
                 Effect::Commit(commit) => {
                     // Deleting a processor also deletes its changelog.
-                    if self
-                        .parts
-                        .broker
-                        .view()
-                        .image
-                        .topics
-                        .by_id(self.ids.changelog)
-                        .is_none()
-                    {
+                    let view = self.parts.broker.view();
+                    if view.image.topics.by_id(self.ids.changelog).is_none() {
                         self.check_commands()?;
                     }
                     self.append(commit.changelog).await?;
