@@ -461,7 +461,7 @@ def main():
                 measure_cluster(kind, side, options, results)
     seconds = time.monotonic() - begin
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
-    verdicts += rest.verdicts(results) + windows.verdicts(results)
+    verdicts += [*rest.verdicts(results), *windows.verdicts(results)]
     lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only)]
     lines += [line for section in http_sections for line in section.tables(results)]
     lines += [*cluster_report.tables(results, options.only), ""]
