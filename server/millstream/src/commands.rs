@@ -13,7 +13,7 @@ pub(crate) mod log;
 pub(crate) mod man;
 pub(crate) mod offset_argument;
 pub(crate) mod size;
-mod stop;
+pub(crate) mod stop;
 pub(crate) mod time;
 pub(crate) mod topic;
 pub(crate) mod wasm;
