@@ -9,6 +9,8 @@ const WORLDS: &[&str] = &[
     "partitioner",
     "serde",
     "validator",
+    "processor",
+    "joiner",
     "window-aggregator",
     "keyed-aggregator",
 ];

@@ -6,6 +6,8 @@ pub use crate::plugin::Adapter;
 pub const PARTITIONER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/partitioner"));
 pub const SERDE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/serde"));
 pub const VALIDATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/validator"));
+pub const PROCESSOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/processor"));
+pub const JOINER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/joiner"));
 pub const WINDOW_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/window-aggregator"));
 pub const KEYED_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/keyed-aggregator"));
 

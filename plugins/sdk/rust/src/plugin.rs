@@ -27,6 +27,7 @@ pub struct Descriptor {
     pub version: String,
     pub doc: String,
     pub parameters: Vec<Parameter>,
+    pub stores: Vec<String>,
 }
 
 impl Descriptor {
@@ -37,6 +38,7 @@ impl Descriptor {
             version: version.to_owned(),
             doc: doc.to_owned(),
             parameters: Vec::new(),
+            stores: Vec::new(),
         }
     }
 
@@ -50,6 +52,13 @@ impl Descriptor {
     #[must_use]
     pub fn optional(self, name: &str, doc: &str, fallback: Option<&str>) -> Self {
         self.with(name, doc, fallback.map(str::to_owned), false)
+    }
+
+    /// Declares a [`crate::Store`] of a transform.
+    #[must_use]
+    pub fn store(mut self, name: &str) -> Self {
+        self.stores.push(name.to_owned());
+        self
     }
 
     fn with(mut self, name: &str, doc: &str, fallback: Option<String>, required: bool) -> Self {
@@ -112,7 +121,7 @@ impl<P: Plugin> lifecycle::Guest for Adapter<P> {
             parameters: parameters.collect(),
             inputs: Vec::new(),
             outputs: Vec::new(),
-            stores: Vec::new(),
+            stores: descriptor.stores,
         }
     }
 

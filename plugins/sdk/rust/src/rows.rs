@@ -64,6 +64,12 @@ impl<'a> Row<'a> {
         self.batch.partition
     }
 
+    /// The index of the row's topic among the processor's inputs.
+    #[must_use]
+    pub fn input(&self) -> u32 {
+        self.batch.input
+    }
+
     /// The record timestamp in milliseconds since the Unix epoch.
     #[must_use]
     pub fn timestamp(&self) -> i64 {

@@ -4,10 +4,10 @@
 //! accumulator and formats the result. It also defines the accumulator's encoding.
 
 use crate::bindings::exports::millstream::plugin::aggregation;
-use crate::bindings::millstream::plugin::output;
 use crate::bindings::millstream::plugin::types::{Batch, Failure, Rejection};
+use crate::output::Output;
 use crate::plugin::{Adapter, Plugin, with};
-use crate::rows::{Row, Rows, append};
+use crate::rows::{Row, Rows};
 
 /// A span of event time in milliseconds since 1970: start inclusive, end exclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,26 +61,6 @@ pub trait WindowAggregator: Plugin {
 
     /// Emits the window's result.
     fn fire(&self, firing: &Firing<'_>, accumulator: &Self::Accumulator, output: &mut Output);
-}
-
-/// Collects the results of one call.
-#[derive(Default)]
-pub struct Output {
-    firing: u32,
-    origins: Vec<u32>,
-    spans: Vec<u32>,
-    arena: Vec<u8>,
-}
-
-impl Output {
-    /// Emits a row with the firing's timestamp.
-    pub fn row(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
-        self.origins.push(self.firing);
-        for part in [key, value] {
-            let span = append(&mut self.arena, part);
-            self.spans.extend(span);
-        }
-    }
 }
 
 /// Marks the rows that belong to a pane. Other rows are not read.
@@ -149,37 +129,28 @@ impl<P: WindowAggregator> aggregation::Guest for Adapter<P> {
     }
 
     fn fire(firings: Vec<aggregation::Firing>) -> Result<(), Failure> {
-        let mut results = Output::default();
         with(|plugin: &mut P| {
-            for (index, firing) in (0u32..).zip(&firings) {
-                results.firing = index;
-                let accumulator = plugin.decode(&firing.acc);
-                let reason = match firing.reason {
-                    aggregation::Reason::OnTime => Reason::OnTime,
-                    aggregation::Reason::Early => Reason::Early,
-                    aggregation::Reason::Late => Reason::Late,
-                };
-                let firing = Firing {
-                    window: Window {
-                        start: firing.window.start,
-                        end: firing.window.end,
-                    },
-                    key: &firing.key,
-                    timestamp: firing.timestamp,
-                    reason,
-                };
-                plugin.fire(&firing, &accumulator, &mut results);
-            }
-        });
-        output::emit(&output::Rows {
-            outputs: Vec::new(),
-            partitions: Vec::new(),
-            timestamps: Vec::new(),
-            origins: results.origins,
-            spans: results.spans,
-            header_index: Vec::new(),
-            header_spans: Vec::new(),
-            arena: results.arena,
+            Output::collect(|output| {
+                for (index, firing) in (0u32..).zip(&firings) {
+                    output.origin = Some(index);
+                    let accumulator = plugin.decode(&firing.acc);
+                    let reason = match firing.reason {
+                        aggregation::Reason::OnTime => Reason::OnTime,
+                        aggregation::Reason::Early => Reason::Early,
+                        aggregation::Reason::Late => Reason::Late,
+                    };
+                    let firing = Firing {
+                        window: Window {
+                            start: firing.window.start,
+                            end: firing.window.end,
+                        },
+                        key: &firing.key,
+                        timestamp: firing.timestamp,
+                        reason,
+                    };
+                    plugin.fire(&firing, &accumulator, output);
+                }
+            });
         });
         Ok(())
     }
