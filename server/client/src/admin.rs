@@ -29,7 +29,9 @@ pub(crate) use groups::commit_request;
 
 pub use cluster::Cluster;
 pub use config_hints::ConfigHints;
-pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ConfigType};
+pub use configs::{
+    CONFIG_TEXT_BYTES_MAX, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ConfigType,
+};
 pub use elections::{Elected, Election};
 pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMemberDescription};
 pub use health::{ClusterFault, FaultKind};

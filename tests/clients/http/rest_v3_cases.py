@@ -86,7 +86,7 @@ def check_configs(path, key, kind, source):
     call("POST", f"{path}:alter", {"data": [{"name": key, "value": "1000"}], "validate_only": True}, ok=204)
     refused(40002, "PUT", f"{path}/{key}", {"value": "long"})
     refused(42206, "POST", f"{path}:alter", {"data": [{"name": key}]})
-    refused(40002, "POST", f"{path}:alter", {"data": [{"name": key, "value": "1" * 33_000}]})
+    refused(400, "POST", f"{path}:alter", {"data": [{"name": key, "value": "1" * 33_000}]})
     refused(404, "GET", f"{path}/no.such.key")
     entry = get(f"{path}/{key}")
     assert entry in items(path, kind) and entry["synonyms"][0] == {"name": key, "value": "70000", "source": source}, entry

@@ -13,7 +13,7 @@ use super::config_hints::ConfigHints;
 use crate::{CallContext, Client, Error, Target};
 
 /// The longest string in the Kafka protocol.
-const TEXT_BYTES_MAX: usize = i16::MAX as usize;
+pub const CONFIG_TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A resource that has a configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -268,9 +268,9 @@ impl Client {
         // A broker could not encode the request to forward it, and would close the connection.
         let sizes = altered.configs.iter();
         let sizes = sizes.map(|it| it.name.len().max(it.value.as_ref().map_or(0, |value| value.len())));
-        if sizes.max() > Some(TEXT_BYTES_MAX) {
+        if sizes.max() > Some(CONFIG_TEXT_BYTES_MAX) {
             return Err(Error::Invalid(format!(
-                "a configuration key or value can have at most {TEXT_BYTES_MAX} bytes"
+                "a configuration key or value can have at most {CONFIG_TEXT_BYTES_MAX} bytes"
             )));
         }
         let request = IncrementalAlterConfigsRequest {

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::http::StatusCode;
-use client::admin::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
+use client::admin::{CONFIG_TEXT_BYTES_MAX, ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 use model::ErrorCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -124,6 +124,12 @@ async fn apply(
     let entries = scope.client().describe_configs(&scope.context, &owner, None).await?;
     let mut changes = Vec::new();
     for (name, value) in wanted {
+        // The client checks this too, but its error becomes error_code 40002, not 400.
+        if name.len().max(value.as_ref().map_or(0, |value| value.0.len())) > CONFIG_TEXT_BYTES_MAX {
+            return Err(Problem::invalid(format!(
+                "a configuration key or value can have at most {CONFIG_TEXT_BYTES_MAX} bytes"
+            )));
+        }
         // Only a topic describes every key that can be set.
         if scope.has("topic") {
             find(&entries, &name)?;
