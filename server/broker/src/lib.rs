@@ -40,6 +40,7 @@ mod stream_tasks;
 mod throttles;
 mod topic_creation;
 mod validation;
+mod validators;
 mod view;
 mod withdrawal;
 mod workers;

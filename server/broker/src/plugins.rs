@@ -33,6 +33,7 @@ use tokio::task::JoinSet;
 use crate::node::Broker;
 use crate::stream_tasks::{Stores, StoresSettings};
 use crate::stream_tasks::{Supervisor, TaskBoard, TaskParts};
+use crate::workers::Workers;
 
 pub(crate) use check::options as task_options;
 pub(crate) use deployments::{Deployments, Processor};
@@ -129,6 +130,12 @@ impl Plugins {
             followers,
             supervisor,
         }
+    }
+
+    /// Gives the produce path access to the validators of topics.
+    pub fn enforce_validators(&self, workers: &Workers) {
+        let (deployments, modules) = (self.running.deployments.clone(), self.running.modules.clone());
+        workers.topic_validators.attach(deployments, modules);
     }
 
     /// Returns the interface that the HTTP API uses to query plugins.

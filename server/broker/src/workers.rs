@@ -20,6 +20,7 @@ use crate::repairer::Repairer;
 use crate::replica_fetchers::ReplicaFetchers;
 use crate::scrubber::{DamageFigures, Scrubber};
 use crate::validation::BatchValidator;
+use crate::validators::Validators;
 
 /// A broker with its workers.
 pub struct Workers {
@@ -27,6 +28,7 @@ pub struct Workers {
     pub(crate) groups: Groups,
     pub(crate) producer_ids: ProducerIds,
     pub(crate) validator: BatchValidator,
+    pub(crate) topic_validators: Validators,
     pub(crate) sessions: FollowerSessions,
     pub(crate) fetchers: ReplicaFetchers,
     pub(crate) assignments: Arc<Assignments>,
@@ -68,6 +70,7 @@ impl Workers {
             groups: Groups::new(broker.clone()),
             producer_ids: ProducerIds::default(),
             validator: BatchValidator::default(),
+            topic_validators: Validators::default(),
             sessions: FollowerSessions::default(),
             fetchers: ReplicaFetchers::new(broker.clone()),
             cleaner: Cleaner::new(broker.clone()),

@@ -17,7 +17,7 @@ use plugin::measurements::{Measurement, SeriesName};
 use plugin::partitioner;
 use plugin::running::DeploymentError;
 use plugin::serde::{Datum, Part};
-use plugin::{Batch, BatchBuilder, Digest, Partitioner, RunningPlugins, Serde, TopicPlugins};
+use plugin::{Batch, BatchBuilder, Digest, Partitioner, RunningPlugins, Serde, TopicPlugins, Validator};
 use tokio::sync::Semaphore;
 
 use crate::deployments::blocking;
@@ -36,10 +36,12 @@ pub(crate) enum Role {
     KeySerde,
     ValueSerde,
     Partitioner,
+    /// The broker runs it, for all producers.
+    Validator,
 }
 
 impl Role {
-    pub(crate) const ALL: [Role; 3] = [Role::KeySerde, Role::ValueSerde, Role::Partitioner];
+    pub(crate) const ALL: [Role; 4] = [Role::KeySerde, Role::ValueSerde, Role::Partitioner, Role::Validator];
 
     /// The name of the JSON field for this role.
     pub(crate) const fn name(self) -> &'static str {
@@ -47,6 +49,7 @@ impl Role {
             Role::KeySerde => "key_serde",
             Role::ValueSerde => "value_serde",
             Role::Partitioner => "partitioner",
+            Role::Validator => "validator",
         }
     }
 
@@ -55,6 +58,7 @@ impl Role {
             Role::KeySerde => plugins.key_serde,
             Role::ValueSerde => plugins.value_serde,
             Role::Partitioner => plugins.partitioner,
+            Role::Validator => plugins.validator,
         }
     }
 
@@ -68,7 +72,7 @@ impl Role {
     const fn part(self) -> Part {
         match self {
             Role::KeySerde => Part::Key,
-            Role::ValueSerde | Role::Partitioner => Part::Value,
+            Role::ValueSerde | Role::Partitioner | Role::Validator => Part::Value,
         }
     }
 
@@ -87,6 +91,7 @@ impl Role {
         match self {
             Role::KeySerde | Role::ValueSerde => Pool::<dyn Serde>::new(topic, binding).make(plugins).map(drop),
             Role::Partitioner => Pool::<dyn Partitioner>::new(topic, binding).make(plugins).map(drop),
+            Role::Validator => Pool::<dyn Validator>::new(topic, binding).make(plugins).map(drop),
         }
     }
 }

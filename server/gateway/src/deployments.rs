@@ -15,6 +15,7 @@ use client::conditional::Append;
 use model::{BrokerId, Offset, TopicName};
 use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{DeploymentsKey, encode_value};
+use plugin::validator::VALIDATORS_TOPIC;
 use plugin::{Deployment, ProcessorName, TopicPlugins};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
@@ -96,6 +97,10 @@ impl<'a> Writer<'a> {
         topic: &TopicName,
         plugins: Option<&TopicPlugins>,
     ) -> Result<(), Problem> {
+        if plugins.is_some_and(|plugins| plugins.validator.is_some()) {
+            let marker = TopicName::new(VALIDATORS_TOPIC).expect("internal topic names are valid");
+            topics::ensure_internal_topic(self, &marker).await?;
+        }
         let key = DeploymentsKey::Topic(topic.clone()).encode();
         self.write_deployment((key, plugins.map(encode_value))).await
     }

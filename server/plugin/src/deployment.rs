@@ -200,7 +200,7 @@ pub struct Deployment {
     pub paused: bool,
 }
 
-/// The plugins applied to HTTP reads and writes of a topic. The topic name is the record's key.
+/// The plugins of a topic. The validator applies to all writes, the others to HTTP. The topic name is the record's key.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TopicPlugins {
     /// The id of the bound topic, so that a recreated topic does not inherit the plugins. `None` matches any topic with
@@ -213,6 +213,8 @@ pub struct TopicPlugins {
     pub value_serde: Option<Digest>,
     #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
     pub partitioner: Option<Digest>,
+    #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
+    pub validator: Option<Digest>,
     /// Configuration shared by all of the topic's plugins.
     #[serde(default)]
     pub config: BTreeMap<String, String>,

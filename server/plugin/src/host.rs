@@ -9,6 +9,8 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::{PartitionIndex, TopicName};
+
 use crate::descriptor::{Descriptor, Task};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
@@ -188,6 +190,30 @@ pub struct InstanceSettings {
     pub logs: Arc<Logs>,
     /// Shared by the instances of a deployment.
     pub measurements: Arc<Measurements>,
+}
+
+impl InstanceSettings {
+    /// The settings of a plugin that is bound to a topic, with a new log and new metrics.
+    #[must_use]
+    pub fn for_topic(topic: &TopicName, config: Arc<BTreeMap<String, String>>) -> Self {
+        InstanceSettings {
+            task: Task {
+                application: String::new(),
+                processor: topic.to_string(),
+                version: String::new(),
+                partition: PartitionIndex::new(0),
+                inputs: vec![topic.to_string()],
+                outputs: vec![topic.to_string()],
+                stores: Vec::new(),
+                attempt: 0,
+                replaying: false,
+            },
+            config,
+            limits: InstanceLimits::REQUEST,
+            logs: Arc::default(),
+            measurements: Arc::default(),
+        }
+    }
 }
 
 /// Runs modules.

@@ -799,8 +799,8 @@ export interface paths {
         get: operations["describe_topic_plugins"];
         /**
          * Bind plugins to a topic
-         * @description Replaces any previous binding. The plugins apply to records written and read over HTTP, including reads of existing
-         *     records.
+         * @description Replaces any previous binding. The validator judges the new records of all producers. The other plugins apply to
+         *     records written and read over HTTP, including reads of existing records.
          */
         put: operations["bind_topic_plugins"];
         post?: never;
@@ -1103,6 +1103,8 @@ export interface components {
             key_serde?: string | null;
             /** @description The partitioner for records without an explicit partition. */
             partitioner?: string | null;
+            /** @description The validator for the records of all producers, including Kafka clients and processors. */
+            validator?: string | null;
             /** @description The serde for values that are written or read as JSON. */
             value_serde?: string | null;
         };
@@ -2738,9 +2740,9 @@ export interface components {
             /** @description The SHA-256 of its module. */
             module: string;
             /** @enum {string} */
-            role: "key_serde" | "value_serde" | "partitioner";
+            role: "key_serde" | "value_serde" | "partitioner" | "validator";
         };
-        /** @description The plugins bound to a topic. A serde or partitioner that is not set is omitted. */
+        /** @description The plugins bound to a topic. A plugin that is not set is omitted. */
         TopicPlugins: {
             /** @description The configuration, without secret parameters. */
             config: {
@@ -2748,6 +2750,7 @@ export interface components {
             };
             key_serde?: string | null;
             partitioner?: string | null;
+            validator?: string | null;
             value_serde?: string | null;
         };
         /** @description A processor that reads or writes the topic. */

@@ -6,6 +6,7 @@
 //! - acks=1 responds after the append.
 //! - acks=all responds when the high watermark has passed the batch, or fails with REQUEST_TIMED_OUT.
 //! - A batch may state the offset that it must get. See [`client::conditional`].
+//! - A topic's validator plugin can refuse records. See [`crate::validators`].
 //! - Transactional batches are rejected, because there is no transaction coordinator.
 
 use std::ops::RangeInclusive;
@@ -28,6 +29,7 @@ use crate::errors::Refusal;
 use crate::leader_hints;
 use crate::node::Broker;
 use crate::partitions::{Committed, Partition, TopicKey};
+use crate::validators::LoadDeadline;
 use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 3..=13;
@@ -107,13 +109,20 @@ async fn accept(
     };
     let broker = &workers.broker;
     let now = broker.clock().now();
+    let mut load_deadline = LoadDeadline::default();
     let transactional = request.transactional_id.is_some();
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
             let checked = async {
                 let (partition, batch) = check(broker, context, request.acks, transactional, &topic, data)?;
-                let validated = workers.validator.validate(&batch, &partition.options(), now).await?;
+                let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
+                let validators = &workers.topic_validators;
+                if validators.may_apply(broker, &partition) {
+                    // Boxing keeps this large future out of the requests for other topics.
+                    validated =
+                        Box::pin(validators.judge(broker, &partition, &batch, validated, &mut load_deadline)).await?;
+                }
                 Ok(Accepted {
                     place: (request_at, topic_at, partition_at),
                     partition,

@@ -4,12 +4,12 @@
 //! deleted.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use model::record_batch::Record;
-use model::{Offset, TopicName};
+use model::{Offset, TopicId, TopicName};
 use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{
     DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins, decode_value,
@@ -23,6 +23,7 @@ use super::follower::Follower;
 use super::reports::Reports;
 use crate::node::Broker;
 use crate::stream_tasks::TaskBoard;
+use crate::validators::{Binding, ValidatorPool};
 
 /// The maximum wait for the tasks of a new deployment to resolve their start offsets. The deployment then counts as
 /// applied anyway.
@@ -42,6 +43,7 @@ pub(crate) struct Processor {
 struct State {
     processors: BTreeMap<ProcessorName, Processor>,
     topics: BTreeMap<TopicName, Arc<TopicPlugins>>,
+    validators: BTreeMap<TopicName, Arc<ValidatorPool>>,
     redrives: BTreeMap<ProcessorName, RedriveProgress>,
     /// The topic has been read to its end, so the state is complete.
     complete: bool,
@@ -49,6 +51,8 @@ struct State {
 
 pub(crate) struct Deployments {
     state: RwLock<State>,
+    /// The state is complete and has no validator. Produce requests read this instead of taking the lock.
+    has_no_validators: AtomicBool,
     followed: AtomicI64,
     /// Counts the changes.
     generation: watch::Sender<u64>,
@@ -63,6 +67,7 @@ impl Deployments {
     pub(super) fn new(broker: Arc<Broker>, board: Arc<TaskBoard>, reports: Arc<Reports>) -> Self {
         Deployments {
             state: RwLock::default(),
+            has_no_validators: AtomicBool::new(false),
             followed: AtomicI64::new(0),
             generation: watch::Sender::new(0),
             settled: AtomicU64::new(0),
@@ -102,6 +107,18 @@ impl Deployments {
         state.topics.get(topic).cloned()
     }
 
+    pub(crate) fn validator(&self, topic: &TopicName, id: TopicId) -> Binding {
+        if self.has_no_validators.load(Ordering::Acquire) {
+            return Binding::Absent;
+        }
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        match state.validators.get(topic) {
+            _ if !state.complete => Binding::Unknown,
+            Some(pool) if pool.is_for(id) => Binding::Bound(pool.clone()),
+            _ => Binding::Absent,
+        }
+    }
+
     pub(super) fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         state.redrives.get(name).cloned()
@@ -124,6 +141,7 @@ impl Deployments {
                 ("key serde", plugins.key_serde),
                 ("value serde", plugins.value_serde),
                 ("partitioner", plugins.partitioner),
+                ("validator", plugins.validator),
             ];
             let used = roles.into_iter().filter(|(_, module)| *module == Some(*digest));
             used.map(move |(role, _)| ModuleUser::Topic {
@@ -174,9 +192,15 @@ impl State {
             }
             (DeploymentsKey::Topic(topic), None) => {
                 self.topics.remove(&topic);
+                self.validators.remove(&topic);
             }
             (DeploymentsKey::Topic(topic), Some(value)) => {
-                self.topics.insert(topic, Arc::new(decode_value(value)?));
+                let plugins: TopicPlugins = decode_value(value)?;
+                match ValidatorPool::new(&topic, &plugins) {
+                    Some(pool) => self.validators.insert(topic.clone(), Arc::new(pool)),
+                    None => self.validators.remove(&topic),
+                };
+                self.topics.insert(topic, Arc::new(plugins));
             }
         }
         Ok(())
@@ -191,6 +215,7 @@ impl Follower for Deployments {
             complete: true,
             ..State::default()
         };
+        self.has_no_validators.store(true, Ordering::Release);
         drop(state);
         self.generation.send_modify(|generation| *generation += 1);
     }
@@ -205,6 +230,8 @@ impl Follower for Deployments {
             }
         }
         state.complete |= at_end;
+        let has_no_validators = state.complete && state.validators.is_empty();
+        self.has_no_validators.store(has_no_validators, Ordering::Release);
         drop(state);
         if changed {
             self.generation.send_modify(|generation| *generation += 1);

@@ -94,6 +94,12 @@ impl Modules {
         known.get(digest).and_then(|known| known.info.as_ref().ok().cloned())
     }
 
+    /// Whether the module's upload has been read. It may still fail to load.
+    pub(crate) fn has(&self, digest: &Digest) -> bool {
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        known.contains_key(digest)
+    }
+
     /// Loads a module unless it is already loaded. Blocks on the disk and may compile.
     pub(crate) fn load(&self, digest: &Digest) -> Result<Arc<dyn Module>, DeploymentError> {
         {

@@ -3,14 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use model::{PartitionIndex, TopicName};
-use plugin::descriptor::Task;
+use model::TopicName;
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::DeploymentError;
-use plugin::{
-    Digest, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleError, Partitioner, RunningPlugins,
-    Serde,
-};
+use plugin::{Digest, InstanceSettings, Module, ModuleError, Partitioner, RunningPlugins, Serde, Validator};
 use tokio::sync::Semaphore;
 
 /// Maximum instances per topic and role. Further requests wait.
@@ -40,25 +36,27 @@ impl Instance for dyn Partitioner {
     }
 }
 
+impl Instance for dyn Validator {
+    fn make(module: &dyn Module, settings: InstanceSettings) -> Result<Box<Self>, ModuleError> {
+        module.validator(settings)
+    }
+}
+
 pub(super) struct Pool<T: ?Sized> {
-    topic: TopicName,
+    settings: InstanceSettings,
     binding: Binding,
     /// Instances not in use.
     idle: Mutex<Vec<Box<T>>>,
     room: Arc<Semaphore>,
-    logs: Arc<Logs>,
-    measurements: Arc<Measurements>,
 }
 
 impl<T: ?Sized + Instance> Pool<T> {
     pub(super) fn new(topic: &TopicName, binding: Binding) -> Self {
         Pool {
-            topic: topic.clone(),
+            settings: InstanceSettings::for_topic(topic, binding.config.clone()),
             binding,
             idle: Mutex::default(),
             room: Arc::new(Semaphore::new(INSTANCES_MAX)),
-            logs: Arc::default(),
-            measurements: Arc::default(),
         }
     }
 
@@ -72,7 +70,7 @@ impl<T: ?Sized + Instance> Pool<T> {
     }
 
     pub(super) fn measured(&self) -> Vec<(SeriesName, Measurement)> {
-        self.measurements.series()
+        self.settings.measurements.series()
     }
 
     /// Runs `work` with an instance. Blocks on disk I/O and may compile the module.
@@ -93,25 +91,6 @@ impl<T: ?Sized + Instance> Pool<T> {
 
     pub(super) fn make(&self, plugins: &dyn RunningPlugins) -> Result<Box<T>, DeploymentError> {
         let module = plugins.load(&self.binding.digest)?;
-        let topics = vec![self.topic.to_string()];
-        let task = Task {
-            application: String::new(),
-            processor: self.topic.to_string(),
-            version: String::new(),
-            partition: PartitionIndex::new(0),
-            inputs: topics.clone(),
-            outputs: topics,
-            stores: Vec::new(),
-            attempt: 0,
-            replaying: false,
-        };
-        let settings = InstanceSettings {
-            task,
-            config: self.binding.config.clone(),
-            limits: InstanceLimits::REQUEST,
-            logs: self.logs.clone(),
-            measurements: self.measurements.clone(),
-        };
-        Ok(T::make(&*module, settings)?)
+        Ok(T::make(&*module, self.settings.clone())?)
     }
 }

@@ -1,4 +1,4 @@
-//! `GET`, `PUT` and `DELETE /api/v1/topics/{topic}/plugins`: a topic's serdes and partitioner.
+//! `GET`, `PUT` and `DELETE /api/v1/topics/{topic}/plugins`: a topic's serdes, partitioner and validator.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use model::{TopicId, TopicName};
+use plugin::validator::can_have_validator;
 use plugin::{Digest, TopicPlugins};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -35,13 +36,17 @@ pub(crate) struct BindTopicPlugins<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     partitioner: Option<&'a RawValue>,
+    /// The validator for the records of all producers, including Kafka clients and processors.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<String>)]
+    validator: Option<&'a RawValue>,
     /// Configuration shared by all of the topic's plugins.
     #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<&'a RawValue>,
 }
 
-/// The plugins bound to a topic. A serde or partitioner that is not set is omitted.
+/// The plugins bound to a topic. A plugin that is not set is omitted.
 #[derive(Serialize, ToSchema)]
 #[schema(as = TopicPlugins)]
 pub(crate) struct BoundTopicPlugins {
@@ -51,6 +56,8 @@ pub(crate) struct BoundTopicPlugins {
     value_serde: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     partitioner: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    validator: Option<String>,
     /// The configuration, without secret parameters.
     config: BTreeMap<String, String>,
 }
@@ -66,10 +73,12 @@ impl BindTopicPlugins<'_> {
             key_serde: digest("key_serde", self.key_serde)?,
             value_serde: digest("value_serde", self.value_serde)?,
             partitioner: digest("partitioner", self.partitioner)?,
+            validator: digest("validator", self.validator)?,
             config: config(self.config)?,
         };
         if roles(&plugins).is_empty() {
-            let reason = "set this field, `value_serde` or `partitioner`; use DELETE to unbind all plugins";
+            let reason =
+                "set this field, `value_serde`, `partitioner` or `validator`; use DELETE to unbind all plugins";
             return Err(Problem::field("key_serde", reason));
         }
         Ok(plugins)
@@ -87,6 +96,7 @@ impl BoundTopicPlugins {
             key_serde: text(&plugins.key_serde),
             value_serde: text(&plugins.value_serde),
             partitioner: text(&plugins.partitioner),
+            validator: text(&plugins.validator),
             config: shown_config(&plugins.config, modules),
         }
     }
@@ -126,8 +136,8 @@ pub(crate) async fn describe(
 
 /// Bind plugins to a topic
 ///
-/// Replaces any previous binding. The plugins apply to records written and read over HTTP, including reads of existing
-/// records.
+/// Replaces any previous binding. The validator judges the new records of all producers. The other plugins apply to
+/// records written and read over HTTP, including reads of existing records.
 #[utoipa::path(
     put,
     path = "/api/v1/topics/{topic}/plugins",
@@ -152,6 +162,9 @@ pub(crate) async fn bind(
     let wanted = body.parse::<BindTopicPlugins<'_>>()?;
     let described = gateway.client.describe_topic(&context, &topic).await?;
     let wanted = wanted.read(described.id)?;
+    if wanted.validator.is_some() && !can_have_validator(&topic) {
+        return Err(Problem::field("validator", "an internal topic cannot have a validator"));
+    }
     let mut writer = Writer::begin(&gateway, &context).await?;
     let current = gateway.plugins.topic_plugins(&topic);
     let status = match &current {

@@ -66,6 +66,7 @@ enum PluginRole {
     KeySerde,
     ValueSerde,
     Partitioner,
+    Validator,
 }
 
 /// List the groups, processors and plugins that use a topic
@@ -147,6 +148,7 @@ fn plugins(bound: &TopicPlugins) -> Vec<TopicPluginUse> {
         (PluginRole::KeySerde, bound.key_serde),
         (PluginRole::ValueSerde, bound.value_serde),
         (PluginRole::Partitioner, bound.partitioner),
+        (PluginRole::Validator, bound.validator),
     ];
     roles
         .into_iter()

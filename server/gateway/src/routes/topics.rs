@@ -11,6 +11,7 @@ use client::{CallContext, Client, Isolation, Topic};
 use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use plugin::report::TASKS_TOPIC;
+use plugin::validator::VALIDATORS_TOPIC;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
@@ -328,7 +329,14 @@ pub(crate) async fn delete(
 
 /// Whether the topic stores the node's own state. Kafka clients see it as an ordinary topic.
 pub(super) fn is_own_topic(name: &TopicName) -> bool {
-    [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, TASKS_TOPIC, crate::idempotency::TOPIC].contains(&name.as_str())
+    [
+        PLUGINS_TOPIC,
+        DEPLOYMENTS_TOPIC,
+        TASKS_TOPIC,
+        VALIDATORS_TOPIC,
+        crate::idempotency::TOPIC,
+    ]
+    .contains(&name.as_str())
 }
 
 /// Add partitions to a topic

@@ -33,7 +33,7 @@ struct InternalTopic {
     default_configs: &'static [(&'static str, Source)],
 }
 
-static INTERNAL_TOPICS: [InternalTopic; 7] = [
+static INTERNAL_TOPICS: [InternalTopic; 8] = [
     InternalTopic {
         name: "__consumer_offsets",
         partitions: Source::BrokerKey("offsets.topic.num.partitions"),
@@ -83,6 +83,7 @@ static INTERNAL_TOPICS: [InternalTopic; 7] = [
     InternalTopic::of_plugins("__millstream_plugins"),
     InternalTopic::of_plugins("__millstream_deployments"),
     InternalTopic::of_plugins("__millstream_tasks"),
+    InternalTopic::of_plugins("__millstream_validators"),
     InternalTopic {
         name: "__millstream_requests",
         partitions: Source::Fixed("1"),

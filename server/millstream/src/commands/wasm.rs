@@ -2,6 +2,7 @@
 //!
 //! `build` runs locally. All other commands use a node's HTTP API, where modules and deployments are validated.
 
+mod bind;
 mod build;
 mod deploy;
 mod logs;
@@ -78,6 +79,8 @@ pub(crate) enum Verb {
         name: Processor,
     },
     Logs(logs::LogsArgs),
+    Bind(bind::BindArgs),
+    Unbind(bind::UnbindArgs),
     /// Delete a processor and its state, or an unused module. Records already written to topics are kept.
     Delete {
         /// Processor name, module digest, or a unique digest prefix of at least 4 digits.
@@ -192,6 +195,8 @@ pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()>
         Verb::Pause { name } => switch(&api, &name, "pause", "paused").await,
         Verb::Resume { name } => switch(&api, &name, "resume", "resumed").await,
         Verb::Logs(args) => logs::run(&api, args).await,
+        Verb::Bind(args) => bind::bind(&api, args).await,
+        Verb::Unbind(args) => bind::unbind(&api, args).await,
         Verb::Delete {
             what,
             keep_state,

@@ -133,6 +133,7 @@ impl BrokerRole {
                 data_directory,
             },
         );
+        plugins.enforce_validators(broker.workers());
         open.serve_http(
             listeners.http,
             GatewayParts {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use model::record_batch::BatchHeader;
 use model::{ErrorCode, Offset, Timestamp};
 use replication::Produced;
 use storage::{Appended, Origin};
@@ -64,6 +65,13 @@ impl Partition {
         self.appended_bytes.fetch_add(size, Ordering::AcqRel);
         self.carry_out(state);
         outcomes
+    }
+
+    /// Whether the batch repeats one that an idempotent producer has appended. The log does not append it again.
+    pub(crate) fn has_batch(&self, batch: &[u8]) -> bool {
+        let state = self.lock();
+        let producers = state.replica.log().producers();
+        BatchHeader::parse(batch).is_ok_and(|header| matches!(producers.check(&header), Ok(Some(_))))
     }
 
     /// # Errors

@@ -812,7 +812,10 @@ async fn plugins_are_bound_to_a_topic_and_taken_away() {
     let (status, _) = server.json("PUT", "topics/absent/plugins", &binding).await;
     assert_eq!(status, 404);
     assert_eq!(
-        server.json("PUT", "topics/one/plugins", r#"{"validator":"x"}"#).await.0,
+        server
+            .json("PUT", "topics/one/plugins", r#"{"interceptor":"x"}"#)
+            .await
+            .0,
         400
     );
     assert_eq!(server.json("DELETE", "topics/one/plugins", "").await.0, 204);

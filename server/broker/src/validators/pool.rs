@@ -1,0 +1,79 @@
+//! The instances of one topic's validator. They are reused across requests and dropped with the binding.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use model::{TopicId, TopicName};
+use plugin::running::DeploymentError;
+use plugin::{Digest, InstanceSettings, TopicPlugins, Validator};
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
+use tracing::warn;
+
+use super::unavailable;
+use crate::errors::Refusal;
+use crate::plugins::Modules;
+
+/// The most instances for one topic. Further batches wait.
+const INSTANCES_MAX: usize = 4;
+
+pub(crate) struct ValidatorPool {
+    topic_id: Option<TopicId>,
+    digest: Digest,
+    settings: InstanceSettings,
+    idle: Mutex<Vec<Box<dyn Validator>>>,
+    room: Arc<Semaphore>,
+    /// The last instance did not start. Producers retry, so only the first failure is logged.
+    is_failing: AtomicBool,
+}
+
+impl ValidatorPool {
+    /// Returns `None` if the plugins include no validator. Starts no instance.
+    pub(crate) fn new(topic: &TopicName, plugins: &TopicPlugins) -> Option<Self> {
+        Some(ValidatorPool {
+            topic_id: plugins.topic_id,
+            digest: plugins.validator?,
+            settings: InstanceSettings::for_topic(topic, Arc::new(plugins.config.clone())),
+            idle: Mutex::default(),
+            room: Arc::new(Semaphore::new(INSTANCES_MAX)),
+            is_failing: AtomicBool::new(false),
+        })
+    }
+
+    /// A recreated topic does not inherit the validator.
+    pub(crate) fn is_for(&self, topic_id: TopicId) -> bool {
+        self.topic_id.is_none_or(|bound| bound == topic_id)
+    }
+
+    pub(super) fn digest(&self) -> &Digest {
+        &self.digest
+    }
+
+    /// Waits for the permit that a caller of [`ValidatorPool::with`] holds.
+    pub(super) async fn admit(&self) -> Result<OwnedSemaphorePermit, AcquireError> {
+        self.room.clone().acquire_owned().await
+    }
+
+    /// Runs `work` with an instance. Blocks on the disk and may compile the module.
+    pub(super) fn with(
+        &self,
+        modules: &Modules,
+        work: impl FnOnce(&mut dyn Validator) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        let kept = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let mut instance = kept.map_or_else(|| self.start(modules), Ok).map_err(unavailable)?;
+        let outcome = work(&mut *instance);
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(instance);
+        outcome
+    }
+
+    fn start(&self, modules: &Modules) -> Result<Box<dyn Validator>, DeploymentError> {
+        let module = modules.load(&self.digest);
+        let started = module.and_then(|module| Ok(module.validator(self.settings.clone())?));
+        let was_failing = self.is_failing.swap(started.is_err(), Ordering::Relaxed);
+        if let (Err(error), false) = (&started, was_failing) {
+            let topic = &self.settings.task.processor;
+            warn!(topic, module = %self.digest, %error, "cannot start the validator; writes to the topic fail");
+        }
+        started
+    }
+}

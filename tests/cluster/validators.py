@@ -1,0 +1,40 @@
+"""Every broker enforces the validators of its partitions, also after a restart."""
+
+from cluster import until_equal
+from processors import upload
+from steps.scenario import equal, scenario
+from steps.topic import Topic, batch
+
+LEADER_NOT_AVAILABLE, INVALID_RECORD = 5, 87
+GOOD, BAD = '{"id":1}', "{}"
+
+
+@scenario
+def restarted_broker_accepts_no_write_until_it_knows_the_validators(cluster, admin):
+    first, second = cluster.form(controllers=1, brokers=2, settings={"offsets.topic.replication.factor": 1})[:2]
+    orders, deployments = admin.create("orders", [2]), Topic(cluster, "__millstream_deployments")
+    binding = {"validator": upload(cluster, "required-fields"), "config": {"fields": "id"}}
+    admin.reassign(deployments, [1])
+    admin.finish_reassignment(deployments, [1])
+
+    def restart_without_deployments():
+        first.stop()
+        second.stop()
+        second.start()
+        orders.expect(leader=2)
+
+    # A cluster that never had a validator does not need the topic.
+    restart_without_deployments()
+    orders.write(BAD)
+    first.start()
+    deployments.expect(leader=1)
+    first.api("PUT", "topics/orders/plugins", binding)
+    until_equal(binding, lambda: second.api("GET", "topics/orders/plugins"), "the binding on the other broker")
+    equal(INVALID_RECORD, orders.produce(second, batch(BAD)), "the error on the other broker")
+
+    restart_without_deployments()
+    equal(LEADER_NOT_AVAILABLE, orders.produce(second, batch(BAD)), "the error before the bindings are read")
+    first.start()
+    orders.write(GOOD)
+    equal(INVALID_RECORD, orders.produce(second, batch(BAD)), "the error after the bindings are read")
+    equal([BAD, GOOD], orders.read(), "the records")
