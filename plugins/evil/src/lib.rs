@@ -44,6 +44,16 @@ fn act(wish: &str) {
                 .collect();
             log::log(log::Level::Warn, "many fields", &fields);
         }
+        ("names", _) => {
+            let name = "x".repeat(4 << 20);
+            metrics::count(&name, 1, &[(name.clone(), name.clone())]);
+        }
+        ("calls", _) => loop {
+            std::hint::black_box(host::config("absent"));
+        },
+        ("rows", _) => loop {
+            give_out(vec![0; 4 * 10_000], Vec::new());
+        },
         _ => {}
     }
 }
@@ -55,13 +65,23 @@ fn descend(depth: u64) -> u64 {
     descend(depth + 1) + std::hint::black_box(1)
 }
 
+fn parameter(name: &str) -> lifecycle::Parameter {
+    lifecycle::Parameter {
+        name: name.into(),
+        doc: format!("The fault to perform at {name}."),
+        fallback: None,
+        required: false,
+        secret: false,
+    }
+}
+
 impl lifecycle::Guest for Evil {
     fn describe() -> lifecycle::Descriptor {
         lifecycle::Descriptor {
             name: "evil".into(),
             version: "0.1.0".into(),
             doc: String::new(),
-            parameters: Vec::new(),
+            parameters: ["start", "fire"].map(parameter).into(),
             inputs: Vec::new(),
             outputs: Vec::new(),
             stores: Vec::new(),
@@ -112,6 +132,16 @@ impl aggregation::Guest for Evil {
                         row: u32::MAX,
                         reason: String::new(),
                     }),
+                    "reason" => rejections.push(types::Rejection {
+                        row: *row,
+                        reason: "x".repeat(8 << 20),
+                    }),
+                    "state" => {
+                        return Ok(aggregation::Accumulated {
+                            accs: vec![vec![1; 16 << 20]],
+                            rejections,
+                        });
+                    }
                     "retry" => return Err(types::Failure::Retry("not now".into())),
                     "fatal" => return Err(types::Failure::Fatal("never".into())),
                     "short" => {
