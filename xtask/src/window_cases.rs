@@ -1,4 +1,4 @@
-//! `cargo xtask window-cases DIR --plugin native|wasm`: runs each recorded case row by row and as one batch.
+//! `cargo xtask window-cases DIR --plugin native|wasm`: runs each recorded case in several batch sizes and with crashes.
 
 use std::path::Path;
 use std::process::Command;
@@ -28,7 +28,7 @@ fn run_native(directory: &Path) -> anyhow::Result<()> {
         let text = std::fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
         let case = Case::parse(&text).with_context(|| format!("read {}", path.display()))?;
         let lines = tally
-            .judge(&case, &mut |params| native(params))
+            .judge(&case, &mut native)
             .with_context(|| format!("run {}", case.name))?;
         lines.iter().for_each(|line| console::line(line));
     }
@@ -41,11 +41,11 @@ fn run_native(directory: &Path) -> anyhow::Result<()> {
 /// Runs an example of the `wasm` crate. Linking the Wasm host into xtask would add minutes to its build.
 fn run_wasm(directory: &Path) -> anyhow::Result<()> {
     plugins::run(&[])?;
-    let component = root::path()?.join("target/plugins/window-aggregates.wasm");
+    let components = root::path()?.join("target/plugins");
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let status = Command::new(cargo)
         .args(["run", "--quiet", "--package", "wasm", "--example", "window_cases", "--"])
-        .arg(component)
+        .arg(components)
         .args(case_files(directory)?)
         .status()
         .context("start the runner")?;

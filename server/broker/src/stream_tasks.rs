@@ -1,4 +1,4 @@
-//! The tasks of windowed processors. There is one task for each input partition that this node leads.
+//! The tasks of processors. There is one task for each input partition that this node leads.
 //!
 //! ```text
 //! supervisor: deployments × partitions led by this node ──► starts, pauses and stops runs
@@ -18,6 +18,7 @@ mod board;
 mod changelog;
 mod commit;
 mod dead_letters;
+mod inputs;
 mod local_store;
 mod restore;
 mod rows;

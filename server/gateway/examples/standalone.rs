@@ -48,8 +48,8 @@ impl RunningPlugins for NoPlugins {
         Err(DeploymentError::UnknownModule(*digest))
     }
 
-    fn check(&self, _: &ProcessorName, deployment: &Deployment) -> Result<(), DeploymentError> {
-        Err(DeploymentError::UnknownModule(deployment.module))
+    fn check(&self, _: &ProcessorName, _: &Deployment) -> Result<(), DeploymentError> {
+        Err(plugin::operation::FieldError::new("name", "this gateway runs no processors").into())
     }
 
     fn processors(&self) -> Vec<Deployed> {

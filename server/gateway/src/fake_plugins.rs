@@ -274,7 +274,7 @@ impl RunningPlugins for FakePlugins {
     fn users(&self, digest: &Digest) -> Vec<ModuleUser> {
         let state = self.state();
         let processors = state.processors.iter();
-        let processors = processors.filter(|(_, (deployment, _))| deployment.module == *digest);
+        let processors = processors.filter(|(_, (deployment, _))| deployment.module == Some(*digest));
         let topics = state.topics.iter().filter(|(_, plugins)| {
             [plugins.key_serde, plugins.value_serde, plugins.partitioner].contains(&Some(*digest))
         });
@@ -295,6 +295,9 @@ pub(crate) fn task(partition: i32, phase: TaskPhase) -> TaskStatus {
         broker: BrokerId::new(1),
         position: Some(Offset::new(40)),
         end_offset: Some(Offset::new(42)),
+        right_position: None,
+        right_end_offset: None,
+        restore: None,
         stream_time: Some(Timestamp::from_millis(1_000)),
         processed: 40,
         late: 3,
@@ -354,6 +357,20 @@ impl Module for NativeModule {
         Err(ModuleError::Kind {
             wanted: "validator",
             got,
+        })
+    }
+
+    fn transform(&self, _: InstanceSettings) -> Result<Box<dyn plugin::Transform>, ModuleError> {
+        Err(ModuleError::Kind {
+            wanted: "transform",
+            got: self.info().world,
+        })
+    }
+
+    fn joiner(&self, _: InstanceSettings) -> Result<Box<dyn plugin::Joiner>, ModuleError> {
+        Err(ModuleError::Kind {
+            wanted: "joiner",
+            got: self.info().world,
         })
     }
 

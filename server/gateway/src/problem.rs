@@ -348,6 +348,12 @@ impl From<DeploymentError> for Problem {
     }
 }
 
+impl From<plugin::operation::FieldError> for Problem {
+    fn from(error: plugin::operation::FieldError) -> Self {
+        Problem::field(error.field, error.reason)
+    }
+}
+
 impl From<PluginUnavailable> for Problem {
     fn from(error: PluginUnavailable) -> Self {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "plugin_unavailable", error.to_string()).retryable()

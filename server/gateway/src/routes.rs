@@ -15,6 +15,7 @@ mod outgoing;
 mod parameters;
 mod positions;
 mod processor_logs;
+mod processor_operation;
 mod processor_spec;
 mod processor_status;
 mod processors;

@@ -126,6 +126,19 @@ impl Batch {
         })
     }
 
+    /// The same rows with other timestamps. They share the arena.
+    ///
+    /// # Panics
+    /// If there is not one timestamp for each row.
+    #[must_use]
+    pub fn with_timestamps(&self, timestamps: impl Iterator<Item = Timestamp>) -> Batch {
+        let mut columns = self.columns.clone();
+        columns.timestamps.clear();
+        columns.timestamps.extend(timestamps.map(Timestamp::millis));
+        assert_eq!(columns.timestamps.len(), self.len(), "each row has a timestamp");
+        Batch { columns }
+    }
+
     /// Copies the rows in `range` to a new batch whose arena holds only their bytes.
     ///
     /// # Panics
@@ -161,6 +174,12 @@ impl<'a> Row<'a> {
     #[must_use]
     pub fn index(&self) -> usize {
         self.index
+    }
+
+    /// The index of the task's input that the row comes from.
+    #[must_use]
+    pub fn input(&self) -> u32 {
+        self.columns.input
     }
 
     #[must_use]

@@ -56,6 +56,10 @@ pub enum ColumnsError {
         value: i64,
         limit: i64,
     },
+    #[error("the plugin wrote to output {output}, but the last output of the processor is {}", outputs.saturating_sub(1))]
+    Output { output: u32, outputs: u32 },
+    #[error("this call has no input rows to forward")]
+    NoInput,
     #[error("{got} {what}, the limit is {limit}")]
     TooMany {
         what: &'static str,
@@ -113,6 +117,18 @@ pub(crate) fn check_spans(column: &'static str, spans: &[u32], arena: &[u8]) -> 
         }
     }
     Ok(())
+}
+
+/// The bytes of each span, or `None` where it is null.
+///
+/// # Errors
+/// If a span is outside the arena, or there are too many.
+pub fn parts<'a>(spans: &[u32], arena: &'a [u8]) -> Result<Vec<Option<&'a [u8]>>, ColumnsError> {
+    check_limit("spans", spans.len() / 2, 2 * ROWS_MAX)?;
+    check_spans("spans", spans, arena)?;
+    Ok((0..spans.len() / 2)
+        .map(|index| bytes_at(spans, index, arena))
+        .collect())
 }
 
 /// Checks that the prefix sums match the spans and that every header has a name.

@@ -22,6 +22,13 @@ pub const REASON: &str = "dead-letter.reason";
 pub const TIMESTAMP: &str = "dead-letter.timestamp";
 /// Names the parts of the original that were omitted because the dead-letter topic rejected them.
 pub const OMITTED: &str = "dead-letter.omitted";
+pub const LATE_PREFIX: &[u8] = b"late.";
+/// On a record in the late topic, after its own headers: its origin, and why it was late.
+pub const LATE_TOPIC: &str = "late.topic";
+pub const LATE_PARTITION: &str = "late.partition";
+pub const LATE_OFFSET: &str = "late.offset";
+pub const LATE_PROCESSOR: &str = "late.processor";
+pub const LATE_REASON: &str = "late.reason";
 /// On a redriven copy: its [`RedriveTarget`].
 pub const REDRIVE_TARGET: &str = "redrive.target";
 /// On a redriven copy: the offset of the rejected record, in the same partition.

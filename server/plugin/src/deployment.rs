@@ -22,9 +22,11 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use model::{Offset, Timestamp, TopicId, TopicName};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::host::Digest;
+use crate::operation::Operation;
+use crate::string_encoded::{optional_text, text, texts};
 
 /// The topic of modules.
 pub const PLUGINS_TOPIC: &str = "__millstream_plugins";
@@ -44,8 +46,8 @@ pub const CHANGELOG_SUFFIX: &str = "-changelog";
 pub const CONFIG_ENTRIES_MAX: usize = 256;
 /// Maximum total size of the names and values in a deployment's configuration.
 pub const CONFIG_BYTES_MAX: usize = 64 << 10;
-/// The valid values of [`Deployment::emit_interval_ms`].
-pub const EMIT_INTERVAL_MS: RangeInclusive<u64> = 1..=86_400_000;
+/// Maximum number of [`Deployment::extra_outputs`].
+pub const EXTRA_OUTPUTS_MAX: usize = 63;
 
 /// A processor name. It follows the rules for topic names, with a lower length limit.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -109,35 +111,6 @@ pub enum From {
     Time(Timestamp),
 }
 
-/// The requested window definition. The code that runs the processor validates it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct WindowSpec {
-    #[serde(rename = "type")]
-    pub kind: WindowKind,
-    pub size_ms: i64,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub advance_ms: Option<i64>,
-    pub grace_ms: i64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum WindowKind {
-    Tumbling,
-    Hopping,
-}
-
-/// Controls when windows emit results.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum EmitSpec {
-    Update,
-    Final,
-    /// Needs [`Deployment::emit_interval_ms`].
-    Interval,
-}
-
 /// How each task of a processor commits and caches its state. Changing these settings keeps the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -146,7 +119,7 @@ pub struct StateSettings {
     pub commit_interval_ms: u64,
     /// A task commits earlier if this much state has changed.
     pub commit_bytes: u64,
-    /// The memory for open windows.
+    /// The memory for state.
     pub cache_bytes: u64,
 }
 
@@ -173,23 +146,28 @@ impl Default for StateSettings {
     }
 }
 
-/// A windowed processor. The name is the record's key.
+/// A processor. The name is the record's key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deployment {
     /// The deployment version. It starts at 1 and increases with each changed deployment.
     pub version: u64,
-    #[serde(with = "text")]
-    pub module: Digest,
+    /// `None` for a table, a rekey or a join that pairs JSON values.
+    #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
+    pub module: Option<Digest>,
     #[serde(with = "text")]
     pub input: TopicName,
     #[serde(with = "text")]
     pub from: From,
     #[serde(with = "text")]
     pub output: TopicName,
-    pub window: WindowSpec,
-    pub emit: EmitSpec,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub emit_interval_ms: Option<u64>,
+    /// The outputs 1, 2 and so on.
+    #[serde(with = "texts", skip_serializing_if = "Vec::is_empty", default)]
+    pub extra_outputs: Vec<TopicName>,
+    /// Receives the records that are too late to have any effect.
+    #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
+    pub late_topic: Option<TopicName>,
+    #[serde(flatten)]
+    pub operation: Operation,
     #[serde(skip_serializing_if = "StateSettings::is_default", default)]
     pub state: StateSettings,
     /// How far an event time may be ahead of the wall clock. `None` for no limit, as in records that predate the field.
@@ -198,6 +176,31 @@ pub struct Deployment {
     #[serde(default)]
     pub config: BTreeMap<String, String>,
     pub paused: bool,
+}
+
+impl Deployment {
+    /// The input, then the right side of a join.
+    pub fn inputs(&self) -> impl Iterator<Item = &TopicName> {
+        self.read_topics().map(|(_, topic)| topic)
+    }
+
+    /// The outputs, in the order of their indexes.
+    pub fn outputs(&self) -> impl Iterator<Item = &TopicName> {
+        std::iter::once(&self.output).chain(&self.extra_outputs)
+    }
+
+    /// The inputs, each with the field that names it.
+    pub fn read_topics(&self) -> impl Iterator<Item = (&'static str, &TopicName)> {
+        let right = self.operation.join.iter().map(|join| ("join.with", join.with()));
+        std::iter::once(("input", &self.input)).chain(right)
+    }
+
+    /// The outputs and the late topic, each with the field that names it.
+    pub fn written_topics(&self) -> impl Iterator<Item = (&'static str, &TopicName)> {
+        let extra = self.extra_outputs.iter().map(|topic| ("extra_outputs", topic));
+        let late = self.late_topic.iter().map(|topic| ("late_topic", topic));
+        std::iter::once(("output", &self.output)).chain(extra).chain(late)
+    }
 }
 
 /// The plugins of a topic. The validator applies to all writes, the others to HTTP. The topic name is the record's key.
@@ -353,107 +356,29 @@ impl std::str::FromStr for From {
     }
 }
 
-/// A value that is serialized as a string.
-trait StringEncoded: Sized {
-    fn word(&self) -> String;
-    fn read(text: &str) -> Result<Self, String>;
-}
-
-impl StringEncoded for Digest {
-    fn word(&self) -> String {
-        self.to_string()
-    }
-
-    fn read(text: &str) -> Result<Self, String> {
-        text.parse()
-            .map_err(|error: crate::host::DigestError| error.to_string())
-    }
-}
-
-impl StringEncoded for TopicName {
-    fn word(&self) -> String {
-        self.as_str().to_owned()
-    }
-
-    fn read(text: &str) -> Result<Self, String> {
-        TopicName::new(text).map_err(|error| error.to_string())
-    }
-}
-
-impl StringEncoded for TopicId {
-    fn word(&self) -> String {
-        self.to_string()
-    }
-
-    fn read(text: &str) -> Result<Self, String> {
-        text.parse().map_err(|error: model::ids::UuidError| error.to_string())
-    }
-}
-
-impl StringEncoded for From {
-    fn word(&self) -> String {
-        self.to_string()
-    }
-
-    fn read(text: &str) -> Result<Self, String> {
-        text.parse().map_err(|error: FromError| error.to_string())
-    }
-}
-
-mod text {
-    use super::{Deserialize, Deserializer, Serializer, StringEncoded};
-
-    pub(super) fn serialize<S: Serializer, T: StringEncoded>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&value.word())
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: StringEncoded>(deserializer: D) -> Result<T, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        T::read(&text).map_err(serde::de::Error::custom)
-    }
-}
-
-mod optional_text {
-    use super::{Deserialize, Deserializer, Serializer, StringEncoded};
-
-    pub(super) fn serialize<S: Serializer, T: StringEncoded>(
-        value: &Option<T>,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        match value {
-            Some(value) => serializer.serialize_some(&value.word()),
-            None => serializer.serialize_none(),
-        }
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: StringEncoded>(
-        deserializer: D,
-    ) -> Result<Option<T>, D::Error> {
-        let text = Option::<String>::deserialize(deserializer)?;
-        let value = text.as_deref().map(T::read).transpose();
-        value.map_err(serde::de::Error::custom)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::operation::{EmitSpec, WindowSpec};
 
     fn deployment() -> Deployment {
         Deployment {
             version: 3,
-            module: Digest::new([7; 32]),
+            module: Some(Digest::new([7; 32])),
             input: TopicName::new("flights").unwrap(),
             from: From::Offset(Offset::new(12)),
             output: TopicName::new("delays").unwrap(),
-            window: WindowSpec {
-                kind: WindowKind::Hopping,
-                size_ms: 3_600_000,
-                advance_ms: Some(900_000),
-                grace_ms: 0,
+            extra_outputs: Vec::new(),
+            late_topic: None,
+            operation: Operation {
+                window: Some(WindowSpec::Hopping {
+                    size_ms: 3_600_000,
+                    advance_ms: 900_000,
+                    grace_ms: 0,
+                }),
+                emit: Some(EmitSpec::Final),
+                ..Operation::default()
             },
-            emit: EmitSpec::Final,
-            emit_interval_ms: None,
             state: StateSettings::default(),
             max_future_ms: None,
             config: BTreeMap::from([("value_field".to_owned(), "delay".to_owned())]),

@@ -14,7 +14,8 @@ use model::{PartitionIndex, TopicName};
 use crate::descriptor::{Descriptor, Task};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
-use crate::{Partitioner, Serde, Validator, WindowAggregator};
+use crate::operation::Kind;
+use crate::{Joiner, Partitioner, Serde, Transform, Validator, WindowAggregator};
 
 /// Largest module that is accepted, in bytes.
 pub const MODULE_BYTES_MAX: usize = 64 << 20;
@@ -81,6 +82,13 @@ pub enum World {
     KeyedAggregator,
     /// A keyed aggregator that can also take over another version's state.
     MigratingAggregator,
+    /// A transform that takes typed rows.
+    Transform,
+    /// A transform that takes columns and can set timers.
+    Processor,
+    Joiner,
+    /// A joiner that also chooses keys or event times.
+    KeyedJoiner,
 }
 
 impl World {
@@ -94,16 +102,22 @@ impl World {
             World::WindowAggregator => "window-aggregator",
             World::KeyedAggregator => "keyed-aggregator",
             World::MigratingAggregator => "migrating-aggregator",
+            World::Transform => "transform",
+            World::Processor => "processor",
+            World::Joiner => "joiner",
+            World::KeyedJoiner => "keyed-joiner",
         }
     }
 
-    /// Whether such a module can be deployed as a windowed processor.
+    /// The kind of processor that runs such a module. `None` for topic plugins.
     #[must_use]
-    pub const fn aggregates(self) -> bool {
-        matches!(
-            self,
-            World::WindowAggregator | World::KeyedAggregator | World::MigratingAggregator
-        )
+    pub const fn kind(self) -> Option<Kind> {
+        match self {
+            World::Partitioner | World::Serde | World::Validator => None,
+            World::WindowAggregator | World::KeyedAggregator | World::MigratingAggregator => Some(Kind::Aggregate),
+            World::Transform | World::Processor => Some(Kind::Transform),
+            World::Joiner | World::KeyedJoiner => Some(Kind::Join),
+        }
     }
 }
 
@@ -245,6 +259,14 @@ pub trait Module: Send + Sync {
     /// # Errors
     /// If the module is another kind of plugin, or the instance refuses its settings.
     fn window_aggregator(&self, settings: InstanceSettings) -> Result<Box<dyn WindowAggregator>, ModuleError>;
+
+    /// # Errors
+    /// If the module is another kind of plugin, or the instance refuses its settings.
+    fn transform(&self, settings: InstanceSettings) -> Result<Box<dyn Transform>, ModuleError>;
+
+    /// # Errors
+    /// If the module is another kind of plugin, or the instance refuses its settings.
+    fn joiner(&self, settings: InstanceSettings) -> Result<Box<dyn Joiner>, ModuleError>;
 }
 
 #[cfg(test)]

@@ -62,7 +62,10 @@ impl Keys {
 }
 
 /// Checks the number of rejections and that each refers to a row in the batch.
-pub(crate) fn check_rejections(rejections: &[Rejection], rows: usize) -> Result<(), ColumnsError> {
+///
+/// # Errors
+/// If there are too many, or one does not.
+pub fn check_rejections(rejections: &[Rejection], rows: usize) -> Result<(), ColumnsError> {
     columns::check_limit("rejections", rejections.len(), columns::ROWS_MAX)?;
     for (index, rejection) in rejections.iter().enumerate() {
         if rejection.row as usize >= rows {

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use bytes::{Bytes, BytesMut};
 use model::{PartitionIndex, Timestamp};
 
+use crate::batch::Batch;
 use crate::columns::{self, ColumnsError, NULL, ROWS_MAX};
 
 /// Maximum bytes emitted per call.
@@ -77,6 +78,8 @@ impl OutputRow {
 #[derive(Debug)]
 pub struct Output {
     bounds: OutputBounds,
+    /// The rows that can be forwarded.
+    input: Option<Batch>,
     rows: Vec<OutputRow>,
     size_bytes: usize,
     headers: usize,
@@ -87,10 +90,48 @@ impl Output {
     pub fn new(bounds: OutputBounds) -> Self {
         Output {
             bounds,
+            input: None,
             rows: Vec::new(),
             size_bytes: 0,
             headers: 0,
         }
+    }
+
+    /// An output whose origins are the rows of `input`.
+    #[must_use]
+    pub fn of_rows(outputs: u32, input: &Batch) -> Self {
+        let origins = u32::try_from(input.len()).expect("a batch's rows are bounded");
+        Output {
+            input: Some(input.clone()),
+            ..Output::new(OutputBounds { outputs, origins })
+        }
+    }
+
+    /// Adds input rows unchanged, without copying their bytes.
+    ///
+    /// # Errors
+    /// If a row or the output does not exist, or the call exceeds its output limit.
+    pub fn forward(&mut self, output: u32, rows: &[u32]) -> Result<(), ColumnsError> {
+        self.check_output(output)?;
+        self.check_limits(rows.len(), 0, 0)?;
+        let input = self.input.as_ref().ok_or(ColumnsError::NoInput)?;
+        let forward = |(at, &origin): (usize, &u32)| {
+            self.check_origin(at, origin)?;
+            let row = input.row(origin as usize);
+            Ok(OutputRow {
+                output,
+                origin: Some(origin),
+                key: row.shared_key(),
+                value: row.shared_value(),
+                ..OutputRow::default()
+            })
+        };
+        let rows = rows
+            .iter()
+            .enumerate()
+            .map(forward)
+            .collect::<Result<_, ColumnsError>>()?;
+        self.add(rows)
     }
 
     /// Takes a guest's columns. Keys and values are copied into one buffer: a slice would keep the whole arena alive
@@ -124,7 +165,7 @@ impl Output {
     /// # Errors
     /// If the row refers to an unknown output or origin, or the call exceeds its output limit.
     pub fn send(&mut self, row: OutputRow) -> Result<(), ColumnsError> {
-        self.check_output(0, row.output)?;
+        self.check_output(row.output)?;
         if let Some(origin) = row.origin {
             self.check_origin(0, origin)?;
         }
@@ -171,8 +212,12 @@ impl Output {
         )
     }
 
-    fn check_output(&self, row: usize, output: u32) -> Result<(), ColumnsError> {
-        below("outputs", row, output, self.bounds.outputs)
+    fn check_output(&self, output: u32) -> Result<(), ColumnsError> {
+        let outputs = self.bounds.outputs;
+        match output < outputs {
+            true => Ok(()),
+            false => Err(ColumnsError::Output { output, outputs }),
+        }
     }
 
     fn check_origin(&self, row: usize, origin: u32) -> Result<(), ColumnsError> {
@@ -181,7 +226,7 @@ impl Output {
 
     fn read(&self, columns: &RowsColumns, row: usize, copies: &mut BytesMut) -> Result<OutputRow, ColumnsError> {
         let output = columns.outputs.get(row).copied().unwrap_or(0);
-        self.check_output(row, output)?;
+        self.check_output(output)?;
         let origin = columns.origins.get(row).copied().filter(|origin| *origin != NULL);
         if let Some(origin) = origin {
             self.check_origin(row, origin)?;

@@ -15,6 +15,7 @@ use crate::deployment::{Deployment, ProcessorName, TopicPlugins};
 use crate::host::{Digest, Module, ModuleError, ModuleInfo};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
+use crate::operation::FieldError;
 
 /// A named deployment and the time of its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +53,11 @@ pub struct TaskStatus {
     pub position: Option<Offset>,
     /// The last known end offset of the input partition.
     pub end_offset: Option<Offset>,
+    /// Like `position` and `end_offset`, for the right side of a join.
+    pub right_position: Option<Offset>,
+    pub right_end_offset: Option<Offset>,
+    /// While the task is restored: the changelog offset that it has reached, and the one at which it is done.
+    pub restore: Option<(Offset, Offset)>,
     /// The greatest event time seen; `None` before the first row.
     pub stream_time: Option<Timestamp>,
     /// Input rows processed.
@@ -87,6 +93,9 @@ impl TaskStatus {
             broker,
             position: None,
             end_offset: None,
+            right_position: None,
+            right_end_offset: None,
+            restore: None,
             stream_time: None,
             processed: 0,
             late: 0,
@@ -132,6 +141,12 @@ pub enum DeploymentError {
     /// The processor's existing state is incompatible with the new deployment.
     #[error("{0}")]
     OrphansState(String),
+}
+
+impl From<FieldError> for DeploymentError {
+    fn from(FieldError { field, reason }: FieldError) -> Self {
+        DeploymentError::Field { field, reason }
+    }
 }
 
 /// One use of a module.

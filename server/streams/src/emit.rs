@@ -9,7 +9,7 @@ use plugin::{FiringReason, Header, Window};
 
 /// Header of a result: the window's first millisecond.
 pub const WINDOW_START: &str = "window.start";
-/// Header of a result: the first millisecond that is past the window.
+/// Header of a result: the first millisecond past the window, or the last one in a sliding window or a session.
 pub const WINDOW_END: &str = "window.end";
 /// Header of a result: whether the window may still change.
 pub const WINDOW_KIND: &str = "window.kind";

@@ -42,6 +42,12 @@ pub trait Store: Send {
     /// If the store cannot be read.
     fn scan(&self, from: &[u8], to: &[u8], limit: ScanLimit) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
 
+    /// The last entry from `from` (inclusive) to `to` (exclusive).
+    ///
+    /// # Errors
+    /// If the store cannot be read.
+    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError>;
+
     /// Applies changes atomically. Reads see them immediately.
     ///
     /// # Errors
@@ -105,6 +111,12 @@ impl Store for MemoryStore {
             entries.push((key.clone(), value.clone()));
         }
         Ok(entries)
+    }
+
+    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError> {
+        let edges = (Bound::Included(from), Bound::Excluded(to.max(from)));
+        let last = self.entries.range::<[u8], _>(edges).next_back();
+        Ok(last.map(|(key, value)| (key.clone(), value.clone())))
     }
 
     fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError> {

@@ -1,55 +1,64 @@
-//! A task turns the rows of one partition into effects.
+//! A task turns the rows of one partition of each input into effects.
 //!
 //! The caller executes effects in order. It produces the results and dead letters of each [`Delivery`] and waits for
 //! their acknowledgement. It appends each [`Commit`] to the changelog as one batch. That append is the commit point:
-//! rows below its position are never read again. On failure the task is discarded and restored from the changelog, so
+//! rows below its positions are never read again. On failure the task is discarded and restored from the changelog, so
 //! uncommitted rows are reprocessed (at least once).
 //!
-//! Results do not depend on how rows are batched, apart from the timing of interval updates. Invariants:
-//! - Stream time and position never decrease, and every commit includes them.
+//! ```text
+//! Task ──► work: cuts rows into calls, isolates bad rows ──► Operator: aligned | stepwise | transform
+//!                                                                 └──► Core: progress, state, commits
+//! ```
+//!
+//! Results do not depend on how rows are batched, apart from what follows the clock. Invariants:
+//! - Stream time and positions never decrease, and every commit includes them.
 //! - A commit follows the output of the changes that it holds, so one transaction could cover both.
-//! - A closed pane is deleted in the first commit after its final result and never reopens.
+//! - A closed window is deleted in the first commit after its final result and never reopens.
 //! - A failed plugin call has no effect.
 
+mod aligned;
 mod cache;
-mod close;
 mod commit;
 mod effect;
-mod firing;
-mod fold;
+mod entries;
+mod entry_format;
+mod idle;
+mod merge;
+mod operator;
 mod options;
-mod panes;
+mod outcome;
 mod restore;
 mod schedule;
 mod step;
-mod stored;
-mod updates;
+mod stepwise;
+mod transform;
 mod work;
 
 pub use effect::{Commit, DeadLetter, DeadLetterSource, Delivery, Effect, Refusal, Refused, ResultRow};
+pub use operator::Plugin;
 pub use options::{InvalidTimestamps, Limits, TaskOptions};
 pub use restore::{Restoration, RestoreError};
-pub use stored::StoredPane;
 
-use bytes::Bytes;
 use model::{Monotonic, Offset, Timestamp};
-use plugin::{Batch, WindowAggregator};
+use plugin::Batch;
+use plugin::state::{StatePage, StateQuery};
 
-use crate::changelog::{ChangelogKey, ChangelogRecord, Progress};
+use crate::changelog::ChangelogRecord;
+use crate::definition::Definition;
 use crate::rejections::Rejections;
-use crate::store::Store;
-use crate::watermark::Watermark;
+use crate::store::{Store, StoreError};
+use operator::{Core, Operator};
 use step::Step;
 use work::Halt;
 
 /// Row counters. They are part of each commit, so a reprocessed row is counted once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Counters {
-    /// All rows below the position, regardless of outcome.
+    /// All rows below the positions, regardless of outcome.
     pub processed: u64,
-    /// Late rows, counted once for each closed window that a row missed.
+    /// Late rows. In aligned windows, a row counts once for each closed window that it missed.
     pub late: u64,
-    /// Rows that were late for all of their windows.
+    /// Rows that were too late to have any effect.
     pub late_rows: u64,
     /// Rows without a key.
     pub null_keys: u64,
@@ -91,35 +100,28 @@ pub enum TaskState {
     },
 }
 
-/// One partition of one windowed processor.
+/// Why a query has no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum QueryError {
+    #[error("the processor has no store {0:?}")]
+    UnknownStore(String),
+    #[error("the cursor does not belong to this store")]
+    Cursor,
+    #[error("the module cannot compute the results")]
+    Plugin(#[from] plugin::CallError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// One partition of one processor.
 pub struct Task {
-    options: TaskOptions,
-    aggregator: Box<dyn WindowAggregator>,
-    store: Box<dyn Store>,
-    cache: cache::Cache,
-    uncommitted: commit::Uncommitted,
-    schedule: schedule::Schedule,
-    /// The memory of the tombstones that the store has buffered since the last checkpoint.
-    buffered_tombstone_bytes: usize,
-    watermark: Watermark,
-    position: Offset,
-    counters: Counters,
-    rejections: Rejections,
-    /// Whether the task was restored from the commit of an earlier epoch.
+    operator: Box<dyn Operator>,
+    /// Whether the task was restored from the commit of an earlier epoch, and has not committed since.
     is_inherited: bool,
-    has_changed_keys: bool,
-    wall_clock: Option<Timestamp>,
-    calls: Calls,
+    idle: idle::Idle,
     /// The number of consecutive back-offs.
     attempt: u32,
     state: TaskState,
-    /// All panes with a lower changelog key have been closed.
-    closed_below: Bytes,
-    /// How the latest plugin call's rows advanced stream time.
-    advances: Vec<close::Advance>,
-    emission: Option<updates::Emission>,
-    /// The rows below this offset are in an emitted update, with [`Emit::Interval`](crate::Emit::Interval).
-    emitted_below: Offset,
 }
 
 impl Task {
@@ -127,10 +129,10 @@ impl Task {
     /// the same changelog.
     ///
     /// # Errors
-    /// If a record is invalid, or has different window settings or a later epoch.
+    /// If a record is invalid, or has a different definition or a later epoch.
     pub fn restore(
         options: TaskOptions,
-        aggregator: Box<dyn WindowAggregator>,
+        plugin: Plugin,
         store: Box<dyn Store>,
         changelog: impl IntoIterator<Item = ChangelogRecord>,
     ) -> Result<Task, RestoreError> {
@@ -138,74 +140,190 @@ impl Task {
         for record in changelog {
             restoration.apply(record)?;
         }
-        restoration.finish(aggregator)
+        restoration.finish(plugin)
     }
 
-    /// Sets the time from which [`TaskOptions::max_future_ms`] is measured. Until it is set, there is no limit.
+    /// Sets the time for processing time, wall-clock timers and [`TaskOptions::max_future_ms`].
     pub fn set_wall_clock(&mut self, now: Timestamp) {
-        self.wall_clock = Some(now);
+        self.operator.core_mut().wall_clock = Some(now);
     }
 
     /// Sets the time by which the task measures its intervals.
     pub fn set_clock(&mut self, now: Monotonic) {
-        self.schedule.set_clock(now);
+        self.operator.core_mut().schedule.set_clock(now);
+        self.idle.start(now);
     }
 
-    /// Processes rows, skipping those below the task's position. `next` is the position after the batch and may skip
-    /// offsets.
+    /// Processes rows of one input, skipping those below its position. `next` is the position after the batch and may
+    /// skip offsets.
     ///
     /// # Panics
-    /// If `next` is not greater than the last row's offset.
+    /// If `next` is not greater than the last row's offset, or the task has no such input.
     pub fn on_rows(&mut self, batch: &Batch, next: Offset, effects: &mut Vec<Effect>) {
-        let last = batch.len().checked_sub(1).map(|last| batch.row(last).offset());
-        assert!(
-            last.is_none_or(|last| last < next),
-            "the next position must be greater than every row's offset"
-        );
-        self.advance(effects, |task, step| task.work(batch, next, step));
+        self.on_inputs(&[(batch, next)], effects);
     }
 
-    /// Emits and commits what is due. Call it after a restore, after each back-off and at the [deadline](Task::deadline).
+    /// Like [`Task::on_rows`], with one batch for each input that has rows. The rows are merged by event time until one
+    /// batch is used up, because that input may have more early rows.
+    ///
+    /// # Panics
+    /// See [`Task::on_rows`].
+    pub fn on_inputs(&mut self, inputs: &[(&Batch, Offset)], effects: &mut Vec<Effect>) {
+        for (batch, next) in inputs {
+            let last = batch.len().checked_sub(1).map(|last| batch.row(last).offset());
+            assert!(
+                last.is_none_or(|last| last < *next),
+                "the next position must be greater than every row's offset"
+            );
+        }
+        self.idle = idle::Idle::since(self.core().schedule.now());
+        self.advance(effects, |operator, step| {
+            operator.catch_up(step)?;
+            merge::work(operator, inputs, step)?;
+            operator.emit_if_due(step)
+        });
+    }
+
+    /// Emits and commits what is due. Call it after a restore and after each back-off.
     pub fn resume(&mut self, effects: &mut Vec<Effect>) {
-        self.advance(effects, Task::catch_up);
+        self.advance(effects, |operator, step| {
+            operator.catch_up(step)?;
+            operator.emit_if_due(step)
+        });
     }
 
-    /// The next row to read.
+    /// Like [`Task::resume`], when all inputs have been read to their end. Call it by the [deadline](Task::deadline).
+    pub fn on_idle(&mut self, effects: &mut Vec<Effect>) {
+        let mut idle = self.idle;
+        self.advance(effects, |operator, step| {
+            operator.catch_up(step)?;
+            idle.follow_clock(operator, step)?;
+            operator.emit_if_due(step)
+        });
+        self.idle = idle;
+    }
+
+    /// Emits outstanding interval updates, commits and asks for a checkpoint, regardless of the intervals. Call it
+    /// before the task pauses or ends.
+    pub fn flush(&mut self, effects: &mut Vec<Effect>) {
+        self.advance(effects, |operator, step| {
+            operator.emit_outstanding(step)?;
+            operator.core_mut().commit(step);
+            step.wants_checkpoint = true;
+            Ok(())
+        });
+    }
+
+    /// Commits if the changelog was last written in an earlier epoch. Call it first after a restore: if a last commit of
+    /// the previous owner is on its way, one of the two is refused before this task has written any result.
+    pub fn claim(&mut self, effects: &mut Vec<Effect>) {
+        self.operator.core_mut().uncommitted.is_changed |= std::mem::take(&mut self.is_inherited);
+        self.commit_now(effects);
+    }
+
+    /// Commits regardless of the interval.
+    pub fn commit_now(&mut self, effects: &mut Vec<Effect>) {
+        self.advance(effects, |operator, step| {
+            operator.core_mut().commit(step);
+            Ok(())
+        });
+    }
+
+    /// Executes [`Effect::Checkpoint`]: brings the store up to the changelog, which ends at `changelog_end`, and frees
+    /// memory if the cache is full.
+    ///
+    /// # Errors
+    /// If the local store cannot be written. The task must then be restored.
+    ///
+    /// # Panics
+    /// If the task has uncommitted changes.
+    pub fn checkpoint(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
+        self.operator.core_mut().checkpoint(changelog_end)
+    }
+
+    /// When to call [`Task::on_idle`] if no rows arrive. `None` if nothing is outstanding.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Monotonic> {
+        let core = self.core();
+        let wall_timer = core.entries.next_wall_timer().map(|at| core.monotonic(at));
+        [core.deadline(), wall_timer, self.idle.deadline(&core.options)]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Reads the current state, which may be ahead of the last commit. An aggregation gives its results.
+    ///
+    /// # Errors
+    /// If the query is invalid, or the store or the plugin fails.
+    pub fn query(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
+        let mut page = self.entries(query)?;
+        self.operator.render(&mut page)?;
+        Ok(page)
+    }
+
+    /// Like [`Task::query`], but an aggregation gives its accumulators.
+    ///
+    /// # Errors
+    /// If the query is invalid or the store fails.
+    pub fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError> {
+        // Only its module knows the stores of a transform. Any other name is an empty store.
+        let definition = &self.options().definition;
+        match *definition == Definition::Transform || definition.stores().contains(&query.store.as_str()) {
+            true => self.operator.entries(query),
+            false => Err(QueryError::UnknownStore(query.store.clone())),
+        }
+    }
+
+    /// Whether the positions, stream time and counters are those of the last commit.
+    #[must_use]
+    pub fn is_committed(&self) -> bool {
+        !self.core().uncommitted.is_changed
+    }
+
+    /// Whether the next checkpoint will evict state from memory.
+    #[must_use]
+    pub fn is_cache_full(&self) -> bool {
+        self.core().is_cache_full()
+    }
+
+    /// The next row to read from the first input.
     #[must_use]
     pub fn position(&self) -> Offset {
-        self.position
+        self.positions()[0]
+    }
+
+    /// The next row to read from each input.
+    #[must_use]
+    pub fn positions(&self) -> &[Offset] {
+        &self.core().positions
     }
 
     #[must_use]
     pub fn stream_time(&self) -> Option<Timestamp> {
-        self.watermark.stream_time()
-    }
-
-    #[must_use]
-    pub fn watermark(&self) -> Watermark {
-        self.watermark
+        self.core().stream_time
     }
 
     #[must_use]
     pub fn counters(&self) -> Counters {
-        self.counters
+        self.core().counters
     }
 
     /// The most recent rows that went to the dead-letter topic or had no key.
     #[must_use]
     pub fn rejections(&self) -> &Rejections {
-        &self.rejections
+        &self.core().rejections
     }
 
     /// Whether a row was grouped by a key other than its record key since the task was restored.
     #[must_use]
     pub fn has_changed_keys(&self) -> bool {
-        self.has_changed_keys
+        self.core().has_changed_keys
     }
 
     #[must_use]
     pub fn calls(&self) -> Calls {
-        self.calls
+        self.core().calls
     }
 
     #[must_use]
@@ -215,20 +333,29 @@ impl Task {
 
     #[must_use]
     pub fn options(&self) -> &TaskOptions {
-        &self.options
+        &self.core().options
+    }
+
+    fn core(&self) -> &Core {
+        self.operator.core()
     }
 
     /// Runs one step, commits if that is due and reports the outcome.
-    fn advance(&mut self, effects: &mut Vec<Effect>, work: impl FnOnce(&mut Task, &mut Step<'_>) -> Result<(), Halt>) {
+    fn advance(
+        &mut self,
+        effects: &mut Vec<Effect>,
+        work: impl FnOnce(&mut dyn Operator, &mut Step<'_>) -> Result<(), Halt>,
+    ) {
         if matches!(self.state, TaskState::Stopped { .. }) {
             return;
         }
-        let before = self.position;
-        let mut step = Step::new(effects, &self.options.limits);
-        let outcome = work(self, &mut step);
+        let before = self.counters();
+        let mut step = Step::new(effects, &self.options().limits);
+        let outcome = work(self.operator.as_mut(), &mut step);
         // A failed store may have interrupted a change.
         if !matches!(outcome, Err(Halt::Store(_))) {
-            self.commit_if_due(matches!(outcome, Err(Halt::BackOff(_) | Halt::Stop(_))), &mut step);
+            let is_halting = matches!(outcome, Err(Halt::BackOff(_) | Halt::Stop(_)));
+            self.operator.core_mut().commit_if_due(is_halting, &mut step);
         }
         step.deliver();
         if matches!(outcome, Ok(()) | Err(Halt::Yield)) {
@@ -236,7 +363,7 @@ impl Task {
         }
         effects.extend(outcome.err().map(|halt| match halt {
             Halt::Yield => Effect::Yield,
-            Halt::BackOff(reason) => self.back_off(self.position > before, reason),
+            Halt::BackOff(reason) => self.back_off(self.counters().processed > before.processed, reason),
             Halt::Stop(reason) => self.stop(reason),
             Halt::Store(reason) => {
                 self.state = TaskState::Stopped { reason: reason.clone() };
@@ -247,7 +374,7 @@ impl Task {
 
     fn back_off(&mut self, progressed: bool, reason: String) -> Effect {
         self.attempt = if progressed { 1 } else { self.attempt + 1 };
-        let limits = &self.options.limits;
+        let limits = &self.operator.core().options.limits;
         if self.attempt > limits.retries {
             return self.stop(format!("failed after {} retries: {reason}", limits.retries));
         }
@@ -262,27 +389,5 @@ impl Task {
     fn stop(&mut self, reason: String) -> Effect {
         self.state = TaskState::Stopped { reason: reason.clone() };
         Effect::Stop { reason }
-    }
-
-    fn progress_record(&self) -> ChangelogRecord {
-        ChangelogRecord {
-            key: ChangelogKey::Progress.encode(),
-            value: Some(self.progress().encode()),
-        }
-    }
-
-    fn progress(&self) -> Progress {
-        Progress {
-            epoch: self.options.epoch,
-            position: self.position,
-            stream_time: self.watermark.stream_time(),
-            windows: self.options.windows(),
-            grace_ms: self.options.grace_ms(),
-            emit: self.options.emit,
-            emitted_below: self.emitted_below,
-            counters: self.counters,
-            rejections: self.rejections.clone(),
-            revision: self.options.revision,
-        }
     }
 }

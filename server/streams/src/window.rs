@@ -1,7 +1,7 @@
 //! Assigns event times to windows.
 //!
-//! Windows are aligned to the Unix epoch: each starts at a non-negative multiple of the advance. All windows of a
-//! processor have the same size, so they close in start order.
+//! These windows are the same for all keys, and close in start order. Tumbling and hopping windows are aligned to the
+//! Unix epoch: each starts at a non-negative multiple of the advance.
 //!
 //! ```text
 //! tumbling, size 5      |0 ───── 5|5 ──── 10|10 ─── 15|
@@ -10,9 +10,11 @@
 //!                               |4 ───── 9|
 //! ```
 
+mod calendar;
 mod hopping;
 mod tumbling;
 
+pub use calendar::Calendar;
 pub use hopping::Hopping;
 pub use tumbling::Tumbling;
 
@@ -24,6 +26,11 @@ pub const TIME_MS_MAX: i64 = i64::MAX / 4;
 
 /// Maximum windows per row.
 pub const WINDOWS_PER_ROW_MAX: i64 = 1000;
+
+pub(crate) const GLOBAL: Window = Window {
+    start: Timestamp::from_millis(0),
+    end: Timestamp::from_millis(TIME_MS_MAX + 1),
+};
 
 /// An invalid window definition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,6 +46,8 @@ pub enum WindowError {
     Overlap { advance_ms: i64, size_ms: i64 },
     #[error("invalid grace period of {0} ms: must be between 0 and {TIME_MS_MAX} ms")]
     Grace(i64),
+    #[error("unknown time zone; expected an IANA name such as Europe/Berlin or UTC")]
+    TimeZone,
 }
 
 /// The definition of event-time windows.
@@ -46,56 +55,62 @@ pub enum WindowError {
 pub enum Windows {
     Tumbling(Tumbling),
     Hopping(Hopping),
+    Calendar(Calendar),
+    /// One window that holds all times and never closes.
+    Global,
 }
 
 impl Windows {
-    #[must_use]
-    pub fn size_ms(&self) -> i64 {
-        match self {
-            Windows::Tumbling(tumbling) => tumbling.size_ms(),
-            Windows::Hopping(hopping) => hopping.size_ms(),
-        }
-    }
-
-    /// How far apart the starts of neighbouring windows are.
-    #[must_use]
-    pub fn advance_ms(&self) -> i64 {
-        match self {
-            Windows::Tumbling(tumbling) => tumbling.size_ms(),
-            Windows::Hopping(hopping) => hopping.advance_ms(),
-        }
-    }
-
     /// Maximum windows per row.
     #[must_use]
     pub fn per_row_max(&self) -> usize {
         match self {
-            Windows::Tumbling(_) => 1,
             Windows::Hopping(hopping) => usize::try_from(hopping.per_row_max()).expect("at most WINDOWS_PER_ROW_MAX"),
+            _ => 1,
         }
     }
 
-    /// The windows that hold `event_time`, which is neither negative nor above [`TIME_MS_MAX`], earliest first.
-    pub fn of(&self, event_time: Timestamp) -> impl Iterator<Item = Window> {
-        let (first, last) = match self {
-            Windows::Tumbling(tumbling) => (tumbling.start(event_time), tumbling.start(event_time)),
-            Windows::Hopping(hopping) => hopping.starts(event_time),
+    /// The greatest event time that has a window.
+    #[must_use]
+    pub fn time_ms_max(&self) -> i64 {
+        match self {
+            Windows::Calendar(_) => calendar::TIME_MS_MAX,
+            _ => TIME_MS_MAX,
+        }
+    }
+
+    /// The windows that hold `event_time`, which is neither negative nor above [`Windows::time_ms_max`], earliest first.
+    #[inline]
+    pub fn of(&self, event_time: Timestamp) -> impl Iterator<Item = Window> + use<> {
+        let at = Timestamp::from_millis;
+        let (first, last_start, advance_ms) = match self {
+            Windows::Tumbling(tumbling) => (self.starting_at(at(tumbling.start(event_time))), -1, 0),
+            Windows::Hopping(hopping) => {
+                let (first, last) = hopping.starts(event_time);
+                (self.starting_at(at(first)), last, hopping.advance_ms())
+            }
+            Windows::Calendar(calendar) => (calendar.of(event_time), -1, 0),
+            Windows::Global => (GLOBAL, -1, 0),
         };
-        let windows = *self;
-        let mut next = Some(first);
-        std::iter::from_fn(move || {
-            let start = next.take_if(|start| *start <= last)?;
-            next = start.checked_add(windows.advance_ms());
-            Some(windows.starting_at(Timestamp::from_millis(start)))
+        std::iter::successors(Some(first), move |window| {
+            (window.start.millis() < last_start).then(|| Window {
+                start: at(window.start.millis() + advance_ms),
+                end: at(window.end.millis() + advance_ms),
+            })
         })
     }
 
+    #[inline]
     #[must_use]
     pub fn starting_at(&self, start: Timestamp) -> Window {
-        Window {
-            start,
-            end: Timestamp::from_millis(start.millis().saturating_add(self.size_ms())),
-        }
+        let after = |size_ms| Timestamp::from_millis(start.millis().saturating_add(size_ms));
+        let end = match self {
+            Windows::Tumbling(tumbling) => after(tumbling.size_ms()),
+            Windows::Hopping(hopping) => after(hopping.size_ms()),
+            Windows::Calendar(calendar) => calendar.of(start).end,
+            Windows::Global => GLOBAL.end,
+        };
+        Window { start, end }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Runs recorded window cases against a component: `window_cases COMPONENT CASE…`. `cargo xtask window-cases` calls it.
+//! Runs recorded window cases against the example components: `window_cases DIR CASE…`. `cargo xtask window-cases` calls it.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -7,24 +7,39 @@ use std::sync::Arc;
 use anyhow::{Context, bail, ensure};
 use model::PartitionIndex;
 use plugin::descriptor::Task;
-use plugin::host::{Host, InstanceLimits, InstanceSettings, Module};
-use plugin::{Logs, Measurements, WindowAggregator};
-use streams::window_cases::{Case, CaseError, Params, Tally};
+use plugin::host::{Host, InstanceLimits, InstanceSettings};
+use plugin::{Logs, Measurements};
+use streams::window_cases::{Case, CaseError, Example, Tally};
+use streams::{Definition, Plugin};
 
 fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let Some((component, cases)) = arguments.split_first() else {
-        bail!("usage: window_cases COMPONENT CASE…");
+    let Some((directory, cases)) = arguments.split_first() else {
+        bail!("usage: window_cases DIR CASE…");
     };
-    let bytes = std::fs::read(component).with_context(|| format!("read {component}"))?;
-    let module = wasm::Engine::new(None)?.load(&bytes)?;
+    let (engine, mut modules) = (wasm::Engine::new(None)?, BTreeMap::new());
+    let mut start = |definition: &Definition, example: &Example| {
+        if !modules.contains_key(example.name) {
+            let path = format!("{directory}/{}.wasm", example.name);
+            let bytes = std::fs::read(&path).with_context(|| format!("read {path}"))?;
+            modules.insert(example.name, engine.load(&bytes)?);
+        }
+        anyhow::Ok(Plugin::start(
+            definition,
+            Some(modules[example.name].as_ref()),
+            settings(example),
+        )?)
+    };
+    let mut start = |definition: &Definition, example: &Example| {
+        start(definition, example).map_err(|error| CaseError::Param("plugin", format!("{error:#}")))
+    };
     let mut out = std::io::stdout().lock();
     let mut tally = Tally::default();
     for path in cases {
         let text = std::fs::read_to_string(path).with_context(|| format!("read {path}"))?;
         let case = Case::parse(&text).with_context(|| format!("read {path}"))?;
         let lines = tally
-            .judge(&case, &mut |params| guest(module.as_ref(), params))
+            .judge(&case, &mut start)
             .with_context(|| format!("run {}", case.name))?;
         for line in lines {
             writeln!(out, "{line}")?;
@@ -37,17 +52,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The guest's own settings have the names that the cases' parameters have.
-fn guest(module: &dyn Module, params: &Params) -> Result<Box<dyn WindowAggregator>, CaseError> {
-    let named = [
-        ("aggregate", &params.aggregate),
-        ("value_field", &params.value_field),
-        ("rekey_field", &params.rekey_field),
-    ];
-    let config: BTreeMap<String, String> = named
-        .into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value.clone()?)))
-        .collect();
+fn settings(example: &Example) -> InstanceSettings {
     let task = Task {
         application: "window-cases".into(),
         processor: "window-cases".into(),
@@ -59,14 +64,11 @@ fn guest(module: &dyn Module, params: &Params) -> Result<Box<dyn WindowAggregato
         attempt: 0,
         replaying: false,
     };
-    let settings = InstanceSettings {
+    InstanceSettings {
         task,
-        config: Arc::new(config),
+        config: Arc::new(example.config.clone()),
         limits: InstanceLimits::PROCESSOR,
         logs: Arc::new(Logs::new()),
         measurements: Arc::new(Measurements::new()),
-    };
-    module
-        .window_aggregator(settings)
-        .map_err(|error| CaseError::Param("aggregate", error.to_string()))
+    }
 }

@@ -10,7 +10,7 @@ mod worlds;
 use std::sync::Arc;
 
 use plugin::host::{Digest, InstanceSettings, MODULE_BYTES_MAX, Module, ModuleError, ModuleInfo, World};
-use plugin::{Partitioner, Serde, Validator, WindowAggregator};
+use plugin::{Joiner, Partitioner, Serde, Transform, Validator, WindowAggregator};
 use sha2::{Digest as _, Sha256};
 use wasmtime::Store;
 use wasmtime::component::{Component, Instance, InstancePre};
@@ -18,8 +18,10 @@ use wasmtime::component::{Component, Instance, InstancePre};
 use crate::bindings::exports::millstream::plugin as exports;
 use crate::engine::Shared;
 use crate::host::HostState;
+use crate::joiner::GuestJoiner;
 use crate::partitioner::GuestPartitioner;
 use crate::serde::GuestSerde;
+use crate::transform::{GuestProcessor, GuestTransform};
 use crate::validator::GuestValidator;
 use crate::window_aggregator::GuestAggregator;
 
@@ -44,6 +46,12 @@ pub(crate) enum Indices {
     Validator(exports::validation::GuestIndices),
     Aggregator {
         aggregation: exports::aggregation::GuestIndices,
+        keying: Option<exports::keying::GuestIndices>,
+    },
+    Transform(exports::transforming::GuestIndices),
+    Processor(exports::processing::GuestIndices),
+    Joiner {
+        joining: exports::joining::GuestIndices,
         keying: Option<exports::keying::GuestIndices>,
     },
 }
@@ -113,6 +121,14 @@ impl Indices {
             World::Partitioner => Indices::Partitioner(exports::partitioning::GuestIndices::new(ready)?),
             World::Serde => Indices::Serde(exports::coding::GuestIndices::new(ready)?),
             World::Validator => Indices::Validator(exports::validation::GuestIndices::new(ready)?),
+            World::Transform => Indices::Transform(exports::transforming::GuestIndices::new(ready)?),
+            World::Processor => Indices::Processor(exports::processing::GuestIndices::new(ready)?),
+            World::Joiner | World::KeyedJoiner => Indices::Joiner {
+                joining: exports::joining::GuestIndices::new(ready)?,
+                keying: (world == World::KeyedJoiner)
+                    .then(|| exports::keying::GuestIndices::new(ready))
+                    .transpose()?,
+            },
             World::WindowAggregator => Indices::Aggregator {
                 aggregation: exports::aggregation::GuestIndices::new(ready)?,
                 keying: None,
@@ -126,16 +142,23 @@ impl Indices {
 
     /// Loads the exports, which checks their types.
     fn check(&self, store: &mut Store<HostState>, instance: &Instance) -> wasmtime::Result<()> {
+        if let Indices::Aggregator {
+            keying: Some(keying), ..
+        }
+        | Indices::Joiner {
+            keying: Some(keying), ..
+        } = self
+        {
+            keying.load(&mut *store, instance)?;
+        }
         match self {
             Indices::Partitioner(indices) => indices.load(store, instance).map(drop),
             Indices::Serde(indices) => indices.load(store, instance).map(drop),
             Indices::Validator(indices) => indices.load(store, instance).map(drop),
-            Indices::Aggregator { aggregation, keying } => {
-                aggregation.load(&mut *store, instance)?;
-                keying
-                    .as_ref()
-                    .map_or(Ok(()), |keying| keying.load(store, instance).map(drop))
-            }
+            Indices::Transform(indices) => indices.load(store, instance).map(drop),
+            Indices::Processor(indices) => indices.load(store, instance).map(drop),
+            Indices::Aggregator { aggregation, .. } => aggregation.load(store, instance).map(drop),
+            Indices::Joiner { joining, .. } => joining.load(store, instance).map(drop),
         }
     }
 }
@@ -167,14 +190,31 @@ impl Module for CompiledPlugin {
     }
 
     fn window_aggregator(&self, settings: InstanceSettings) -> Result<Box<dyn WindowAggregator>, ModuleError> {
+        let Indices::Aggregator { aggregation, keying } = self.indices.clone() else {
+            return Err(self.unlike("window aggregator"));
+        };
+        let started = GuestAggregator::start(self, settings, keying, move |store, instance| {
+            aggregation.load(store, instance)
+        });
+        Ok(Box::new(started?))
+    }
+
+    fn transform(&self, mut settings: InstanceSettings) -> Result<Box<dyn Transform>, ModuleError> {
+        settings.task.stores.clone_from(&self.info.descriptor.stores);
         match &self.indices {
-            Indices::Aggregator { aggregation, keying } => Ok(Box::new(GuestAggregator::start(
-                self,
-                settings,
-                aggregation,
-                keying.as_ref(),
-            )?)),
-            _ => Err(self.unlike("window aggregator")),
+            Indices::Transform(indices) => Ok(Box::new(GuestTransform::start(self, settings, indices)?)),
+            Indices::Processor(indices) => Ok(Box::new(GuestProcessor::start(self, settings, indices)?)),
+            _ => Err(self.unlike("transform")),
         }
+    }
+
+    fn joiner(&self, settings: InstanceSettings) -> Result<Box<dyn Joiner>, ModuleError> {
+        let Indices::Joiner { joining, keying } = self.indices.clone() else {
+            return Err(self.unlike("joiner"));
+        };
+        let started = GuestJoiner::start(self, settings, keying, move |store, instance| {
+            joining.load(store, instance)
+        });
+        Ok(Box::new(started?))
     }
 }

@@ -5,6 +5,10 @@ mod log;
 mod metrics;
 mod output;
 mod schemas;
+mod state;
+mod timers;
+
+pub(crate) use output::output_row;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -14,6 +18,7 @@ use std::time::Duration;
 use model::{PartitionIndex, Timestamp};
 use plugin::descriptor::Task;
 use plugin::host::{InstanceLimits, InstanceSettings};
+use plugin::state::SharedState;
 use plugin::{Logs, Measurements, Output};
 use wasmtime::component::{HasSelf, Linker};
 
@@ -31,8 +36,10 @@ pub(crate) struct HostState {
 /// The state of the current call.
 pub(crate) struct Call {
     pub(crate) deadline: Deadline,
-    /// Collects emitted rows. Set only during `fire`.
+    /// Collects emitted rows. Set only in calls that have results.
     pub(crate) output: Option<Output>,
+    /// Set only in the calls of a transform.
+    pub(crate) state: Option<SharedState>,
     /// The offset of the call's first row, or a substitute. The seed is derived from it.
     pub(crate) first_offset: i64,
     /// The latest message of level error.
@@ -44,6 +51,7 @@ impl Call {
         Call {
             deadline: Deadline::after(limit),
             output: None,
+            state: None,
             first_offset: 0,
             last_error: None,
         }
@@ -108,6 +116,8 @@ pub(crate) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostS
     imports::metrics::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     imports::schemas::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     imports::output::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
+    imports::state::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
+    imports::timers::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     Ok(linker)
 }
 

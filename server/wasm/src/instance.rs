@@ -6,7 +6,8 @@
 use std::time::Duration;
 
 use plugin::host::{InstanceSettings, ModuleError};
-use plugin::{Batch, Output, Rejection, Trap, TrapKind};
+use plugin::state::SharedState;
+use plugin::{Batch, CallError, Failure, Output, Rejection, Trap, TrapKind};
 use wasmtime::component::Instance as WasmtimeInstance;
 use wasmtime::{Store, UpdateDeadline};
 
@@ -41,6 +42,16 @@ struct Running<G> {
 pub(crate) struct CallSettings {
     pub(crate) first_offset: i64,
     pub(crate) output: Option<Output>,
+    pub(crate) state: Option<SharedState>,
+}
+
+impl CallSettings {
+    pub(crate) fn of_rows(rows: &Batch) -> Self {
+        CallSettings {
+            first_offset: rows.columns().base_offset,
+            ..CallSettings::default()
+        }
+    }
 }
 
 impl<G> Instance<G> {
@@ -78,6 +89,7 @@ impl<G> Instance<G> {
         let store = &mut running.store;
         store.data_mut().call = Call {
             output: purpose.output,
+            state: purpose.state,
             first_offset: purpose.first_offset,
             ..Call::new(self.settings.limits.call_time)
         };
@@ -85,10 +97,34 @@ impl<G> Instance<G> {
         let returned = begin_call(store).and_then(|()| call(store, &running.guest));
         let returned = returned.map_err(|error| trap::from_error(&error, store.data().call.last_error.as_deref()))?;
         let output = store.data_mut().call.output.take();
+        store.data_mut().call.state = None;
         if !store.data().limiter.wants_recycling() {
             self.running = Some(running);
         }
         Ok((returned, output))
+    }
+
+    /// Makes one call in which the guest can write to `output`.
+    ///
+    /// # Errors
+    /// See [`Instance::call`].
+    pub(crate) fn call_with_output<R>(
+        &mut self,
+        purpose: CallSettings,
+        output: &mut Output,
+        call: impl FnOnce(&mut Store<HostState>, &G) -> wasmtime::Result<R>,
+    ) -> Result<R, Trap> {
+        let (returned, written) = self.call(
+            CallSettings {
+                output: Some(output.take()),
+                ..purpose
+            },
+            call,
+        )?;
+        if let Some(written) = written {
+            *output = written;
+        }
+        Ok(returned)
     }
 
     fn make(&self) -> Result<Running<G>, Trap> {
@@ -172,4 +208,14 @@ pub(crate) fn rejections(guests: Vec<types::Rejection>) -> Vec<Rejection> {
         Rejection { row: guest.row, reason }
     };
     guests.into_iter().map(rejection).collect()
+}
+
+pub(crate) fn failure(failure: types::Failure) -> CallError {
+    let (types::Failure::Retry(reason) | types::Failure::Fatal(reason)) = &failure;
+    let mut short = reason.clone();
+    plugin::error::shorten(&mut short);
+    CallError::Failure(match failure {
+        types::Failure::Retry(_) => Failure::Retry(short),
+        types::Failure::Fatal(_) => Failure::Fatal(short),
+    })
 }

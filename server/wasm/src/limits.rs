@@ -7,7 +7,7 @@ pub(crate) const CORE_INSTANCES_MAX: usize = 64;
 pub(crate) const TABLES_MAX: usize = 64;
 pub(crate) const TABLE_ELEMENTS_MAX: usize = 100_000;
 pub(crate) const MEMORIES_MAX: usize = 4;
-/// Maximum resource handles. No current import creates any.
+/// Maximum resource handles, which are open stores.
 pub(crate) const HANDLES_MAX: usize = 1_000;
 /// Bytes of lists and texts that one call may move between host and guest, as the host counts them.
 pub(crate) const HOST_CALL_BYTES_MAX: usize = 128 << 20;

@@ -29,10 +29,7 @@ impl GuestPartitioner {
 
 impl Partitioner for GuestPartitioner {
     fn partition(&mut self, topic: &Topic, rows: &Batch) -> Result<Vec<Option<PartitionIndex>>, Trap> {
-        let purpose = CallSettings {
-            first_offset: rows.columns().base_offset,
-            output: None,
-        };
+        let purpose = CallSettings::of_rows(rows);
         let offline: Vec<u32> = topic
             .offline
             .iter()

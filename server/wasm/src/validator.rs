@@ -28,10 +28,7 @@ impl GuestValidator {
 
 impl Validator for GuestValidator {
     fn validate(&mut self, topic: &str, rows: &Batch) -> Result<Vec<Rejection>, Trap> {
-        let purpose = CallSettings {
-            first_offset: rows.columns().base_offset,
-            output: None,
-        };
+        let purpose = CallSettings::of_rows(rows);
         let (answer, _) = self.instance.call(purpose, |store, guest| {
             guest.call_validate(store, topic, instance::batch(rows))
         })?;

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
+use model::TopicName;
 use model::spelling;
-use plugin::deployment::{
-    CHANGELOG_SUFFIX, CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, EmitSpec, ProcessorName, WindowKind,
-    WindowSpec, encode_value,
-};
+use plugin::Parameter;
+use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
 use plugin::host::ModuleInfo;
+use plugin::operation::FieldError;
 use plugin::running::{Deployed, DeploymentError};
-use plugin::{ModuleError, Parameter};
-use streams::{Emit, Hopping, TaskOptions, Tumbling, WindowError, Windows};
+use streams::TaskOptions;
 
 /// The name prefix of internal topics.
 const INTERNAL_PREFIX: &str = "__";
@@ -18,15 +17,19 @@ const INTERNAL_PREFIX: &str = "__";
 pub(super) fn check(
     name: &ProcessorName,
     deployment: &Deployment,
-    module: &ModuleInfo,
+    module: Option<&ModuleInfo>,
     deployed: &[Deployed],
 ) -> Result<(), DeploymentError> {
-    if !module.world.aggregates() {
-        let (wanted, got) = ("window-aggregator or keyed-aggregator", module.world);
-        return Err(ModuleError::Kind { wanted, got }.into());
+    deployment
+        .operation
+        .kind()
+        .check_module(module.map(|module| module.world))?;
+    options(deployment)?;
+    match module {
+        Some(module) => check_config(deployment, &module.descriptor.parameters)?,
+        None if deployment.config.is_empty() => {}
+        None => return Err(field("config", "a processor without a module takes no configuration")),
     }
-    options(deployment).map_err(|error| field("window", error.to_string()))?;
-    check_config(deployment, &module.descriptor.parameters)?;
     check_topics(name, deployment, deployed)?;
     match deployed.iter().find(|known| known.name == *name) {
         Some(known) => check_state(&known.deployment, deployment),
@@ -34,27 +37,13 @@ pub(super) fn check(
     }
 }
 
-/// Returns the window options for the deployment's tasks.
-pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, WindowError> {
-    let WindowSpec {
-        kind,
-        size_ms,
-        advance_ms,
-        grace_ms,
-    } = deployment.window;
-    let windows = match kind {
-        WindowKind::Tumbling => Windows::Tumbling(Tumbling::new(size_ms)?),
-        WindowKind::Hopping => Windows::Hopping(Hopping::new(size_ms, advance_ms.unwrap_or(size_ms))?),
-    };
-    let emit = match deployment.emit {
-        EmitSpec::Update => Emit::Update,
-        EmitSpec::Final => Emit::Final,
-        EmitSpec::Interval => Emit::Interval,
-    };
-    let mut options = TaskOptions::new(windows, grace_ms, emit)?;
+/// Returns the options for the deployment's tasks.
+pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, FieldError> {
+    let mut options = TaskOptions::of(&deployment.operation)?;
+    options.outputs = u32::try_from(deployment.outputs().count()).unwrap_or(u32::MAX);
+    options.keeps_late_rows = deployment.late_topic.is_some();
     options.max_future_ms = deployment.max_future_ms;
     let state = deployment.state;
-    options.emit_interval = Duration::from_millis(deployment.emit_interval_ms.unwrap_or(0));
     options.commit_interval = Duration::from_millis(state.commit_interval_ms);
     options.commit_after_bytes = usize::try_from(state.commit_bytes).unwrap_or(usize::MAX);
     options.cache_bytes = usize::try_from(state.cache_bytes).unwrap_or(usize::MAX);
@@ -111,64 +100,64 @@ fn unknown(name: &str, parameters: &[Parameter]) -> String {
 }
 
 fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deployed]) -> Result<(), DeploymentError> {
-    let Deployment { input, output, .. } = deployment;
-    if input == output {
-        return Err(field("output", "a processor cannot write to the topic that it reads"));
-    }
-    let own = [name.changelog_topic(), name.dead_letter_topic()];
-    if own.contains(input) {
+    let (changelog, dead_letters) = (name.changelog_topic(), name.dead_letter_topic());
+    let is_own = |topic: &TopicName| *topic == changelog || *topic == dead_letters;
+    if let Some((input, _)) = deployment.read_topics().find(|(_, topic)| is_own(topic)) {
         return Err(field(
-            "input",
+            input,
             "a processor cannot read its own changelog or dead-letter topic",
         ));
     }
-    if own.contains(output) {
-        return Err(field(
-            "output",
-            "this topic is reserved for the processor's changelog or dead letters",
-        ));
+    let others = || deployed.iter().filter(|other| other.name != *name);
+    for (output, topic) in deployment.written_topics() {
+        let reason = if deployment.inputs().any(|input| input == topic) {
+            "a processor cannot write to the topic that it reads".to_owned()
+        } else if is_own(topic) {
+            "this topic is reserved for the processor's changelog or dead letters".to_owned()
+        } else if topic.as_str().starts_with(INTERNAL_PREFIX) {
+            "a processor cannot write to an internal topic".to_owned()
+        } else if let Some(other) = others().find(|other| *topic == other.name.changelog_topic()) {
+            format!("processor {} keeps its state in this topic", other.name)
+        } else {
+            continue;
+        };
+        return Err(field(output, reason));
     }
-    if output.as_str().starts_with(INTERNAL_PREFIX) {
-        return Err(field("output", "a processor cannot write to an internal topic"));
-    }
-    let others = deployed.iter().filter(|other| other.name != *name);
-    for Deployed {
-        name: other,
-        deployment: known,
-        ..
-    } in others
-    {
-        if *output == other.changelog_topic() {
-            return Err(field(
-                "output",
-                format!("processor {other} keeps its state in this topic"),
-            ));
-        }
-        if known.input == name.changelog_topic() {
-            let reason =
-                format!("processor {other} reads {name}{CHANGELOG_SUFFIX}, which would be this processor's changelog");
-            return Err(field("name", reason));
-        }
-        if known.output == name.changelog_topic() {
-            let reason = format!(
-                "processor {other} writes to {name}{CHANGELOG_SUFFIX}, which would be this processor's changelog"
-            );
-            return Err(field("name", reason));
-        }
+    for other in others() {
+        let verb = if other.deployment.inputs().any(|topic| *topic == changelog) {
+            "reads"
+        } else if other.deployment.written_topics().any(|(_, topic)| *topic == changelog) {
+            "writes to"
+        } else {
+            continue;
+        };
+        let reason = format!(
+            "processor {} {verb} {changelog}, which would be this processor's changelog",
+            other.name
+        );
+        return Err(field("name", reason));
     }
     Ok(())
 }
 
-/// Checks that the existing state stays usable. State is stored per input partition and window.
+/// Checks that the existing state stays usable.
 fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), DeploymentError> {
+    let (old, new) = (&known.operation, &deployment.operation);
     let changed = [
         (
             "input",
             encode_value(&known.input.as_str()),
             encode_value(&deployment.input.as_str()),
         ),
-        ("window", encode_value(&known.window), encode_value(&deployment.window)),
-        ("emit", encode_value(&known.emit), encode_value(&deployment.emit)),
+        (
+            "kind",
+            encode_value(&old.kind().name()),
+            encode_value(&new.kind().name()),
+        ),
+        ("window", encode_value(&old.window), encode_value(&new.window)),
+        ("emit", encode_value(&old.emit), encode_value(&new.emit)),
+        ("join", encode_value(&old.join), encode_value(&new.join)),
+        ("table", encode_value(&old.table), encode_value(&new.table)),
     ];
     match changed.iter().find(|(_, old, new)| old != new) {
         Some((what, old, new)) => Err(DeploymentError::OrphansState(format!(
@@ -183,8 +172,9 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::{Timestamp, TopicName};
+    use model::Timestamp;
     use plugin::deployment::From;
+    use plugin::operation::{EmitSpec, Operation, WindowSpec};
     use plugin::{Descriptor, Digest, World};
 
     fn module(world: World) -> ModuleInfo {
@@ -206,22 +196,29 @@ mod tests {
         }
     }
 
+    fn hopping(size_ms: i64, advance_ms: i64, grace_ms: i64) -> Option<WindowSpec> {
+        Some(WindowSpec::Hopping {
+            size_ms,
+            advance_ms,
+            grace_ms,
+        })
+    }
+
     fn deployment() -> Deployment {
         Deployment {
             version: 1,
-            module: Digest::new([1; 32]),
+            module: Some(Digest::new([1; 32])),
             input: TopicName::new("in").unwrap(),
             from: From::Earliest,
             output: TopicName::new("out").unwrap(),
-            window: WindowSpec {
-                kind: WindowKind::Hopping,
-                size_ms: 60_000,
-                advance_ms: Some(30_000),
-                grace_ms: 0,
+            extra_outputs: Vec::new(),
+            late_topic: None,
+            operation: Operation {
+                window: hopping(60_000, 30_000, 0),
+                emit: Some(EmitSpec::Update),
+                ..Operation::default()
             },
-            emit: EmitSpec::Update,
             config: [("aggregate".to_owned(), "count".to_owned())].into(),
-            emit_interval_ms: None,
             state: plugin::deployment::StateSettings::default(),
             max_future_ms: None,
             paused: false,
@@ -242,7 +239,7 @@ mod tests {
         change(&mut changed);
         let name = ProcessorName::new(name).unwrap();
         let others = [deployed("a", deployment())];
-        let checked = check(&name, &changed, &module(World::KeyedAggregator), &others);
+        let checked = check(&name, &changed, Some(&module(World::KeyedAggregator)), &others);
         checked.map_or_else(|error| error.to_string(), |()| "fine".to_owned())
     }
 
@@ -262,20 +259,24 @@ mod tests {
     }
 
     #[test]
-    fn only_aggregators_are_processors() {
+    fn a_topic_plugin_is_no_processor() {
         let name = ProcessorName::new("a").unwrap();
-        let refused = check(&name, &deployment(), &module(World::Serde), &[]).unwrap_err();
+        let refused = check(&name, &deployment(), Some(&module(World::Serde)), &[]).unwrap_err();
         assert!(refused.to_string().contains("the module is a serde"), "{refused}");
     }
 
     #[test]
     fn windows_that_cannot_be_are_refused() {
-        let refused = verdict("b", |deployment| deployment.window.advance_ms = Some(60_001));
+        let refused = verdict("b", |deployment| {
+            deployment.operation.window = hopping(60_000, 60_001, 0)
+        });
         assert!(
             refused.starts_with("`window`: invalid advance of 60001 ms"),
             "{refused}"
         );
-        let refused = verdict("b", |deployment| deployment.window.grace_ms = -1);
+        let refused = verdict("b", |deployment| {
+            deployment.operation.window = hopping(60_000, 30_000, -1)
+        });
         assert!(
             refused.starts_with("`window`: invalid grace period of -1 ms"),
             "{refused}"
@@ -321,6 +322,16 @@ mod tests {
         ] {
             let refused = verdict(name, out(output));
             assert!(refused.contains(why), "{output}: {refused}");
+            let refused = verdict(name, |deployment| deployment.extra_outputs = vec![topic(output)]);
+            assert!(
+                refused.starts_with("`extra_outputs`") && refused.contains(why),
+                "{refused}"
+            );
+            let refused = verdict(name, |deployment| deployment.late_topic = Some(topic(output)));
+            assert!(
+                refused.starts_with("`late_topic`") && refused.contains(why),
+                "{refused}"
+            );
         }
         let refused = verdict("b", |deployment| deployment.input = topic("b-dead-letter"));
         assert!(refused.starts_with("`input`"), "{refused}");
@@ -331,9 +342,13 @@ mod tests {
         type Change = fn(&mut Deployment);
         let changes: [(&str, Change); 4] = [
             ("input", |deployment| deployment.input = topic("other")),
-            ("window", |deployment| deployment.window.size_ms = 90_000),
-            ("window", |deployment| deployment.window.grace_ms = 1),
-            ("emit", |deployment| deployment.emit = EmitSpec::Final),
+            ("window", |deployment| {
+                deployment.operation.window = hopping(90_000, 30_000, 0)
+            }),
+            ("window", |deployment| {
+                deployment.operation.window = hopping(60_000, 30_000, 1)
+            }),
+            ("emit", |deployment| deployment.operation.emit = Some(EmitSpec::Final)),
         ];
         for (what, change) in changes {
             let refused = verdict("a", change);

@@ -133,7 +133,7 @@ impl Deployments {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let processors = state.processors.values().filter_map(|processor| {
             let Deployed { name, deployment, .. } = &processor.deployed;
-            (deployment.module == *digest).then(|| ModuleUser::Processor(name.clone()))
+            (deployment.module == Some(*digest)).then(|| ModuleUser::Processor(name.clone()))
         });
         let bound = state.topics.iter().filter(|(topic, plugins)| is_bound(topic, plugins));
         let topics = bound.flat_map(|(topic, plugins)| {

@@ -79,6 +79,8 @@ impl Reports {
                     broker,
                     phase,
                     end_offset: None,
+                    right_end_offset: None,
+                    restore: None,
                     ..last.clone()
                 },
                 None => TaskStatus::new(index, broker, phase),

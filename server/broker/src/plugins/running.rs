@@ -13,6 +13,7 @@ use plugin::{
     Digest, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleError, ModuleInfo, RunningPlugins,
 };
 
+use streams::Plugin;
 use streams::changelog::ChangelogKey;
 use tokio::sync::watch;
 
@@ -47,8 +48,8 @@ pub(crate) fn instance_settings(
             processor: name.to_string(),
             version: deployment.version.to_string(),
             partition,
-            inputs: vec![deployment.input.to_string()],
-            outputs: vec![deployment.output.to_string()],
+            inputs: deployment.inputs().map(ToString::to_string).collect(),
+            outputs: deployment.outputs().map(ToString::to_string).collect(),
             stores: Vec::new(),
             attempt: 0,
             replaying: false,
@@ -115,12 +116,12 @@ impl RunningPlugins for NodePlugins {
     }
 
     fn check(&self, name: &ProcessorName, deployment: &Deployment) -> Result<(), DeploymentError> {
-        let module = self.modules.load(&deployment.module)?;
+        let module = deployment.module.map(|digest| self.modules.load(&digest)).transpose()?;
         let others: Vec<_> = self.processors();
-        check::check(name, deployment, module.info(), &others)?;
+        check::check(name, deployment, module.as_deref().map(Module::info), &others)?;
         // Start an instance to validate the configuration. Its log output is discarded.
         let settings = instance_settings(name, deployment, PartitionIndex::new(0), Arc::default(), Arc::default());
-        match module.window_aggregator(settings) {
+        match Plugin::start(&check::options(deployment)?.definition, module.as_deref(), settings) {
             Err(ModuleError::Start(reason)) => Err(DeploymentError::Field {
                 field: "config",
                 reason: format!("rejected by the module: {reason}"),

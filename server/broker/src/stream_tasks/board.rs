@@ -50,50 +50,65 @@ impl TaskEntry {
         }
     }
 
-    pub(super) fn set_end(&self, end: Offset) {
-        self.lock().end_offset = Some(end);
+    pub(super) fn set_end(&self, input: usize, end: Offset) {
+        let mut status = self.lock();
+        *(if input == 0 {
+            &mut status.end_offset
+        } else {
+            &mut status.right_end_offset
+        }) = Some(end);
+    }
+
+    pub(super) fn set_restored(&self, progress: Option<(Offset, Offset)>) {
+        self.lock().restore = progress;
     }
 
     pub(super) fn note_skipped(&self, rows: &[Refusal]) {
         let mut status = self.lock();
-        for row in rows {
+        for row in rows.iter().filter(|row| row.input == 0) {
             match row.why {
                 Refused::NullKey => status.last_null_key = Some(row.offset),
                 Refused::Late { .. } => status.last_late = Some(row.offset),
+                Refused::NullValue => {}
             }
         }
     }
 
     /// Whether the task has begun or ceased to reject everything since its status was published.
     pub(super) fn hides_change_of_rejecting(&self, task: &Task) -> bool {
-        let processed = task.counters().processed;
-        let is_rejecting = task.rejections().is_persistent(processed) || self.results().is_persistent(processed);
-        is_rejecting != self.lock().is_rejecting
+        self.rejecting(task).0 != self.lock().is_rejecting
+    }
+
+    /// Whether the task rejects all recent rows or results, and the most telling reason.
+    fn rejecting(&self, task: &Task) -> (bool, Option<String>) {
+        let results = self.results();
+        let sources = [task.rejections(), &*results];
+        let persistent = sources
+            .into_iter()
+            .find(|source| source.is_persistent(task.counters().processed));
+        let reason = persistent
+            .into_iter()
+            .chain(sources)
+            .find_map(|source| source.last_reason.clone());
+        (persistent.is_some(), reason)
     }
 
     /// Publishes the task's current status. `refused` is the number of results that the output topic has rejected since
     /// the task started.
     pub(super) fn show(&self, task: &Task, refused: u64) {
-        let (counters, calls) = (task.counters(), task.calls());
-        let results = self.results().clone();
-        let sources = [task.rejections(), &results];
-        let persistent = sources
-            .into_iter()
-            .find(|source| source.is_persistent(counters.processed));
+        let (counters, calls, rejecting) = (task.counters(), task.calls(), self.rejecting(task));
         let mut status = self.lock();
         status.position = Some(task.position());
-        status.end_offset = status.end_offset.max(Some(task.position()));
+        status.end_offset = status.end_offset.max(status.position);
+        status.right_position = task.positions().get(1).copied();
+        status.right_end_offset = status.right_end_offset.max(status.right_position);
         status.stream_time = task.stream_time();
         status.processed = counters.processed;
         status.late = counters.late;
         status.null_keys = counters.null_keys;
         status.rejected = counters.rejected + refused;
         status.future_rows = counters.future_rows;
-        status.is_rejecting = persistent.is_some();
-        status.last_rejection = persistent
-            .into_iter()
-            .chain(sources)
-            .find_map(|source| source.last_reason.clone());
+        (status.is_rejecting, status.last_rejection) = rejecting;
         status.guest_calls = calls.guest_calls;
         status.traps = calls.traps;
     }

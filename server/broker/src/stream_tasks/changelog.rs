@@ -1,7 +1,7 @@
 //! Stores a task's changelog in a topic, with one batch per commit.
 //!
 //! A header of the progress record holds the id of the input topic. The position is valid only for that id, because a
-//! recreated topic has different records at the same offsets.
+//! recreated topic has different records at the same offsets. For a join, the id is derived from those of both inputs.
 //!
 //! A commit is appended only at the offset up to which its task knows the changelog. Of two tasks that both believe they
 //! own a partition, the slower one is refused and must restore. The one with the lower epoch then finds itself fenced.
@@ -19,6 +19,13 @@ const INPUT_TOPIC_ID: &str = "input.topic.id";
 pub(super) struct Ids {
     pub(super) changelog: TopicId,
     pub(super) input: TopicId,
+}
+
+/// One id for the inputs of a task. It is the topic's own if there is only one.
+pub(super) fn input_id(left: TopicId, right: Option<TopicId>) -> TopicId {
+    let number = |id: TopicId| u128::from_be_bytes(*id.as_bytes());
+    // The rotation tells the sides apart, also in a join of a topic with itself.
+    TopicId::from_bytes((number(left) ^ right.map_or(0, number).rotate_left(1)).to_be_bytes())
 }
 
 /// Encodes a commit.

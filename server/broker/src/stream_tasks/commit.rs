@@ -2,12 +2,13 @@
 //!
 //! A result that the output topic rejects permanently (too large or invalid) becomes a dead letter, so that it cannot
 //! block its partition. A permanently rejected dead letter is retried without its content, and finally dropped and
-//! logged. All other errors are treated as transient: the task is restored and repeats the step.
+//! logged. A changelog that is too small for a commit stops the task. After any other error, the task is restored and
+//! repeats the step.
 
 use client::conditional::{Append, ConditionalBatch};
 use client::{Outcome, ProduceRecord, RecordError};
 use model::record_batch::RecordHeader;
-use model::{ErrorCode, Offset, PartitionIndex, TopicName};
+use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::Window;
 use plugin::logs::Level;
 use streams::emit::window_headers;
@@ -28,10 +29,11 @@ const INLINE_RECORDS_MAX: usize = 10_000;
 
 impl Job {
     /// Returns when all records are acknowledged. Counts the results that the output topic rejects.
-    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Emit) -> Result<(), Halt> {
+    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<(), Halt> {
         let Delivery {
             results,
             dead_letters,
+            late,
             refusals,
         } = delivery;
         let sender = self.sender();
@@ -39,6 +41,10 @@ impl Job {
         for letter in &dead_letters {
             let fields = match letter.source {
                 DeadLetterSource::Row(offset) => vec![("offset".to_owned(), offset.to_string())],
+                DeadLetterSource::Result(offset) => {
+                    self.place.results().reject(&letter.reason);
+                    Vec::from_iter(offset.map(|offset| ("offset".to_owned(), offset.to_string())))
+                }
                 DeadLetterSource::Window(window) => {
                     self.place.results().reject(&letter.reason);
                     vec![("window".to_owned(), window.start.millis().to_string())]
@@ -47,9 +53,15 @@ impl Job {
             self.log(Level::Warn, format!("dead letter: {}", letter.reason), fields);
         }
         let before = letters.len();
-        self.deliver_results(results, emit, &mut letters).await?;
+        for (output, results) in self.by_output(results) {
+            self.deliver_results(output, results, emit, &mut letters).await?;
+        }
         let refused = letters.len() - before;
-        self.deliver_letters(letters).await?;
+        self.deliver_letters(&self.name.dead_letter_topic(), letters).await?;
+        if let Some(topic) = &self.deployment.late_topic {
+            self.deliver_letters(topic, late.iter().map(|row| sender.late(row)).collect())
+                .await?;
+        }
         self.refused += refused as u64;
         self.log_refusals(&refusals);
         self.place.note_skipped(&refusals);
@@ -94,24 +106,36 @@ impl Job {
         Err(Halt::Again(format!("cannot append to {}: {reason}", self.changelog)))
     }
 
-    /// Writes results to the output topic. Permanently rejected results become dead letters.
+    /// Groups results by topic, keeping their order.
+    fn by_output(&self, results: Vec<ResultRow>) -> Vec<(&TopicName, Vec<ResultRow>)> {
+        if self.deployment.extra_outputs.is_empty() {
+            return vec![(&self.deployment.output, results)];
+        }
+        let mut groups: Vec<_> = self.deployment.outputs().map(|output| (output, Vec::new())).collect();
+        for result in results {
+            groups[result.output as usize].1.push(result);
+        }
+        groups
+    }
+
+    /// Writes results to an output topic. Permanently rejected results become dead letters.
     async fn deliver_results(
         &self,
+        output: &TopicName,
         mut results: Vec<ResultRow>,
-        emit: Emit,
+        emit: Option<Emit>,
         letters: &mut Vec<ProduceRecord>,
     ) -> Result<(), Halt> {
         if results.is_empty() {
             return Ok(());
         }
-        let (sender, mut encoder) = (self.sender(), ResultEncoder { emit, last: None });
-        let output = &self.deployment.output;
+        let mut encoder = ResultEncoder { emit, last: None };
         let partitions = self.partitions(output).await?;
         let is_astray = |result: &mut ResultRow| result.partition.is_some_and(|it| it.get() >= partitions);
         for result in results.extract_if(.., is_astray) {
             let partition = result.partition.map_or(-1, PartitionIndex::get);
             let reason = format!("topic {output} has no partition {partition}");
-            letters.push(self.refuse(&sender, encoder.record(&result), result.cause, &reason));
+            letters.push(self.refuse(&result, encoder.record(&result), output, &reason));
         }
         let records = results.iter().map(|result| encoder.record(result)).collect();
         let outcomes = self.send(output, records).await?;
@@ -123,7 +147,7 @@ impl Job {
                 Ok(_) => {}
                 Err(error) if is_caused_by_record(error) => {
                     let reason = format!("topic {output} rejected the record: {error}");
-                    letters.push(self.refuse(&sender, encoder.record(result), result.cause, &reason));
+                    letters.push(self.refuse(result, encoder.record(result), output, &reason));
                 }
                 Err(error) => return Err(Halt::Again(format!("cannot write to {output}: {error}"))),
             }
@@ -131,30 +155,23 @@ impl Job {
         Ok(())
     }
 
-    fn refuse(
-        &self,
-        sender: &dead_letters::Sender,
-        result: ProduceRecord,
-        cause: Option<Offset>,
-        reason: &str,
-    ) -> ProduceRecord {
+    fn refuse(&self, result: &ResultRow, record: ProduceRecord, output: &TopicName, reason: &str) -> ProduceRecord {
         self.log(Level::Warn, format!("dead letter: {reason}"), Vec::new());
         self.place.results().reject(reason);
-        sender.refused_result(result, cause, reason)
+        self.sender().refused_result(result, record, output, reason)
     }
 
-    async fn deliver_letters(&self, mut letters: Vec<ProduceRecord>) -> Result<(), Halt> {
-        let topic = self.name.dead_letter_topic();
+    async fn deliver_letters(&self, topic: &TopicName, mut letters: Vec<ProduceRecord>) -> Result<(), Halt> {
         for _ in 0..LETTER_ATTEMPTS_MAX {
             if letters.is_empty() {
                 return Ok(());
             }
-            let partitions = self.partitions(&topic).await?;
+            let partitions = self.partitions(topic).await?;
             let partition = self.partition().get().checked_rem(partitions).unwrap_or(0);
             for letter in &mut letters {
                 letter.partition = Some(PartitionIndex::new(partition));
             }
-            let outcomes = self.send(&topic, letters.clone()).await?;
+            let outcomes = self.send(topic, letters.clone()).await?;
             let mut again = Vec::new();
             for (outcome, letter) in outcomes.into_iter().zip(letters) {
                 match outcome {
@@ -188,13 +205,10 @@ impl Job {
         Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX))
     }
 
-    fn sender(&self) -> dead_letters::Sender {
+    fn sender(&self) -> dead_letters::Sender<'_> {
         dead_letters::Sender {
-            processor: self.name.clone(),
-            version: self.deployment.version,
-            module: self.deployment.module,
-            input: self.deployment.input.clone(),
-            output: self.deployment.output.clone(),
+            processor: &self.name,
+            deployment: &self.deployment,
             partition: self.partition(),
         }
     }
@@ -203,6 +217,10 @@ impl Job {
         for refusal in refusals.iter().take(REFUSALS_LOGGED_MAX) {
             let message = match refusal.why {
                 Refused::NullKey => "skipped a row without a key".to_owned(),
+                Refused::NullValue => "skipped a row without a value".to_owned(),
+                Refused::Late { .. } if self.deployment.operation.window.is_none() => {
+                    "skipped a late record".to_owned()
+                }
                 Refused::Late { windows, of } => format!("late record: {windows} of its {of} windows already closed"),
             };
             let fields = vec![("offset".to_owned(), refusal.offset.to_string())];
@@ -211,7 +229,7 @@ impl Job {
         if let Some(more) = refusals.len().checked_sub(REFUSALS_LOGGED_MAX).filter(|more| *more > 0) {
             self.log(
                 Level::Warn,
-                format!("{more} more rows were late or had no key"),
+                format!("{more} more rows were late or had no key or value"),
                 Vec::new(),
             );
         }
@@ -220,19 +238,23 @@ impl Job {
 
 /// Converts results to records. Consecutive results of a window share its headers.
 struct ResultEncoder {
-    emit: Emit,
+    emit: Option<Emit>,
     last: Option<(Window, Vec<RecordHeader>)>,
 }
 
 impl ResultEncoder {
     fn record(&mut self, result: &ResultRow) -> ProduceRecord {
-        self.last.take_if(|(window, _)| *window != result.window);
-        let new = || (result.window, own_headers(&window_headers(result.window, self.emit)));
-        let mut headers = self.last.get_or_insert_with(new).1.clone();
+        let mut headers = Vec::new();
+        if let Some((window, emit)) = result.window.zip(self.emit) {
+            self.last.take_if(|(last, _)| *last != window);
+            let new = || (window, own_headers(&window_headers(window, emit)));
+            headers.clone_from(&self.last.get_or_insert_with(new).1);
+        }
         headers.extend(own_headers(&result.headers));
         ProduceRecord {
             partition: result.partition,
-            timestamp: Some(result.timestamp),
+            // A transform passes on records that have no timestamp.
+            timestamp: Timestamp::from_wire(result.timestamp.millis()),
             key: result.key.clone(),
             value: result.value.clone(),
             headers,

@@ -1,4 +1,4 @@
-//! The dead-letter record format: the original key, value, headers and timestamp, followed by headers that give the
+//! The format of dead letters and late records: the original key, value, headers and timestamp, followed by headers that give the
 //! origin and the reason. The header names are documented in docs/processors.md.
 
 use std::borrow::Cow;
@@ -8,75 +8,103 @@ use client::ProduceRecord;
 use model::record_batch::RecordHeader;
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
 use plugin::dead_letter::{
-    MODULE, OFFSET, OMITTED, OUTPUT, PARTITION, PREFIX, PROCESSOR, REASON, TIMESTAMP, TOPIC, VERSION, WINDOW_END,
-    WINDOW_START,
+    LATE_OFFSET, LATE_PARTITION, LATE_PREFIX, LATE_PROCESSOR, LATE_REASON, LATE_TOPIC, MODULE, OFFSET, OMITTED, OUTPUT,
+    PARTITION, PREFIX, PROCESSOR, REASON, TIMESTAMP, TOPIC, VERSION, WINDOW_END, WINDOW_START,
 };
-use plugin::{Digest, Header, ProcessorName};
-use streams::{DeadLetter, DeadLetterSource};
+use plugin::{Deployment, Header, ProcessorName};
+use streams::{DeadLetter, DeadLetterSource, ResultRow};
 
 /// The maximum key size kept when the value is omitted.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
 /// The fields shared by all dead letters of a task.
-#[derive(Clone, Debug)]
-pub(super) struct Sender {
-    pub(super) processor: ProcessorName,
-    pub(super) version: u64,
-    pub(super) module: Digest,
-    pub(super) input: TopicName,
-    pub(super) output: TopicName,
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sender<'a> {
+    pub(super) processor: &'a ProcessorName,
+    pub(super) deployment: &'a Deployment,
     pub(super) partition: PartitionIndex,
 }
 
-impl Sender {
-    /// Builds the dead letter for a row or window that the plugin rejected or trapped on.
+impl Sender<'_> {
+    /// Builds the dead letter for a row or result that the plugin rejected or trapped on.
     pub(super) fn letter(&self, letter: &DeadLetter) -> ProduceRecord {
-        let mut headers = own_headers(&letter.headers);
+        let mut record = original(letter);
+        let headers = &mut record.headers;
         match letter.source {
-            DeadLetterSource::Row(offset) => self.source(Some(offset), &mut headers),
+            DeadLetterSource::Row(offset) => self.source(letter.input, Some(offset), headers),
             DeadLetterSource::Window(window) => {
-                self.source(None, &mut headers);
+                self.source(letter.input, None, headers);
                 headers.push(header(WINDOW_START, window.start.millis()));
                 headers.push(header(WINDOW_END, window.end.millis()));
             }
+            DeadLetterSource::Result(offset) => {
+                self.source(letter.input, offset, headers);
+                headers.push(header(OUTPUT, &self.deployment.output));
+            }
         }
-        self.sign(&letter.reason, &mut headers);
-        ProduceRecord {
-            partition: None,
-            timestamp: Some(letter.timestamp),
-            key: letter.key.clone(),
-            value: letter.value.clone(),
-            headers,
-        }
+        self.sign(&letter.reason, headers);
+        record
     }
 
-    /// Builds the dead letter for a result that the output topic rejected.
+    /// Builds the record for the late topic.
+    pub(super) fn late(&self, row: &DeadLetter) -> ProduceRecord {
+        let mut record = original(row);
+        record.headers.extend([
+            header(LATE_TOPIC, self.input(row.input)),
+            header(LATE_PARTITION, self.partition),
+        ]);
+        if let DeadLetterSource::Row(offset) = row.source {
+            record.headers.push(header(LATE_OFFSET, offset));
+        }
+        record
+            .headers
+            .extend([header(LATE_PROCESSOR, self.processor), header(LATE_REASON, &row.reason)]);
+        record
+    }
+
+    /// Builds the dead letter for a result that `output` rejected. `record` is its encoding.
     pub(super) fn refused_result(
         &self,
-        mut result: ProduceRecord,
-        cause: Option<Offset>,
+        result: &ResultRow,
+        mut record: ProduceRecord,
+        output: &TopicName,
         reason: &str,
     ) -> ProduceRecord {
-        result.partition = None;
-        self.source(cause, &mut result.headers);
-        result.headers.push(header(OUTPUT, &self.output));
-        self.sign(reason, &mut result.headers);
-        result
+        record.partition = None;
+        self.source(result.input, result.cause, &mut record.headers);
+        record.headers.push(header(OUTPUT, output));
+        self.sign(reason, &mut record.headers);
+        record
     }
 
-    fn source(&self, offset: Option<Offset>, headers: &mut Vec<RecordHeader>) {
-        headers.push(header(TOPIC, &self.input));
+    fn input(&self, input: u32) -> &TopicName {
+        self.deployment
+            .inputs()
+            .nth(input as usize)
+            .unwrap_or(&self.deployment.input)
+    }
+
+    fn source(&self, input: u32, offset: Option<Offset>, headers: &mut Vec<RecordHeader>) {
+        headers.push(header(TOPIC, self.input(input)));
         headers.push(header(PARTITION, self.partition));
-        if let Some(offset) = offset {
-            headers.push(header(OFFSET, offset));
-        }
+        headers.extend(offset.map(|offset| header(OFFSET, offset)));
     }
 
     fn sign(&self, reason: &str, headers: &mut Vec<RecordHeader>) {
-        headers.push(header(MODULE, self.module));
-        headers.push(header(PROCESSOR, &self.processor));
-        headers.push(header(VERSION, self.version));
+        headers.extend(self.deployment.module.map(|module| header(MODULE, module)));
+        headers.push(header(PROCESSOR, self.processor));
+        headers.push(header(VERSION, self.deployment.version));
         headers.push(header(REASON, reason));
+    }
+}
+
+fn original(letter: &DeadLetter) -> ProduceRecord {
+    ProduceRecord {
+        partition: None,
+        timestamp: Some(letter.timestamp),
+        key: letter.key.clone(),
+        value: letter.value.clone(),
+        headers: own_headers(&letter.headers),
     }
 }
 
@@ -88,7 +116,7 @@ pub(super) fn reduced(mut letter: ProduceRecord, refused: ErrorCode) -> ProduceR
     if refused != ErrorCode::InvalidTimestamp {
         letter.value = None;
         letter.key = letter.key.filter(|key| key.len() <= KEY_BYTES_MAX);
-        letter.headers.retain(|header| header.key.starts_with(PREFIX));
+        letter.headers.retain(is_appended);
         letter
             .headers
             .push(header(OMITTED, "value and headers: the topic does not take them"));
@@ -96,12 +124,16 @@ pub(super) fn reduced(mut letter: ProduceRecord, refused: ErrorCode) -> ProduceR
     letter
 }
 
-/// Converts the `dead-letter.` headers to log fields.
+/// Converts the appended headers to log fields.
 pub(super) fn fields(letter: &ProduceRecord) -> Vec<(String, String)> {
-    let own = letter.headers.iter().filter(|header| header.key.starts_with(PREFIX));
+    let own = letter.headers.iter().filter(|header| is_appended(header));
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     own.map(|header| (text(&header.key), text(header.value.as_deref().unwrap_or_default())))
         .collect()
+}
+
+fn is_appended(header: &RecordHeader) -> bool {
+    header.key.starts_with(PREFIX) || header.key.starts_with(LATE_PREFIX)
 }
 
 fn header(name: &'static str, value: impl std::fmt::Display) -> RecordHeader {

@@ -304,6 +304,26 @@ impl Store for LocalStore {
         Ok(entries)
     }
 
+    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError> {
+        if from >= to {
+            return Ok(None);
+        }
+        let pending = self
+            .pending
+            .range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)));
+        let pending = pending
+            .rev()
+            .find_map(|(key, value)| Some((key.clone(), value.clone()?)));
+        let from = pending.as_ref().map_or(from, |(key, _)| key);
+        for guard in self.keyspace.range(from..to).rev() {
+            let (key, value) = guard.into_inner().map_err(failed)?;
+            if !self.pending.contains_key(&key[..]) {
+                return Ok(Some((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value))));
+            }
+        }
+        Ok(pending)
+    }
+
     fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError> {
         for change in changes {
             self.pending.insert(change.key.clone(), change.value.clone());

@@ -7,18 +7,20 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use client::{Error, FetchLimits, Isolation, Start};
+use client::{FetchLimits, Isolation, Start};
 use metadata::image::ConfigResource;
 use model::record_batch::Record;
 use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use plugin::Deployment;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, StateSettings, decode_value, encode_value};
 use plugin::logs::Level;
+use plugin::operation::JoinSpec;
 use plugin::running::DeploymentError;
-use plugin::{Deployment, WindowAggregator};
 use sha2::{Digest as _, Sha256};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
-use streams::task::Counters;
-use streams::{ChangelogRecord, Restoration, RestoreError, Store, StoreError, Task, TaskEpoch, TaskOptions};
+use streams::{
+    ChangelogRecord, Limits, Plugin, Restoration, RestoreError, Store, StoreError, Task, TaskEpoch, TaskOptions,
+};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
@@ -33,7 +35,7 @@ const MODULE_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The maximum bytes per changelog fetch.
 const FETCH_BYTES_MAX: usize = 4 << 20;
 /// A commit must hold the largest pane. With a lower limit, valid rows would become dead letters.
-pub(super) const COMMIT_BYTES_MIN: usize = 900 << 10;
+pub(super) const COMMIT_BYTES_MIN: usize = Limits::PANE_BYTES;
 
 /// The state of a changelog replay.
 struct Replay {
@@ -63,6 +65,7 @@ impl Job {
     /// Restores the task from its changelog. Writes the first record if the changelog is empty.
     pub(super) async fn restore(&mut self) -> Result<Task, Halt> {
         self.changelog_topic().await?;
+        self.check_join()?;
         let options = self.options()?;
         let (store, from, end) = self.store().await?;
         let replay = self.replay(options.clone(), store, from, end).await?;
@@ -75,8 +78,23 @@ impl Job {
             restoration.committed(end).map_err(halt)?;
         }
         // The module comes last, so that compiling it does not delay the choice of the start offset.
-        let aggregator = self.aggregator().await?;
-        restoration.finish(aggregator).map_err(halt)
+        let plugin = self.plugin(&options).await?;
+        self.on_pool(move || restoration.finish(plugin)).await?.map_err(halt)
+    }
+
+    /// Records with the same key meet in one task only if both sides have the same number of partitions.
+    fn check_join(&self) -> Result<(), Halt> {
+        let [left, right] = &self.inputs[..] else { return Ok(()) };
+        let view = self.parts.broker.view();
+        let count = |input: &TopicPartition| Some(view.image.topics.by_name(input.topic.as_str())?.partitions.len());
+        match (count(left), count(right)) {
+            (_, None) => Err(Halt::Stop(format!("topic {} does not exist", right.topic))),
+            (Some(lefts), Some(rights)) if lefts != rights => Err(Halt::Stop(format!(
+                "a join needs the same number of partitions on both sides, but {} has {lefts} and {} has {rights}",
+                left.topic, right.topic
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Gives the changelog topic as many partitions as the input has.
@@ -111,7 +129,7 @@ impl Job {
         Ok(())
     }
 
-    async fn aggregator(&self) -> Result<Box<dyn WindowAggregator>, Halt> {
+    async fn plugin(&self, options: &TaskOptions) -> Result<Plugin, Halt> {
         let modules = self.parts.modules.clone();
         let digest = self.deployment.module;
         let settings = instance_settings(
@@ -124,13 +142,13 @@ impl Job {
         let mut changes = self.parts.modules.changes();
         let until = Instant::now() + MODULE_WAIT_MAX;
         loop {
-            let (modules, settings) = (modules.clone(), settings.clone());
+            let (modules, settings, definition) = (modules.clone(), settings.clone(), options.definition.clone());
             let made = self.on_pool(move || {
-                let module = modules.load(&digest)?;
-                Ok::<_, DeploymentError>(module.window_aggregator(settings)?)
+                let module = digest.map(|digest| modules.load(&digest)).transpose()?;
+                Ok::<_, DeploymentError>(Plugin::start(&definition, module.as_deref(), settings)?)
             });
             match made.await? {
-                Ok(aggregator) => return Ok(aggregator),
+                Ok(plugin) => return Ok(plugin),
                 // The follower of the module topic may lag behind that of the deployments topic.
                 Err(error @ DeploymentError::UnknownModule(_)) => {
                     let changed = timeout_at(until, changes.changed()).await;
@@ -147,6 +165,7 @@ impl Job {
     fn options(&self) -> Result<TaskOptions, Halt> {
         let mut options = task_options(&self.deployment).map_err(|error| Halt::Stop(error.to_string()))?;
         options.epoch = TaskEpoch::new(self.assignment.leader_epoch.get().unsigned_abs());
+        options.partition = self.partition();
         options.revision = revision(&self.deployment);
         let random = RandomState::new();
         options.hash_key = [0, 1].map(|part| random.hash_one(part));
@@ -241,6 +260,7 @@ impl Job {
         let mut position = from;
         while position < end {
             self.check_commands()?;
+            self.place.set_restored(Some((position, end)));
             let parts = &self.parts;
             let start = Start::Offset(position);
             let fetched = parts
@@ -277,7 +297,11 @@ impl Job {
             TakeError::OtherInput => Halt::Stop(format!(
                 "topic {} was deleted and recreated, and the state belongs to the old topic: delete the processor \
                  and deploy it again",
-                self.deployment.input
+                self.deployment
+                    .inputs()
+                    .map(TopicName::as_str)
+                    .collect::<Vec<_>>()
+                    .join(" or ")
             )),
             TakeError::Restore(error) => halt(error),
         }
@@ -286,20 +310,19 @@ impl Job {
     /// Writes a new task's start offset as its first changelog record. Returns the record and the changelog's end
     /// offset.
     async fn begin(&mut self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
-        let position = self.start().await?;
+        let position = self.start(&self.inputs[0], self.deployment.from).await?;
+        let mut positions = vec![position];
+        if let (Some(right), Some(join)) = (self.inputs.get(1), &self.deployment.operation.join) {
+            // A table is complete only if it is read from its beginning.
+            let from = if matches!(join, JoinSpec::StreamStream { .. }) {
+                self.deployment.from
+            } else {
+                From::Earliest
+            };
+            positions.push(self.start(right, from).await?);
+        }
         self.check_still_deployed().await?;
-        let progress = Progress {
-            epoch: options.epoch,
-            position,
-            stream_time: None,
-            windows: options.windows(),
-            grace_ms: options.grace_ms(),
-            emit: options.emit,
-            emitted_below: position,
-            counters: Counters::default(),
-            rejections: streams::Rejections::default(),
-            revision: options.revision,
-        };
+        let progress = Progress::initial(options, positions);
         let record = ChangelogRecord {
             key: ChangelogKey::Progress.encode(),
             value: Some(progress.encode()),
@@ -348,17 +371,17 @@ impl Job {
         }
     }
 
-    async fn start(&self) -> Result<Offset, Halt> {
-        let start = match self.deployment.from {
+    async fn start(&self, input: &TopicPartition, from: From) -> Result<Offset, Halt> {
+        let start = match from {
             From::Earliest => Start::Earliest,
             From::Latest => Start::Latest,
             From::Time(time) => Start::Time(time),
             From::Offset(offset) => {
-                let earliest = self.bound(&self.input, Start::Earliest).await?;
+                let earliest = self.bound(input, Start::Earliest).await?;
                 return Ok(offset.max(earliest));
             }
         };
-        self.bound(&self.input, start).await
+        self.bound(input, start).await
     }
 }
 
@@ -392,17 +415,9 @@ fn revision(deployment: &Deployment) -> u64 {
 fn halt(error: RestoreError) -> Halt {
     let reason = describe(&error);
     match error {
-        RestoreError::Changelog(_) | RestoreError::OtherWindows => Halt::Stop(reason),
+        RestoreError::Changelog(_) | RestoreError::OtherWindows | RestoreError::OtherPlugin => Halt::Stop(reason),
         // The partition's new owner writes with a higher epoch. This node will see the change shortly.
         RestoreError::Fenced { .. } => Halt::Again(reason),
         RestoreError::Store(_) => Halt::Store(reason),
-    }
-}
-
-/// Returns the log start offset if `position` is below it.
-pub(super) fn behind(error: &Error, position: Offset) -> Option<Offset> {
-    match error {
-        Error::OutOfRange { log_start, .. } if position < *log_start => Some(*log_start),
-        _ => None,
     }
 }

@@ -8,9 +8,6 @@ use model::{Offset, PartitionIndex};
 use plugin::{Batch, BatchBuilder};
 use tracing::warn;
 
-/// The index of a windowed processor's only input.
-const INPUT: u32 = 0;
-
 /// Rows of one step, and the position after them.
 #[derive(Debug)]
 pub(super) struct Step {
@@ -19,6 +16,7 @@ pub(super) struct Step {
 }
 
 pub(super) struct Steps {
+    input: u32,
     partition: PartitionIndex,
     /// The step that is being collected begins at `start`. Its rows are below `position`.
     builder: BatchBuilder,
@@ -31,10 +29,11 @@ pub(super) struct Steps {
 }
 
 impl Steps {
-    pub(super) fn new(partition: PartitionIndex, position: Offset) -> Self {
+    pub(super) fn new(input: u32, partition: PartitionIndex, position: Offset) -> Self {
         Steps {
+            input,
             partition,
-            builder: BatchBuilder::new(INPUT, partition, position),
+            builder: BatchBuilder::new(input, partition, position),
             start: position,
             position,
             records: Vec::new().into_iter(),
@@ -63,7 +62,7 @@ impl Steps {
                 warn!(partition = %self.partition, offset = %record.offset, "skipping a record with an out-of-order offset");
             } else {
                 if self.builder.is_empty() {
-                    self.builder = BatchBuilder::new(INPUT, self.partition, record.offset);
+                    self.builder = BatchBuilder::new(self.input, self.partition, record.offset);
                     if self.has_backlog {
                         self.builder.reserve(rows_max, bytes_max);
                     }
@@ -86,7 +85,7 @@ impl Steps {
 
     fn finish(&mut self) -> Step {
         self.start = self.position;
-        let empty = BatchBuilder::new(INPUT, self.partition, self.position);
+        let empty = BatchBuilder::new(self.input, self.partition, self.position);
         Step {
             batch: std::mem::replace(&mut self.builder, empty).finish(),
             next: self.position,
@@ -135,13 +134,13 @@ mod tests {
     }
 
     fn cut(position: i64, offsets: &[i64], next: i64, rows_max: usize) -> Vec<(Vec<i64>, i64)> {
-        let mut steps = Steps::new(PartitionIndex::new(0), Offset::new(position));
+        let mut steps = Steps::new(0, PartitionIndex::new(0), Offset::new(position));
         add(&mut steps, offsets, [next, next], [rows_max, 100])
     }
 
     #[test]
     fn a_step_takes_several_fetches_only_while_there_is_a_backlog() {
-        let mut steps = Steps::new(PartitionIndex::new(0), Offset::ZERO);
+        let mut steps = Steps::new(0, PartitionIndex::new(0), Offset::ZERO);
         assert_eq!(add(&mut steps, &[0, 1], [2, 9], [3, 100]), []);
         assert_eq!(add(&mut steps, &[2, 3], [5, 9], [3, 100]), [(vec![0, 1, 2], 3)]);
         assert_eq!(steps.fetch_position(), Offset::new(5));
@@ -167,7 +166,7 @@ mod tests {
     #[test]
     fn nulls_headers_and_times_stay_as_they_are() {
         let records = vec![record(7, None)];
-        let mut steps = Steps::new(PartitionIndex::new(2), Offset::new(7));
+        let mut steps = Steps::new(0, PartitionIndex::new(2), Offset::new(7));
         steps.add(records, Offset::new(8), Offset::new(8));
         let step = steps.next(9, 100).unwrap();
         let row = step.batch.row(0);

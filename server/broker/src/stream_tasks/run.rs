@@ -1,4 +1,4 @@
-//! One run of a task: restores its state, then reads, aggregates and commits until it is stopped or fails.
+//! One run of a task: restores its state, then reads, processes and commits until it is stopped or fails.
 //!
 //! ```text
 //! restoring ──► running ◄──► paused
@@ -9,32 +9,25 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::{FetchLimits, Fetched, Isolation, Start};
-use model::{Monotonic, Offset, PartitionIndex, TopicPartition};
+use model::{Offset, PartitionIndex, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
 use plugin::logs::Level;
 use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
-use streams::{Effect, Task};
+use streams::{Definition, Effect, Task};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
 use super::back_off::BackOff;
 use super::board::TaskEntry;
 use super::changelog::Ids;
-use super::restore::behind;
-use super::rows::{Step, Steps};
+use super::inputs::{Inputs, Read};
+use super::rows::Step;
 use super::step_size::StepSize;
 use super::supervisor::TaskParts;
 use crate::errors::describe;
 
-/// How long one fetch waits for new rows.
-const FETCH_WAIT: Duration = Duration::from_secs(5);
-/// A fetch and its decoded records fit into a core's cache.
-const FETCH_BYTES_MAX: usize = 256 << 10;
-/// The maximum records per fetch. It only matters for large or compressed batches.
-const FETCH_RECORDS_MAX: usize = 65_536;
 /// The interval at which a paused task refreshes the end offset of its input.
 const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -62,7 +55,8 @@ pub(super) enum Halt {
 
 /// A call into a task.
 enum Call {
-    Rows(Step),
+    Rows(Arc<Vec<Step>>),
+    Idle,
     Resume,
     Claim,
     Commit,
@@ -82,7 +76,10 @@ pub(super) struct Job {
     pub(super) parts: Arc<TaskParts>,
     pub(super) name: ProcessorName,
     pub(super) deployment: Arc<Deployment>,
-    pub(super) input: TopicPartition,
+    /// The input, then the right side of a join.
+    pub(super) inputs: Vec<TopicPartition>,
+    /// By input: the redriven copies that are meant for this task.
+    pub(super) redrive_targets: [RedriveTarget; 2],
     pub(super) changelog: TopicPartition,
     /// The offset up to which the task has read or written its changelog.
     pub(super) changelog_end: Offset,
@@ -100,7 +97,7 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn partition(&self) -> PartitionIndex {
-        self.input.partition
+        self.changelog.partition
     }
 
     /// Returns when the run has ended. The outcome is published on the task board.
@@ -146,7 +143,9 @@ impl Job {
     /// Restores the task and runs it until it is interrupted.
     async fn go(&mut self, back_off: &mut BackOff) -> Halt {
         self.place.set_phase(TaskPhase::Restoring);
-        let task = match self.restore().await {
+        let restored = self.restore().await;
+        self.place.set_restored(None);
+        let task = match restored {
             Ok(task) => task,
             Err(halt) => return halt,
         };
@@ -184,11 +183,11 @@ impl Job {
         self.refused = 0;
         self.place.show(&task, self.refused);
         self.wait_while_paused(task.position()).await?;
-        let mut size = StepSize::new(&task.options().windows());
+        let mut size = StepSize::new(task.options().definition.folds_per_row());
         let task = self.advance(task, Call::Claim, &mut size).await?;
         self.place.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
-        let (restored_end, mut steps) = (self.changelog_end, Steps::new(self.partition(), task.position()));
+        let (restored_end, mut inputs) = (self.changelog_end, Inputs::at(&task));
         loop {
             if self.changelog_end > restored_end {
                 back_off.reset();
@@ -196,20 +195,19 @@ impl Job {
             if !self.may_run() {
                 task = self.flush(task, &mut size).await?;
                 // A paused task holds no records.
-                steps = Steps::new(self.partition(), task.position());
+                inputs = Inputs::at(&task);
                 self.wait_while_paused(task.position()).await?;
                 task = self.advance(task, Call::Resume, &mut size).await?;
                 continue;
             }
-            if let Some(step) = steps.next(size.rows(), size.bytes()) {
-                let next = step.next;
-                task = self.advance(task, Call::Rows(step), &mut size).await?;
-                if task.position() < next {
-                    // The task backed off within the step, so the remaining rows are fetched again.
-                    steps = Steps::new(self.partition(), task.position());
+            match self.read(&mut inputs, task.deadline(), &size).await? {
+                Read::Rows(steps) => {
+                    let steps = Arc::new(steps);
+                    task = self.advance(task, Call::Rows(steps.clone()), &mut size).await?;
+                    inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
                 }
-            } else if !self.fetch(&mut steps, task.deadline()).await? && self.may_run() {
-                task = self.advance(task, Call::Resume, &mut size).await?;
+                Read::Idle => task = self.advance(task, Call::Idle, &mut size).await?,
+                Read::Interrupted => {}
             }
         }
     }
@@ -274,8 +272,7 @@ impl Job {
             self.has_warned_of_partial_results = true;
             let message = format!(
                 "results may be partial: the grouping key differs from the record key, and each of the {count} \
-                 partitions of {input} is aggregated separately; use the grouping key as the record key, or an input \
-                 with one partition"
+                 partitions of {input} is processed separately; put a processor with --rekey before this one"
             );
             self.log(Level::Warn, message, Vec::new());
         }
@@ -285,11 +282,15 @@ impl Job {
         let clock = self.parts.broker.clock();
         task.set_wall_clock(clock.now());
         task.set_clock(clock.monotonic());
-        let (before, traps) = (task.position(), task.calls().traps);
+        let (before, traps) = (task.counters().processed, task.calls().traps);
         let called = self.on_pool(move || {
             let (mut effects, start) = (Vec::new(), Instant::now());
             match &call {
-                Call::Rows(step) => task.on_rows(&step.batch, step.next, &mut effects),
+                Call::Rows(steps) => {
+                    let inputs: Vec<_> = steps.iter().map(|step| (&step.batch, step.next)).collect();
+                    task.on_inputs(&inputs, &mut effects);
+                }
+                Call::Idle => task.on_idle(&mut effects),
                 Call::Resume => task.resume(&mut effects),
                 Call::Claim => task.claim(&mut effects),
                 Call::Commit => task.commit_now(&mut effects),
@@ -300,14 +301,16 @@ impl Job {
         let (task, call, effects, elapsed) = called.await?;
         match &call {
             _ if task.calls().traps > traps => size.reset(),
-            Call::Rows(step) if before < task.position() => size.on_step(step.batch.len(), elapsed),
+            Call::Rows(steps) if before < task.counters().processed => {
+                size.on_step(steps.iter().map(|step| step.batch.len()).sum(), elapsed);
+            }
             _ => {}
         }
         Ok((task, call, effects))
     }
 
     async fn execute(&mut self, mut task: Task, effects: Vec<Effect>) -> Result<(Task, Next), Halt> {
-        let (mut next, emit) = (Next::Proceed, task.options().emit);
+        let (mut next, emit) = (Next::Proceed, task.options().definition.emit());
         for effect in effects {
             match effect {
                 Effect::Deliver(delivery) => self.deliver(delivery, emit).await?,
@@ -330,7 +333,9 @@ impl Job {
     }
 
     async fn checkpoint(&mut self, mut task: Task) -> Result<Task, Halt> {
-        if task.is_cache_full() && !std::mem::replace(&mut self.has_warned_of_full_cache, true) {
+        // Other operators buffer only their changes, so a full cache is normal for them.
+        let keeps_windows = matches!(task.options().definition, Definition::Aligned(_));
+        if task.is_cache_full() && keeps_windows && !std::mem::replace(&mut self.has_warned_of_full_cache, true) {
             let message = format!(
                 "the open windows need more than cache_bytes ({}); processing is slower, and commits and interval \
                  updates come early",
@@ -346,47 +351,7 @@ impl Job {
         written.await?.map_err(|error| Halt::Again(describe(&error)))
     }
 
-    /// Fetches input records. Returns false if a command arrives or the task's deadline passes first.
-    async fn fetch(&mut self, steps: &mut Steps, deadline: Option<Monotonic>) -> Result<bool, Halt> {
-        let position = steps.fetch_position();
-        let limits = FetchLimits {
-            records_max: FETCH_RECORDS_MAX,
-            bytes_max: FETCH_BYTES_MAX,
-            wait: FETCH_WAIT,
-            isolation: Isolation::ReadCommitted,
-        };
-        let (parts, input) = (self.parts.clone(), self.input.clone());
-        let until_deadline = deadline.map(|deadline| deadline.since(parts.broker.clock().monotonic()));
-        let fetch = parts
-            .client
-            .fetch(&parts.context, &input, Start::Offset(position), &limits);
-        let fetched = tokio::select! {
-            fetched = fetch => fetched,
-            () = tokio::time::sleep(until_deadline.unwrap_or_default()), if deadline.is_some() => return Ok(false),
-            changed = self.commands.changed() => return changed.map(|()| false).map_err(|_| Halt::Asked(None)),
-        };
-        match fetched {
-            Ok(Fetched {
-                mut records, next, end, ..
-            }) => {
-                self.place.set_end(end);
-                let Ids { input, changelog } = self.ids;
-                records.retain(|record| !RedriveTarget { input, changelog }.ignores(record));
-                steps.add(records, next, end);
-            }
-            Err(error) => {
-                let start = behind(&error, position).ok_or_else(|| Halt::Again(describe(&error)))?;
-                let lost = start.since(position);
-                warn!(plugin = %self.name, partition = %self.partition(), offset = %position, lost, "rows were deleted before they were read");
-                let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
-                self.log(Level::Error, text, Vec::new());
-                steps.add(Vec::new(), start, start);
-            }
-        }
-        Ok(true)
-    }
-
-    fn may_run(&self) -> bool {
+    pub(super) fn may_run(&self) -> bool {
         self.commands.has_changed().is_ok() && *self.commands.borrow() == Command::Run
     }
 
@@ -399,9 +364,7 @@ impl Job {
         self.log(Level::Info, format!("paused at offset {position}"), Vec::new());
         self.place.set_phase(TaskPhase::Paused);
         while *self.commands.borrow_and_update() == Command::Pause {
-            if let Ok(end) = self.input_end().await {
-                self.place.set_end(end);
-            }
+            self.refresh_ends().await;
             // The loop condition handles both a timeout and a new command.
             let _ = tokio::time::timeout(PAUSED_LOOK_INTERVAL, self.commands.changed()).await;
             self.check_commands()?;
@@ -409,15 +372,6 @@ impl Job {
         self.log(Level::Info, "resumed".to_owned(), Vec::new());
         self.place.set_phase(TaskPhase::Running);
         Ok(())
-    }
-
-    async fn input_end(&self) -> Result<Offset, client::Error> {
-        let parts = &self.parts;
-        let (context, isolation) = (&parts.context, Isolation::ReadCommitted);
-        parts
-            .client
-            .position(context, &self.input, Start::Latest, isolation)
-            .await
     }
 
     async fn pause_for(&mut self, wait: Duration) -> Result<(), Halt> {

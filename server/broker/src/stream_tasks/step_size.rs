@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use streams::Windows;
-
 /// The smallest step, unless its rows would be added to more than `FOLDS_MIN` windows in total.
 const ROWS_MIN: usize = 1_024;
 const FOLDS_MIN: usize = 16_384;
@@ -27,8 +25,8 @@ pub(super) struct StepSize {
 }
 
 impl StepSize {
-    pub(super) fn new(windows: &Windows) -> Self {
-        let rows = |rows: usize, folds: usize| (folds / windows.per_row_max()).clamp(1, rows);
+    pub(super) fn new(folds_per_row: usize) -> Self {
+        let rows = |rows: usize, folds: usize| (folds / folds_per_row).clamp(1, rows);
         let (min, max) = (rows(ROWS_MIN, FOLDS_MIN), rows(ROWS_MAX, FOLDS_MAX));
         StepSize { rows: min, min, max }
     }
@@ -57,13 +55,11 @@ impl StepSize {
 
 #[cfg(test)]
 mod tests {
-    use streams::{Hopping, Tumbling};
-
     use super::*;
 
     #[test]
     fn steps_grow_only_with_a_backlog_and_a_quick_plugin() {
-        let mut size = StepSize::new(&Windows::Tumbling(Tumbling::new(10).unwrap()));
+        let mut size = StepSize::new(1);
         size.on_step(100, Duration::ZERO);
         size.on_step(ROWS_MIN, QUICK);
         assert_eq!((size.rows(), size.bytes()), (ROWS_MIN, BYTES_MIN));
@@ -78,7 +74,7 @@ mod tests {
 
     #[test]
     fn overlapping_windows_take_fewer_rows() {
-        let size = StepSize::new(&Windows::Hopping(Hopping::new(1_000, 1).unwrap()));
+        let size = StepSize::new(1_000);
         assert_eq!((size.min, size.max), (16, 65));
     }
 }

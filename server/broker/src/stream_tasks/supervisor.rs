@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
 use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use plugin::dead_letter::RedriveTarget;
 use plugin::report::TaskAssignment;
 use plugin::running::{Deployed, TaskPhase};
 use plugin::{Deployment, ProcessorName};
@@ -14,7 +15,7 @@ use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
 use tracing::{error, warn};
 
 use super::board::{TaskBoard, TaskEntry};
-use super::changelog::Ids;
+use super::changelog::{Ids, input_id};
 use super::local_store::Stores;
 use super::run::{Command, Job, panic_text};
 use crate::errors::describe;
@@ -104,6 +105,8 @@ struct Identity {
     /// The deployment with `paused` cleared, because pausing does not replace a task.
     deployment: Deployment,
     input: TopicId,
+    /// For a join: the id of the right side, and the partition counts of both sides.
+    right: Option<(TopicId, [usize; 2])>,
     changelog: Option<TopicId>,
     leader_epoch: LeaderEpoch,
 }
@@ -269,13 +272,16 @@ impl Supervision {
             ..
         } = wanted.processor.clone();
         let of = |topic| TopicPartition { topic, partition };
+        let (input, right) = (wanted.identity.input, wanted.identity.right.map(|(id, _)| id));
+        let changelog = wanted.identity.changelog.unwrap_or_default();
         let job = Job {
             parts: self.parts.clone(),
-            input: of(deployed.deployment.input.clone()),
+            inputs: deployed.deployment.inputs().cloned().map(of).collect(),
             ids: Ids {
-                changelog: wanted.identity.changelog.unwrap_or_default(),
-                input: wanted.identity.input,
+                changelog,
+                input: input_id(input, right),
             },
+            redrive_targets: [input, right.unwrap_or_default()].map(|input| RedriveTarget { input, changelog }),
             changelog: of(name.changelog_topic()),
             changelog_end: Offset::ZERO,
             assignment: wanted.assignment(),
@@ -329,6 +335,11 @@ impl Supervision {
                 continue;
             };
             let changelog = topics.by_name(name.changelog_topic().as_str()).map(|topic| topic.id);
+            let right = deployment
+                .inputs()
+                .nth(1)
+                .and_then(|right| topics.by_name(right.as_str()));
+            let right = right.map(|right| (right.id, [input.partitions.len(), right.partitions.len()]));
             for (index, partition) in &input.partitions {
                 if partition.leader != Some(self.parts.broker.id()) {
                     continue;
@@ -339,6 +350,7 @@ impl Supervision {
                         ..Deployment::clone(deployment)
                     },
                     input: input.id,
+                    right,
                     changelog,
                     leader_epoch: partition.leader_epoch,
                 };

@@ -12,9 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::Offset;
 use plugin::Digest;
-use plugin::deployment::{
-    DEPLOYMENTS_TOPIC, Deployment, EmitSpec, From, ProcessorName, StateSettings, WindowKind, WindowSpec, encode_value,
-};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, From, ProcessorName, StateSettings, encode_value};
+use plugin::operation::{EmitSpec, Operation, WindowSpec};
 use plugin::running::{TaskPhase, TaskStatus};
 use streams::{ChangelogRecord, ScanLimit, Store as _, StoreError};
 
@@ -32,19 +31,21 @@ const ALL: ScanLimit = ScanLimit {
 fn deployment(name: &str, module: Digest) -> Deployment {
     Deployment {
         version: 1,
-        module,
+        module: Some(module),
         input: topic_name(&format!("{name}-in")),
         from: From::Earliest,
         output: topic_name(&format!("{name}-out")),
-        window: WindowSpec {
-            kind: WindowKind::Tumbling,
-            size_ms: 60_000,
-            advance_ms: None,
-            grace_ms: 0,
+        extra_outputs: Vec::new(),
+        late_topic: None,
+        operation: Operation {
+            window: Some(WindowSpec::Tumbling {
+                size_ms: 60_000,
+                grace_ms: 0,
+            }),
+            emit: Some(EmitSpec::Update),
+            ..Operation::default()
         },
-        emit: EmitSpec::Update,
         config: BTreeMap::new(),
-        emit_interval_ms: None,
         state: StateSettings::default(),
         max_future_ms: None,
         paused: false,
@@ -177,7 +178,7 @@ fn an_interval_update_comes_without_a_further_row() {
         let node = TestNode::start(folder.path());
         node.topics_of("p");
         let mut deployed = deployment("p", node.upload("count").await);
-        (deployed.emit, deployed.emit_interval_ms) = (EmitSpec::Interval, Some(200));
+        (deployed.operation.emit, deployed.operation.emit_interval_ms) = (Some(EmitSpec::Interval), Some(200));
         for _ in 0..3 {
             row(&node, "p", "1").await;
         }
@@ -207,7 +208,7 @@ fn a_task_that_panics_stops_alone() {
         row(&node, "good", "poke").await;
         node.await_values("good-out", &["1"]).await;
         // Redeploying restarts the task.
-        deployed.module = good;
+        deployed.module = Some(good);
         deployed.version = 2;
         deploy(&node, "bad", &deployed).await;
         node.await_values("bad-out", &["1"]).await;

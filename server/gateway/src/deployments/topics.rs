@@ -10,6 +10,7 @@ use client::admin::{ConfigResource, NewTopic};
 use client::{FetchLimits, Isolation, Start, Topic};
 use model::{ErrorCode, TopicName, TopicPartition};
 use plugin::deployment::StateSettings;
+use plugin::operation::TimeSource;
 use plugin::{Deployment, ProcessorName};
 
 use super::Writer;
@@ -29,6 +30,8 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
 };
 const CLEANUP_KEY: &str = "cleanup.policy";
 const COMPACTED: &str = "compact";
+const TIMESTAMP_TYPE_KEY: &str = "message.timestamp.type";
+const APPEND_TIME: &str = "LogAppendTime";
 /// The key that sets the replication factor of internal topics.
 const REPLICATION_KEY: &str = "offsets.topic.replication.factor";
 
@@ -77,10 +80,21 @@ pub(crate) async fn prepare_topics(
     deployment: &Deployment,
     is_first: bool,
 ) -> Result<(), Problem> {
-    let input = find(writer, &deployment.input).await?.ok_or_else(|| {
-        let detail = format!("`input`: topic {} does not exist", deployment.input);
-        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic", detail).of_field("input")
-    })?;
+    let input = find_input(writer, deployment, "input", &deployment.input).await?;
+    if let Some((field, name)) = deployment.read_topics().nth(1) {
+        let (lefts, rights) = (
+            input.partitions.len(),
+            find_input(writer, deployment, field, name).await?.partitions.len(),
+        );
+        if lefts != rights {
+            let reason = format!(
+                "both sides need the same number of partitions, but {} has {lefts} and {name} has {rights}; copy one of \
+                 them with a rekey processor",
+                input.name
+            );
+            return Err(Problem::field(field, reason));
+        }
+    }
     // A moving partition lists both its old and its new replicas.
     let factor = input.partitions.iter().map(|partition| partition.replicas.len()).min();
     let new = |name: TopicName, configs| NewTopic {
@@ -95,10 +109,44 @@ pub(crate) async fn prepare_topics(
     }
     ensure_partitions(writer, &changelog).await?;
     ensure_partitions(writer, &new(name.dead_letter_topic(), unlimited_retention())).await?;
-    if find(writer, &deployment.output).await?.is_none() {
-        create(writer, &new(deployment.output.clone(), unlimited_retention())).await?;
+    for (_, output) in deployment.written_topics() {
+        if find(writer, output).await?.is_none() {
+            create(writer, &new(output.clone(), unlimited_retention())).await?;
+        }
     }
     Ok(())
+}
+
+/// Finds the input that `field` names, and checks that it has the timestamps that the processor wants.
+async fn find_input(
+    writer: &Writer<'_>,
+    deployment: &Deployment,
+    field: &str,
+    name: &TopicName,
+) -> Result<Topic, Problem> {
+    let input = find(writer, name).await?.ok_or_else(|| {
+        let detail = format!("`{field}`: topic {name} does not exist");
+        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic", detail).of_field(field)
+    })?;
+    if deployment.operation.time == TimeSource::Append
+        && setting(writer, name, TIMESTAMP_TYPE_KEY).await? != APPEND_TIME
+    {
+        let reason =
+            format!("topic {name} keeps the producers' timestamps; set {TIMESTAMP_TYPE_KEY}={APPEND_TIME} on it");
+        return Err(Problem::field("time", reason));
+    }
+    Ok(input)
+}
+
+async fn setting(writer: &Writer<'_>, topic: &TopicName, key: &str) -> Result<String, Problem> {
+    let (resource, keys) = (ConfigResource::Topic(topic.clone()), [key.to_owned()]);
+    let described = writer
+        .gateway
+        .client
+        .describe_configs(writer.context, &resource, Some(&keys))
+        .await?;
+    let entry = described.into_iter().find(|entry| entry.name == key);
+    Ok(entry.and_then(|entry| entry.value).unwrap_or_default())
 }
 
 /// Checks that an existing topic can be the changelog. It must be compacted. On the first deployment it must also hold
@@ -110,11 +158,7 @@ async fn check_changelog(
     is_first: bool,
 ) -> Result<(), Problem> {
     let client = &writer.gateway.client;
-    let resource = ConfigResource::Topic(there.name.clone());
-    let keys = [CLEANUP_KEY.to_owned()];
-    let described = client.describe_configs(writer.context, &resource, Some(&keys)).await?;
-    let policy = described.into_iter().find(|entry| entry.name == CLEANUP_KEY);
-    let policy = policy.and_then(|entry| entry.value).unwrap_or_default();
+    let policy = setting(writer, &there.name, CLEANUP_KEY).await?;
     if policy != COMPACTED {
         let detail = format!(
             "topic {} already exists with {CLEANUP_KEY}={policy}; the changelog of processor {name} requires \

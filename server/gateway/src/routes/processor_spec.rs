@@ -2,25 +2,28 @@
 
 use std::ops::RangeInclusive;
 
-use plugin::Digest;
-use plugin::deployment::{Deployment, EMIT_INTERVAL_MS, EmitSpec, From, StateSettings, WindowKind, WindowSpec};
+use model::TopicName;
+use plugin::deployment::{Deployment, EXTRA_OUTPUTS_MAX, From, StateSettings};
+use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
+use super::processor_operation::{self, ProcessorJoin, ProcessorRekey, ProcessorTable, ProcessorWindow};
 use crate::fields::{config, optional, parsed, required};
 use crate::problem::Problem;
 
 /// By default, an event time may be ahead of the wall clock by the grace period plus this.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// The specification of a processor.
+/// The specification of a processor. At most one of `window`, `join`, `table` and `rekey` is set. Without any of them,
+/// the processor is a transform.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ProcessorSpec<'a> {
-    /// The SHA-256 of a window aggregator module.
+    /// The SHA-256 of a module. Required for a transform and with `window`, and optional with `join`.
     #[serde(borrow, default)]
-    #[schema(value_type = String, required)]
+    #[schema(value_type = Option<String>)]
     module: Option<&'a RawValue>,
     /// The input topic.
     #[serde(borrow, default)]
@@ -35,13 +38,39 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = String, required)]
     output: Option<&'a RawValue>,
+    /// More topics that the module can write to, as outputs 1, 2 and so on. Missing ones are created.
     #[serde(borrow, default)]
-    #[schema(value_type = ProcessorWindow, required)]
+    #[schema(value_type = Option<Vec<String>>, max_items = 63)]
+    extra_outputs: Option<&'a RawValue>,
+    /// The topic for records that are too late to have any effect. Without it, they are counted and dropped.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<String>)]
+    late_topic: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<ProcessorWindow>)]
     window: Option<&'a RawValue>,
-    /// `update` emits a result after each record. `final` emits one result when the window closes. `interval`
-    /// emits at most one update for each key and window per `emit_interval_ms`.
     #[serde(borrow, default)]
-    #[schema(value_type = Emit, required)]
+    #[schema(value_type = Option<ProcessorJoin>)]
+    join: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<ProcessorTable>)]
+    table: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<ProcessorRekey>)]
+    rekey: Option<&'a RawValue>,
+    /// The origin of the event time: `record` (the default), `field:NAME` of a JSON value, `append` or `processing`.
+    /// `append` needs `message.timestamp.type=LogAppendTime` on the inputs.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<String>, pattern = "^(record|append|processing|field:.+)$")]
+    time: Option<&'a RawValue>,
+    /// After this long without a record, a task's stream time advances with the clock, so that its last windows close.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<u64>, minimum = 1, maximum = 86_400_000)]
+    idle_after_ms: Option<&'a RawValue>,
+    /// `update` emits a result after each record. `final` emits one result when the window closes. `interval`
+    /// emits at most one update for each key and window per `emit_interval_ms`. Required with `window`.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<Emit>)]
     emit: Option<&'a RawValue>,
     /// The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
     #[serde(borrow, default)]
@@ -57,7 +86,7 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 1024, maximum = 16_777_216)]
     commit_bytes: Option<&'a RawValue>,
-    /// The memory of each task for open windows. The least recently used ones move to disk. If omitted, a new
+    /// The memory of each task for its state. What does not fit moves to disk. If omitted, a new
     /// processor gets 64 MiB and an existing one keeps its value.
     #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 65_536, maximum = 4_294_967_296_u64)]
@@ -74,43 +103,6 @@ pub(crate) struct ProcessorSpec<'a> {
     config: Option<&'a RawValue>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct WindowFields<'a> {
-    #[serde(borrow, default, rename = "type")]
-    kind: Option<&'a RawValue>,
-    #[serde(borrow, default)]
-    size_ms: Option<&'a RawValue>,
-    #[serde(borrow, default)]
-    advance_ms: Option<&'a RawValue>,
-    #[serde(borrow, default)]
-    grace_ms: Option<&'a RawValue>,
-}
-
-/// The definition of event-time windows.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ProcessorWindow {
-    #[serde(rename = "type")]
-    kind: WindowType,
-    #[schema(minimum = 1)]
-    size_ms: i64,
-    /// The interval between window starts. Required for hopping windows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1)]
-    advance_ms: Option<i64>,
-    /// The grace period: how long a window accepts records after its end.
-    #[schema(minimum = 0)]
-    grace_ms: i64,
-}
-
-/// `tumbling` windows are adjacent. `hopping` windows can overlap.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum WindowType {
-    Tumbling,
-    Hopping,
-}
-
 /// Controls when windows emit results.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -123,62 +115,58 @@ pub(crate) enum Emit {
 impl ProcessorSpec<'_> {
     /// Builds the deployment as version 1, not paused.
     pub(super) fn read(&self) -> Result<Deployment, Problem> {
-        let module: String = required("module", self.module)?;
-        let module: Digest = parsed("module", module.parse())?;
-        let topic = |name, written| {
-            let text: String = required(name, written)?;
-            parsed(name, model::TopicName::new(&text))
-        };
-        let input = topic("input", self.input)?;
+        let module: Option<String> = optional("module", self.module)?;
+        let module = module.map(|module| parsed("module", module.parse())).transpose()?;
+        let topic = |field, name: String| parsed(field, TopicName::new(&name));
+        let input = topic("input", required("input", self.input)?)?;
         let from: String = required("from", self.from)?;
         let from: From = parsed("from", from.parse())?;
-        let output = topic("output", self.output)?;
-        // Serde would accept an array and assign the fields by position.
-        if self.window.is_some_and(|window| window.get().starts_with('[')) {
-            return Err(Problem::field("window", "must be an object"));
-        }
-        let window: WindowFields<'_> = required("window", self.window)?;
-        let window = window.read()?;
-        let emit = emit(self.emit)?;
+        let output = topic("output", required("output", self.output)?)?;
+        let extra: Vec<String> = optional("extra_outputs", self.extra_outputs)?.unwrap_or_default();
+        let late_topic = optional("late_topic", self.late_topic)?;
+        let operation = self.operation()?;
         let deployment = Deployment {
             version: 1,
             module,
             input,
             from,
             output,
-            window,
-            max_future_ms: self.max_future_ms(&window)?,
-            emit,
-            emit_interval_ms: self.emit_interval_ms(emit)?,
+            extra_outputs: extra
+                .into_iter()
+                .map(|name| topic("extra_outputs", name))
+                .collect::<Result<_, _>>()?,
+            late_topic: late_topic.map(|name| topic("late_topic", name)).transpose()?,
+            max_future_ms: self.max_future_ms(operation.grace_ms())?,
+            operation,
             state: self.state(StateSettings::default())?,
             config: config(self.config)?,
             paused: false,
         };
-        if deployment.output.as_str().starts_with("__") {
-            return Err(Problem::field(
-                "output",
-                "topic names that start with __ are reserved for internal topics",
-            ));
-        }
-        if deployment.output == deployment.input {
-            return Err(Problem::field("output", "must differ from the input topic"));
-        }
+        check_outputs(&deployment)?;
         Ok(deployment)
+    }
+
+    fn operation(&self) -> Result<Operation, Problem> {
+        let time: Option<String> = optional("time", self.time)?;
+        let operation = Operation {
+            window: self.window.map(processor_operation::window).transpose()?,
+            emit: optional("emit", self.emit)?.map(emit).transpose()?,
+            emit_interval_ms: within("emit_interval_ms", self.emit_interval_ms, INTERVAL_MS)?,
+            join: self.join.map(processor_operation::join).transpose()?,
+            table: self.table.map(processor_operation::table).transpose()?,
+            rekey: self.rekey.map(processor_operation::rekey).transpose()?,
+            time: time
+                .map(|time| parsed("time", time.parse()))
+                .transpose()?
+                .unwrap_or_default(),
+            idle_after_ms: within("idle_after_ms", self.idle_after_ms, INTERVAL_MS)?,
+        };
+        operation.check()?;
+        Ok(operation)
     }
 
     pub(super) fn sets_max_future(&self) -> bool {
         self.max_future_ms.is_some()
-    }
-
-    fn emit_interval_ms(&self, emit: EmitSpec) -> Result<Option<u64>, Problem> {
-        const FIELD: &str = "emit_interval_ms";
-        match (emit, within(FIELD, self.emit_interval_ms, EMIT_INTERVAL_MS)?) {
-            (EmitSpec::Interval, None) => Err(Problem::field(FIELD, "required if emit is interval")),
-            (EmitSpec::Update | EmitSpec::Final, Some(_)) => {
-                Err(Problem::field(FIELD, "allowed only if emit is interval"))
-            }
-            (_, interval) => Ok(interval),
-        }
     }
 
     /// Takes the settings that the request omits from `default`.
@@ -197,9 +185,9 @@ impl ProcessorSpec<'_> {
         })
     }
 
-    fn max_future_ms(&self, window: &WindowSpec) -> Result<Option<i64>, Problem> {
+    fn max_future_ms(&self, grace_ms: i64) -> Result<Option<i64>, Problem> {
         match optional::<Option<i64>>("max_future_ms", self.max_future_ms)? {
-            None => Ok(Some(window.grace_ms.saturating_add(CLOCK_SKEW_MS))),
+            None => Ok(Some(grace_ms.saturating_add(CLOCK_SKEW_MS))),
             Some(Some(..0)) => Err(Problem::field(
                 "max_future_ms",
                 "must be at least 0, or null for no limit",
@@ -207,6 +195,44 @@ impl ProcessorSpec<'_> {
             Some(limit) => Ok(limit),
         }
     }
+}
+
+fn check_outputs(deployment: &Deployment) -> Result<(), Problem> {
+    if deployment.extra_outputs.len() > EXTRA_OUTPUTS_MAX {
+        return Err(Problem::field(
+            "extra_outputs",
+            format!("the limit is {EXTRA_OUTPUTS_MAX} topics"),
+        ));
+    }
+    if deployment.module.is_none() && !deployment.extra_outputs.is_empty() {
+        return Err(Problem::field(
+            "extra_outputs",
+            "only a module can write to more than one output",
+        ));
+    }
+    if deployment.late_topic.is_some() && matches!(deployment.operation.kind(), Kind::Transform | Kind::Rekey) {
+        return Err(Problem::field(
+            "late_topic",
+            "no record is late for a transform or a rekey",
+        ));
+    }
+    for (index, (field, topic)) in deployment.written_topics().enumerate() {
+        let reason = if topic.as_str().starts_with("__") {
+            "topic names that start with __ are reserved for internal topics"
+        } else if deployment.inputs().any(|input| input == topic) {
+            "must differ from the input topic"
+        } else if deployment
+            .written_topics()
+            .take(index)
+            .any(|(_, earlier)| earlier == topic)
+        {
+            "must differ from the other output topics"
+        } else {
+            continue;
+        };
+        return Err(Problem::field(field, reason));
+    }
+    Ok(())
 }
 
 fn within(field: &'static str, written: Option<&RawValue>, range: RangeInclusive<u64>) -> Result<Option<u64>, Problem> {
@@ -222,72 +248,12 @@ fn keep_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de R
     Deserialize::deserialize(deserializer).map(Some)
 }
 
-fn emit(written: Option<&RawValue>) -> Result<EmitSpec, Problem> {
-    let text: String = required("emit", written)?;
+fn emit(text: String) -> Result<EmitSpec, Problem> {
     match text.as_str() {
         "update" => Ok(EmitSpec::Update),
         "final" => Ok(EmitSpec::Final),
         "interval" => Ok(EmitSpec::Interval),
         _ => Err(Problem::field("emit", "must be update, final or interval")),
-    }
-}
-
-impl WindowFields<'_> {
-    fn read(&self) -> Result<WindowSpec, Problem> {
-        let kind: String = required("window.type", self.kind)?;
-        let kind = match kind.as_str() {
-            "tumbling" => WindowKind::Tumbling,
-            "hopping" => WindowKind::Hopping,
-            _ => return Err(Problem::field("window.type", "must be tumbling or hopping")),
-        };
-        let size_ms: i64 = required("window.size_ms", self.size_ms)?;
-        if size_ms < 1 {
-            return Err(Problem::field("window.size_ms", "must be at least 1"));
-        }
-        let advance_ms: Option<i64> = optional("window.advance_ms", self.advance_ms)?;
-        let advance_ms = match (kind, advance_ms) {
-            (WindowKind::Tumbling, Some(advance)) if advance != size_ms => {
-                return Err(Problem::field(
-                    "window.advance_ms",
-                    "must be omitted or equal to the window size for tumbling windows",
-                ));
-            }
-            (WindowKind::Tumbling, _) => None,
-            (WindowKind::Hopping, None) => {
-                return Err(Problem::field("window.advance_ms", "required for hopping windows"));
-            }
-            (WindowKind::Hopping, Some(advance)) if !(1..=size_ms).contains(&advance) => {
-                return Err(Problem::field(
-                    "window.advance_ms",
-                    "must be between 1 and the window size",
-                ));
-            }
-            (WindowKind::Hopping, advance) => advance,
-        };
-        let grace_ms: i64 = required("window.grace_ms", self.grace_ms)?;
-        if grace_ms < 0 {
-            return Err(Problem::field("window.grace_ms", "must not be negative"));
-        }
-        Ok(WindowSpec {
-            kind,
-            size_ms,
-            advance_ms,
-            grace_ms,
-        })
-    }
-}
-
-impl ProcessorWindow {
-    pub(super) fn show(window: &WindowSpec) -> Self {
-        ProcessorWindow {
-            kind: match window.kind {
-                WindowKind::Tumbling => WindowType::Tumbling,
-                WindowKind::Hopping => WindowType::Hopping,
-            },
-            size_ms: window.size_ms,
-            advance_ms: window.advance_ms,
-            grace_ms: window.grace_ms,
-        }
     }
 }
 

@@ -77,7 +77,19 @@ pub(crate) struct ProcessorTask {
     /// The last known end offset of the input partition.
     #[schema(required)]
     end_offset: Option<i64>,
-    /// The end offset minus the position.
+    /// In a join: the next offset to read from the right side.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    right_position: Option<i64>,
+    /// In a join: the last known end offset of the right side.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    right_end_offset: Option<i64>,
+    /// While the task reads its changelog: the share of the offsets that it has passed, from 0 to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    restore_progress: Option<f64>,
+    /// The end offset minus the position. In a join, the sum over both sides.
     #[schema(required)]
     lag: Option<i64>,
     /// The highest accepted event time, in milliseconds since the Unix epoch. Null before the first record.
@@ -155,6 +167,9 @@ impl ProcessorTask {
             broker: task.broker.get(),
             position: task.position.map(|offset| offset.get()),
             end_offset: task.end_offset.map(|offset| offset.get()),
+            right_position: task.right_position.map(|offset| offset.get()),
+            right_end_offset: task.right_end_offset.map(|offset| offset.get()),
+            restore_progress: task.restore.map(|(at, end)| at.get() as f64 / end.get().max(1) as f64),
             lag: lag(task),
             stream_time: task.stream_time.map(|time| time.millis()),
             late: task.late,
@@ -182,7 +197,11 @@ pub(super) fn last_rejection(tasks: &[TaskStatus]) -> Option<String> {
 
 /// The task's lag in offsets, clamped to zero because the end offset may be stale.
 pub(crate) fn lag(task: &TaskStatus) -> Option<i64> {
-    Some(task.end_offset?.since(task.position?).max(0))
+    let right = match task.right_position {
+        Some(position) => task.right_end_offset?.since(position).max(0),
+        None => 0,
+    };
+    Some(task.end_offset?.since(task.position?).max(0).saturating_add(right))
 }
 
 /// Get a processor's status

@@ -9,13 +9,15 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use client::CallContext;
+use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec, WindowSpec};
 use plugin::running::Deployed;
 use plugin::{Deployment, ProcessorName};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedProcessor, Parameters};
-use super::processor_spec::{Emit, ProcessorSpec, ProcessorWindow};
+use super::processor_operation::{ProcessorJoin, ProcessorRekey, ProcessorTable, ProcessorWindow};
+use super::processor_spec::{Emit, ProcessorSpec};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
 use crate::dead_letters::redrive::dismiss_inherited;
@@ -40,13 +42,44 @@ pub(crate) struct Processor {
     /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
     last_rejection: Option<String>,
-    /// The SHA-256 of its module.
-    module: String,
+    kind: ProcessorKind,
+    /// The SHA-256 of its module, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    module: Option<String>,
     input: String,
     from: String,
     output: String,
-    window: ProcessorWindow,
-    emit: Emit,
+    /// The outputs 1, 2 and so on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    extra_outputs: Vec<String>,
+    /// The topic for records that are too late to have any effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    late_topic: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ProcessorWindow>, nullable = false)]
+    window: Option<WindowSpec>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ProcessorJoin>, nullable = false)]
+    join: Option<JoinSpec>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ProcessorTable>, nullable = false)]
+    table: Option<TableSpec>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ProcessorRekey>, nullable = false)]
+    rekey: Option<RekeySpec>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    emit: Option<Emit>,
+    /// The origin of the event time: `record`, `field:NAME`, `append` or `processing`.
+    time: String,
+    /// After this long without a record, a task's stream time advances with the clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    idle_after_ms: Option<u64>,
+    /// The stores that hold the processor's state.
+    stores: Vec<String>,
     /// The time between two updates of a window, if `emit` is `interval`.
     #[serde(skip_serializing_if = "Option::is_none")]
     emit_interval_ms: Option<u64>,
@@ -54,7 +87,7 @@ pub(crate) struct Processor {
     commit_interval_ms: u64,
     /// A task commits earlier if this many bytes of its state have changed.
     commit_bytes: u64,
-    /// The memory of each task for open windows.
+    /// The memory of each task for its state.
     cache_bytes: u64,
     /// How far a record's event time may be ahead of the node's clock; null for no limit.
     #[schema(required)]
@@ -65,6 +98,17 @@ pub(crate) struct Processor {
     dead_letter_topic: String,
     /// The topic that stores the processor's state.
     changelog_topic: String,
+}
+
+/// What a processor does. An `aggregate` has `window` and `emit`. A `join`, `table` or `rekey` has the field of that name.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ProcessorKind {
+    Transform,
+    Aggregate,
+    Join,
+    Table,
+    Rekey,
 }
 
 /// All processors, sorted by name.
@@ -89,7 +133,8 @@ struct Nothing {}
 
 impl Processor {
     pub(super) fn show(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Self {
-        let module = gateway.plugins.module(&deployment.module);
+        let module = deployment.module.map(|digest| gateway.plugins.module(&digest));
+        let operation = deployment.operation.clone();
         let tasks = gateway
             .plugins
             .status(name)
@@ -101,18 +146,33 @@ impl Processor {
             state: ProcessorState::of(deployment, &tasks),
             future_rows: future_rows(&tasks),
             last_rejection: last_rejection(&tasks),
-            module: deployment.module.to_string(),
+            kind: match operation.kind() {
+                Kind::Transform => ProcessorKind::Transform,
+                Kind::Aggregate => ProcessorKind::Aggregate,
+                Kind::Join => ProcessorKind::Join,
+                Kind::Table => ProcessorKind::Table,
+                Kind::Rekey => ProcessorKind::Rekey,
+            },
+            stores: operation.stores(module.iter().flatten().next().map(|module| &module.descriptor)),
+            module: deployment.module.map(|digest| digest.to_string()),
             input: deployment.input.to_string(),
             from: deployment.from.to_string(),
             output: deployment.output.to_string(),
-            window: ProcessorWindow::show(&deployment.window),
-            emit: Emit::show(deployment.emit),
-            emit_interval_ms: deployment.emit_interval_ms,
+            extra_outputs: deployment.extra_outputs.iter().map(ToString::to_string).collect(),
+            late_topic: deployment.late_topic.as_ref().map(ToString::to_string),
+            window: operation.window,
+            join: operation.join,
+            table: operation.table,
+            rekey: operation.rekey,
+            emit: operation.emit.map(Emit::show),
+            emit_interval_ms: operation.emit_interval_ms,
+            time: operation.time.to_string(),
+            idle_after_ms: operation.idle_after_ms,
             commit_interval_ms: deployment.state.commit_interval_ms,
             commit_bytes: deployment.state.commit_bytes,
             cache_bytes: deployment.state.cache_bytes,
             max_future_ms: deployment.max_future_ms,
-            config: shown_config(&deployment.config, [module]),
+            config: shown_config(&deployment.config, module),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
         }
@@ -196,7 +256,7 @@ fn after(wanted: Deployment, current: &Deployment) -> Deployment {
 /// Checks that neither input nor output is the processor's dead-letter or changelog topic.
 fn check_topics(name: &ProcessorName, wanted: &Deployment) -> Result<(), Problem> {
     for own in [name.dead_letter_topic(), name.changelog_topic()] {
-        for (field, topic) in [("input", &wanted.input), ("output", &wanted.output)] {
+        for (field, topic) in wanted.read_topics().chain(wanted.written_topics()) {
             if *topic == own {
                 let reason = format!("topic {own} is reserved for internal use by processor {name}");
                 return Err(Problem::field(field, reason));
@@ -207,18 +267,28 @@ fn check_topics(name: &ProcessorName, wanted: &Deployment) -> Result<(), Problem
 }
 
 async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Result<(), Problem> {
-    let module = gateway.plugins.module(&deployment.module).ok_or_else(|| {
-        let detail = format!("`module`: module {} does not exist", deployment.module);
-        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_module", detail).of_field("module")
-    })?;
-    if !module.world.aggregates() {
-        let detail = format!(
-            "`module`: expected a window aggregator, but the module is a {}",
-            module.world
-        );
-        return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "wrong_world", detail).of_field("module"));
+    let find = |digest| {
+        gateway.plugins.module(&digest).ok_or_else(|| {
+            let detail = format!("`module`: module {digest} does not exist");
+            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_module", detail).of_field("module")
+        })
+    };
+    let module = deployment.module.map(find).transpose()?;
+    match deployment
+        .operation
+        .kind()
+        .check_module(module.as_ref().map(|module| module.world))
+    {
+        Err(error) if module.is_some() && error.field == "module" => {
+            return Err(
+                Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "wrong_world", error.to_string()).of_field("module"),
+            );
+        }
+        checked => checked?,
     }
-    check_parameters(&deployment.config, &module.descriptor)?;
+    if let Some(module) = &module {
+        check_parameters(&deployment.config, &module.descriptor)?;
+    }
     let (plugins, name, deployment) = (gateway.plugins.clone(), name.clone(), deployment.clone());
     Ok(blocking(move || plugins.check(&name, &deployment)).await??)
 }

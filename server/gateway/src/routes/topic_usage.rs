@@ -130,13 +130,14 @@ pub(crate) async fn usage(
 }
 
 fn processor(Deployed { name, deployment, .. }: &Deployed, topic: &TopicName) -> Option<TopicProcessor> {
-    let roles = [
-        (TopicRole::Input, &deployment.input),
-        (TopicRole::Output, &deployment.output),
-        (TopicRole::DeadLetter, &name.dead_letter_topic()),
-        (TopicRole::Changelog, &name.changelog_topic()),
+    let (dead_letters, changelog) = (name.dead_letter_topic(), name.changelog_topic());
+    let inputs = deployment.inputs().map(|topic| (TopicRole::Input, topic));
+    let outputs = deployment.written_topics().map(|(_, topic)| (TopicRole::Output, topic));
+    let own = [
+        (TopicRole::DeadLetter, &dead_letters),
+        (TopicRole::Changelog, &changelog),
     ];
-    let (role, _) = roles.into_iter().find(|(_, used)| *used == topic)?;
+    let (role, _) = inputs.chain(outputs).chain(own).find(|(_, used)| *used == topic)?;
     Some(TopicProcessor {
         name: name.to_string(),
         role,

@@ -6,6 +6,7 @@ mod bind;
 mod build;
 mod deploy;
 mod logs;
+mod operation;
 mod show;
 
 use std::path::PathBuf;

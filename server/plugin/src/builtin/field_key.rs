@@ -1,11 +1,11 @@
 //! Groups rows by a field of their JSON value, and takes their event time from another.
 
 use bytes::{Bytes, BytesMut};
-use serde_json::Value;
 
 use crate::batch::{Batch, Row};
 use crate::columns::NULL;
 use crate::error::{Rejection, Trap};
+use crate::json_field::JsonFields;
 use crate::keying::{Keying, Keys, KeysColumns};
 
 /// A row whose value is null, or lacks the key field, has no key. A value that is no JSON object, or whose time field is
@@ -61,30 +61,12 @@ impl FieldKey {
                 timestamp: own,
             });
         };
-        let value: Value =
-            serde_json::from_slice(value).map_err(|error| format!("the value is not valid JSON: {error}"))?;
-        let Value::Object(fields) = value else {
-            return Err("the value is not a JSON object".into());
-        };
+        let fields = JsonFields::parse(value)?;
         let key = match &self.key_field {
             None => row.shared_key(),
-            Some(name) => match fields.get(name) {
-                None | Some(Value::Null) => None,
-                Some(Value::String(text)) => Some(Bytes::copy_from_slice(text.as_bytes())),
-                Some(other) => Some(Bytes::from(other.to_string())),
-            },
+            Some(name) => fields.key(name),
         };
-        let timestamp = match &self.time_field {
-            None => own,
-            Some(name) => {
-                let time = fields
-                    .get(name)
-                    .ok_or_else(|| format!("the value has no field {name:?}"))?;
-                time.as_i64()
-                    .or_else(|| crate::calendar::parse_millis(time.as_str()?))
-                    .ok_or_else(|| format!("field {name:?} is not an RFC 3339 time or milliseconds since 1970"))?
-            }
-        };
+        let timestamp = self.time_field.as_ref().map_or(Ok(own), |name| fields.time(name))?;
         Ok(Assigned { key, timestamp })
     }
 }

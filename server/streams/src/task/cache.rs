@@ -254,7 +254,12 @@ impl Cache {
         self.pane_bytes -= panes.map(CachedPane::size_bytes).sum::<usize>();
     }
 
-    /// All panes that have a state, in no useful order.
+    /// The start of the earliest window that has a pane with a state.
+    pub(super) fn first_start(&self) -> Option<Timestamp> {
+        self.panes().next().map(|(start, _)| start)
+    }
+
+    /// All panes that have a state, by window.
     pub(super) fn panes(&self) -> impl Iterator<Item = (Timestamp, &CachedPane)> {
         let windows = self.windows.iter();
         let panes = windows.flat_map(|(&start, window)| window.iter().map(move |pane| (start, pane)));

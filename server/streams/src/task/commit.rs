@@ -5,11 +5,11 @@
 
 use model::{Monotonic, Offset};
 
+use super::operator::Core;
 use super::schedule::Action;
 use super::step::Step;
-use super::{Commit, Effect, Task};
-use crate::changelog::ChangelogRecord;
-use crate::emit::Emit;
+use super::{Commit, Effect};
+use crate::changelog::{ChangelogKey, ChangelogRecord, Progress};
 use crate::store::StoreError;
 
 /// Changes since the last commit, apart from the panes in the cache.
@@ -28,49 +28,16 @@ impl Uncommitted {
     }
 }
 
-impl Task {
-    /// Emits outstanding interval updates, commits and asks for a checkpoint, regardless of the intervals. Call it
-    /// before the task pauses or ends.
-    pub fn flush(&mut self, effects: &mut Vec<Effect>) {
-        self.advance(effects, |task, step| {
-            if task.options.emit == Emit::Interval {
-                task.close_due(step)?;
-                task.emit_now(step)?;
-            }
-            task.schedule.is_checkpoint_forced = true;
-            task.commit(step);
-            Ok(())
-        });
-    }
-
-    /// Commits if the changelog was last written in an earlier epoch. Call it first after a restore: if a last commit of
-    /// the previous owner is on its way, one of the two is refused before this task has written any result.
-    pub fn claim(&mut self, effects: &mut Vec<Effect>) {
-        self.uncommitted.is_changed |= std::mem::take(&mut self.is_inherited);
-        self.commit_now(effects);
-    }
-
-    /// Commits regardless of the interval.
-    pub fn commit_now(&mut self, effects: &mut Vec<Effect>) {
-        self.advance(effects, |task, step| {
-            task.commit(step);
-            Ok(())
-        });
-    }
-
-    /// Executes [`Effect::Checkpoint`]: brings the store up to the changelog, which ends at `changelog_end`, and frees
-    /// memory if the cache is full.
-    ///
-    /// # Errors
-    /// If the local store cannot be written. The task must then be restored.
-    ///
-    /// # Panics
-    /// If the task has uncommitted changes.
-    pub fn checkpoint(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
+impl Core {
+    /// See [`Task::checkpoint`](super::Task::checkpoint).
+    pub(super) fn checkpoint(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
         assert!(self.is_committed(), "a store holds only committed state");
-        self.cache.store(self.store.as_mut())?;
-        self.store.apply(&[self.progress_record()])?;
-        self.store.committed(changelog_end)?;
+        let progress = self.progress_record();
+        self.entries.checkpoint()?;
+        let store = self.entries.store.as_mut();
+        self.cache.store(store)?;
+        store.apply(&[progress])?;
+        store.committed(changelog_end)?;
         (self.schedule.is_store_behind, self.buffered_tombstone_bytes) = (false, 0);
         self.schedule.done(Action::Checkpoint);
         if self.is_cache_full() {
@@ -80,15 +47,8 @@ impl Task {
         Ok(())
     }
 
-    /// Whether the position, stream time and counters are those of the last commit.
-    #[must_use]
-    pub fn is_committed(&self) -> bool {
-        !self.uncommitted.is_changed
-    }
-
-    /// When to call [`Task::resume`] if no rows arrive. `None` if nothing is outstanding.
-    #[must_use]
-    pub fn deadline(&self) -> Option<Monotonic> {
+    /// When the next update, commit or checkpoint is due.
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
         let (schedule, options) = (&self.schedule, &self.options);
         let actions = [
             (self.cache.owes_updates(), Action::Emit, options.emit_interval),
@@ -107,21 +67,20 @@ impl Task {
 
     /// Ends a step with a commit and a checkpoint, as far as they are due.
     pub(super) fn commit_if_due(&mut self, is_halting: bool, step: &mut Step<'_>) {
-        let options = &self.options;
+        let (options, needs_checkpoint) = (&self.options, self.is_cache_full() || self.has_many_tombstones());
         let is_due = is_halting
-            || self.is_cache_full()
+            || needs_checkpoint
             || self.uncommitted_bytes() >= options.commit_after_bytes
             || self.schedule.is_due(Action::Commit, options.commit_interval);
         if is_due && !self.is_committed() {
             self.commit(step);
             self.schedule.done(Action::Commit);
         }
-        let is_store_due = std::mem::take(&mut self.schedule.is_checkpoint_forced)
+        let is_store_due = step.wants_checkpoint
             || self
                 .schedule
                 .is_due(Action::Checkpoint, self.options.checkpoint_interval);
-        let is_store_due = is_store_due && self.schedule.is_store_behind;
-        if self.is_committed() && (is_store_due || self.is_cache_full()) {
+        if self.is_committed() && (needs_checkpoint || (is_store_due && self.schedule.is_store_behind)) {
             step.push(Effect::Checkpoint);
         }
     }
@@ -134,17 +93,38 @@ impl Task {
         }
     }
 
-    /// Whether the next checkpoint will evict panes.
-    #[must_use]
-    pub fn is_cache_full(&self) -> bool {
-        self.cache.size_bytes() + self.buffered_tombstone_bytes > self.options.cache_bytes
+    pub(super) fn is_cache_full(&self) -> bool {
+        self.cache.size_bytes() + self.buffered_tombstone_bytes + self.entries.memory_bytes() > self.options.cache_bytes
+    }
+
+    /// Whether the tombstones of closed panes call for a checkpoint on their own.
+    pub(super) fn has_many_tombstones(&self) -> bool {
+        self.buffered_tombstone_bytes > self.options.cache_bytes / 4
+    }
+
+    fn is_committed(&self) -> bool {
+        !self.uncommitted.is_changed
     }
 
     fn uncommitted_bytes(&self) -> usize {
-        self.cache.uncommitted_bytes() + self.uncommitted.tombstone_bytes
+        self.cache.uncommitted_bytes() + self.uncommitted.tombstone_bytes + self.entries.uncommitted_bytes()
     }
 
-    fn commit(&mut self, step: &mut Step<'_>) {
+    fn progress_record(&self) -> ChangelogRecord {
+        let progress = Progress {
+            stream_time: self.stream_time,
+            emitted_below: self.emitted_below,
+            counters: self.counters,
+            rejections: self.rejections.clone(),
+            ..Progress::initial(&self.options, self.positions.clone())
+        };
+        ChangelogRecord {
+            key: ChangelogKey::Progress.encode(),
+            value: Some(progress.encode()),
+        }
+    }
+
+    pub(super) fn commit(&mut self, step: &mut Step<'_>) {
         let uncommitted = std::mem::take(&mut self.uncommitted);
         if !uncommitted.is_changed {
             return;
@@ -152,10 +132,11 @@ impl Task {
         let mut changelog = vec![self.progress_record()];
         changelog.extend(uncommitted.tombstones);
         self.cache.commit(&mut changelog);
+        self.entries.commit(&mut changelog);
         self.schedule.is_store_behind = true;
         step.commit(Commit {
             changelog,
-            position: self.position,
+            position: self.positions[0],
         });
     }
 }

@@ -38,6 +38,8 @@ pub enum Effect {
 pub struct Delivery {
     pub results: Vec<ResultRow>,
     pub dead_letters: Vec<DeadLetter>,
+    /// Rows for the late topic, with [`keeps_late_rows`](super::TaskOptions::keeps_late_rows).
+    pub late: Vec<DeadLetter>,
     /// Rows skipped for some or all of their windows, for logging. The counters already include them.
     pub refusals: Vec<Refusal>,
 }
@@ -47,11 +49,11 @@ pub struct Delivery {
 pub struct Commit {
     /// To be appended as one batch.
     pub changelog: Vec<ChangelogRecord>,
-    /// The next offset to read after this commit.
+    /// The next offset to read from the first input after this commit.
     pub position: Offset,
 }
 
-/// One result of one window.
+/// One record for an output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultRow {
     /// The zero-based index of the processor's output.
@@ -61,16 +63,21 @@ pub struct ResultRow {
     pub timestamp: Timestamp,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
-    pub window: Window,
+    /// `None` unless the result is that of a window with bounds.
+    pub window: Option<Window>,
     /// The plugin's headers. They follow the [window's](crate::emit::window_headers).
     pub headers: Vec<Header>,
-    /// The row that updated or closed the window. `None` if it closed before a restore.
+    /// The input of `cause`.
+    pub input: u32,
+    /// The row that led to the result. `None` if the clock did, or a row from before a restore.
     pub cause: Option<Offset>,
 }
 
 /// A row or result that the plugin rejected or trapped on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
+    /// The input that `source` refers to.
+    pub input: u32,
     pub source: DeadLetterSource,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
@@ -86,11 +93,14 @@ pub enum DeadLetterSource {
     Row(Offset),
     /// The final result of this window: the value is the accumulator.
     Window(Window),
+    /// Another result that could not be computed: a match with the row at this offset, or a timer.
+    Result(Option<Offset>),
 }
 
 /// A skipped row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
+    pub input: u32,
     pub offset: Offset,
     pub why: Refused,
 }
@@ -98,6 +108,8 @@ pub struct Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
     NullKey,
+    /// The operator has no use for a tombstone.
+    NullValue,
     /// Late for `windows` of the `of` windows that hold its event time.
     Late {
         windows: u32,

@@ -1,12 +1,14 @@
-//! Window settings and resource limits of a task.
+//! Settings and resource limits of a task.
 
 use std::time::Duration;
 
-use model::Offset;
+use model::{Offset, PartitionIndex};
+use plugin::operation::{FieldError, Operation, TimeSource};
 
 use crate::changelog::TaskEpoch;
+use crate::definition::Definition;
 use crate::emit::Emit;
-use crate::window::{WindowError, Windows, check_grace};
+use crate::window::{WindowError, Windows};
 
 /// The handling of rows whose event time is negative or too large.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,12 +27,14 @@ pub struct Limits {
     pub folds_per_call: usize,
     /// Maximum firings per call when windows close.
     pub firings_per_call: usize,
+    /// Maximum stored rows or windows of its key that a row may need. A row with more goes to the dead-letter topic.
+    pub entries_per_row: usize,
     /// Maximum accumulator bytes per call. A single row may exceed it.
     pub call_bytes: usize,
     /// Maximum changelog bytes per commit, so that the batch fits the topic's message limit. A row whose panes exceed
     /// it goes to the dead-letter topic.
     pub commit_bytes: usize,
-    /// Maximum changelog bytes of one pane. A row that makes it larger goes to the dead-letter topic.
+    /// Maximum changelog bytes of one pane or entry. A row that makes it larger goes to the dead-letter topic.
     pub pane_bytes: usize,
     /// Maximum size of a result. Larger results go to the dead-letter topic.
     pub result_bytes: usize,
@@ -52,9 +56,10 @@ impl Default for Limits {
             rows_per_call: 32_768,
             folds_per_call: 65_536,
             firings_per_call: 4_096,
+            entries_per_row: 32_768,
             call_bytes: 8 << 20,
-            commit_bytes: 900 << 10,
-            pane_bytes: 900 << 10,
+            commit_bytes: Limits::PANE_BYTES,
+            pane_bytes: Limits::PANE_BYTES,
             result_bytes: 900 << 10,
             step_bytes: 4 << 20,
             step_results: 16_384,
@@ -67,6 +72,14 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// The default of [`Limits::pane_bytes`].
+    pub const PANE_BYTES: usize = 900 << 10;
+
+    /// Maximum changelog bytes of the entries of one call. The other half of a commit is for earlier calls.
+    pub(super) fn call_state_bytes(&self) -> usize {
+        self.commit_bytes / 2
+    }
+
     /// The wait before retry `attempt`, from 1: it doubles each time.
     pub(super) fn back_off(&self, attempt: u32) -> Duration {
         let factor = 1u32.checked_shl(attempt.saturating_sub(1)).unwrap_or(u32::MAX);
@@ -77,9 +90,13 @@ impl Limits {
 /// The settings of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskOptions {
-    windows: Windows,
-    grace_ms: i64,
-    pub emit: Emit,
+    pub definition: Definition,
+    pub partition: PartitionIndex,
+    pub time: TimeSource,
+    /// After this long without a row, stream time advances with the clock.
+    pub idle_after: Option<Duration>,
+    /// Whether rows that are too late to have any effect are delivered for a late topic.
+    pub keeps_late_rows: bool,
     /// The shortest time between two updates of a window with [`Emit::Interval`].
     pub emit_interval: Duration,
     /// The longest time for which a change stays uncommitted. Zero commits after every step.
@@ -88,7 +105,7 @@ pub struct TaskOptions {
     pub commit_after_bytes: usize,
     /// The longest time for which the local store lags behind the changelog.
     pub checkpoint_interval: Duration,
-    /// The memory for panes. A plugin call can exceed it, and is then followed by a checkpoint.
+    /// The memory for state. A plugin call can exceed it, and is then followed by a checkpoint.
     pub cache_bytes: usize,
     /// Keys the hash tables, so that producers cannot choose keys that collide. Results do not depend on it.
     pub hash_key: [u64; 2],
@@ -106,15 +123,36 @@ pub struct TaskOptions {
 }
 
 impl TaskOptions {
-    /// From the first row, with the default limits and a commit after every step.
+    /// Options for aligned windows. See [`TaskOptions::for_definition`].
     ///
     /// # Errors
     /// If the grace period is out of range.
     pub fn new(windows: Windows, grace_ms: i64, emit: Emit) -> Result<Self, WindowError> {
+        Definition::aligned(windows, grace_ms, emit).map(Self::for_definition)
+    }
+
+    /// Options with all settings of an operation. See [`TaskOptions::for_definition`].
+    ///
+    /// # Errors
+    /// If the operation is invalid.
+    pub fn of(operation: &Operation) -> Result<Self, FieldError> {
         Ok(TaskOptions {
-            windows,
-            grace_ms: check_grace(grace_ms)?,
-            emit,
+            time: operation.time.clone(),
+            idle_after: operation.idle_after_ms.map(Duration::from_millis),
+            emit_interval: Duration::from_millis(operation.emit_interval_ms.unwrap_or(0)),
+            ..Self::for_definition(Definition::of(operation)?)
+        })
+    }
+
+    /// From the first row, with one output, the default limits and a commit after every step.
+    #[must_use]
+    pub fn for_definition(definition: Definition) -> Self {
+        TaskOptions {
+            definition,
+            partition: PartitionIndex::new(0),
+            time: TimeSource::Record,
+            idle_after: None,
+            keeps_late_rows: false,
             emit_interval: Duration::ZERO,
             commit_interval: Duration::ZERO,
             commit_after_bytes: usize::MAX,
@@ -128,22 +166,7 @@ impl TaskOptions {
             epoch: TaskEpoch::default(),
             revision: 0,
             limits: Limits::default(),
-        })
-    }
-
-    #[must_use]
-    pub fn windows(&self) -> Windows {
-        self.windows
-    }
-
-    #[must_use]
-    pub fn grace_ms(&self) -> i64 {
-        self.grace_ms
-    }
-
-    /// Rows per call, so that neither rows nor folds exceed their limit.
-    pub(super) fn rows_per_call(&self) -> usize {
-        (self.limits.folds_per_call / self.windows.per_row_max()).clamp(1, self.limits.rows_per_call.max(1))
+        }
     }
 }
 

@@ -3,18 +3,22 @@
 //! Records are applied in log order, from the start or from the end of the local store. Each commit starts with its
 //! progress record. Commits from a fenced owner (a lower epoch after a higher one) are skipped.
 
-use model::{Offset, Timestamp};
-use plugin::WindowAggregator;
+use model::Offset;
 
+use super::aligned::Aggregation;
 use super::cache::Cache;
 use super::commit::Uncommitted;
+use super::entries::Entries;
+use super::entry_format::Stored;
+use super::idle::Idle;
+use super::operator::{Core, Operator, Plugin};
 use super::schedule::Schedule;
-use super::updates::Emission;
-use super::{Calls, Counters, Task, TaskOptions, TaskState};
-use crate::changelog::{ChangelogError, ChangelogKey, ChangelogRecord, PaneState, Progress, TaskEpoch, pane_bound};
-use crate::emit::Emit;
+use super::stepwise::Stepwise;
+use super::transform::Transforming;
+use super::{Calls, Task, TaskOptions, TaskState};
+use crate::changelog::{ChangelogError, ChangelogKey, ChangelogRecord, ENTRY, PaneState, Progress, TaskEpoch};
+use crate::definition::Definition;
 use crate::store::{Store, StoreError};
-use crate::watermark::Watermark;
 
 /// Why a task cannot be restored.
 #[derive(Debug, thiserror::Error)]
@@ -22,10 +26,12 @@ pub enum RestoreError {
     #[error("the changelog cannot be read")]
     Changelog(#[from] ChangelogError),
     #[error(
-        "the changelog was written with different window, grace or emit settings; the new settings need a new \
-         changelog"
+        "the changelog was written with different window, join, table, grace or emit settings; the new settings need \
+         a new changelog"
     )]
     OtherWindows,
+    #[error("the plugin is not of the kind that the processor needs")]
+    OtherPlugin,
     #[error("the task is fenced: its epoch is {}, but the changelog is at epoch {}", mine.get(), theirs.get())]
     Fenced { mine: TaskEpoch, theirs: TaskEpoch },
     #[error(transparent)]
@@ -77,6 +83,14 @@ impl Restoration {
             ChangelogKey::Pane { .. } => {
                 record.value.as_deref().map(PaneState::decode).transpose()?;
             }
+            ChangelogKey::Entry(key) => {
+                record
+                    .value
+                    .clone()
+                    .filter(|_| key[0] == ENTRY)
+                    .map(Stored::decode)
+                    .transpose()?;
+            }
         }
         if !self.skipping {
             self.store.apply(std::slice::from_ref(&record))?;
@@ -93,57 +107,59 @@ impl Restoration {
     }
 
     /// # Errors
-    /// If the changelog has different window settings or a later epoch.
-    pub fn finish(self, aggregator: Box<dyn WindowAggregator>) -> Result<Task, RestoreError> {
+    /// If the changelog has a different definition or a later epoch, or the plugin does not fit.
+    pub fn finish(self, plugin: Plugin) -> Result<Task, RestoreError> {
         let Restoration {
             options,
             store,
-            mut progress,
+            progress,
             ..
         } = self;
-        if let Some(progress) = &mut progress {
-            if progress.revision != options.revision {
-                // The count stays, so a revision that is still wrong is reported at its first rejection.
-                progress.rejections.last_reason = None;
-            }
-            let theirs = (progress.windows, progress.grace_ms, progress.emit);
-            if theirs != (options.windows(), options.grace_ms(), options.emit) {
-                return Err(RestoreError::OtherWindows);
-            }
-            if progress.epoch > options.epoch {
-                return Err(RestoreError::Fenced {
-                    mine: options.epoch,
-                    theirs: progress.epoch,
-                });
-            }
+        let initial = Progress::initial(&options, vec![options.start; options.definition.inputs()]);
+        let mut progress = progress.unwrap_or_else(|| initial.clone());
+        if (&progress.layout, progress.positions.len()) != (&initial.layout, initial.positions.len()) {
+            return Err(RestoreError::OtherWindows);
         }
-        let stream_time = progress.as_ref().and_then(|progress| progress.stream_time);
-        let position = progress.as_ref().map_or(options.start, |progress| progress.position);
-        let emitted_below = progress.as_ref().map_or(position, |progress| progress.emitted_below);
-        let first_pane = pane_bound(Timestamp::from_millis(0));
-        let owes_updates = options.emit == Emit::Interval && emitted_below < position;
-        Ok(Task {
+        if progress.epoch > options.epoch {
+            return Err(RestoreError::Fenced {
+                mine: options.epoch,
+                theirs: progress.epoch,
+            });
+        }
+        if progress.revision != options.revision {
+            // The count stays, so a revision that is still wrong is reported at its first rejection.
+            progress.rejections.last_reason = None;
+        }
+        let is_inherited = progress.epoch < options.epoch;
+        let core = Core {
             cache: Cache::new(options.hash_key),
+            entries: Entries::restored(store)?,
             uncommitted: Uncommitted::default(),
             schedule: Schedule::default(),
-            emission: owes_updates.then(|| Emission::Stored(first_pane.clone())),
-            emitted_below,
-            is_inherited: progress.as_ref().is_some_and(|progress| progress.epoch < options.epoch),
-            advances: Vec::new(),
             buffered_tombstone_bytes: 0,
-            closed_below: first_pane,
-            watermark: Watermark::new(stream_time, options.grace_ms()),
-            position,
-            counters: progress
-                .as_ref()
-                .map_or_else(Counters::default, |progress| progress.counters),
-            rejections: progress.map(|progress| progress.rejections).unwrap_or_default(),
+            stream_time: progress.stream_time,
+            positions: progress.positions,
+            last_row: None,
+            emitted_below: progress.emitted_below,
+            counters: progress.counters,
+            rejections: progress.rejections,
             has_changed_keys: false,
             wall_clock: None,
-            options,
-            aggregator,
-            store,
             calls: Calls::default(),
+            call_rows: usize::MAX,
+            options,
+        };
+        let operator: Box<dyn Operator> = match (&core.options.definition, plugin) {
+            (&Definition::Aligned(rules), Plugin::Aggregator(plugin)) => {
+                Box::new(Aggregation::new(core, rules, plugin))
+            }
+            (Definition::Transform, Plugin::Transform(plugin)) => Box::new(Transforming { core, plugin }),
+            (_, plugin) => Box::new(Stepwise::new(core, plugin).ok_or(RestoreError::OtherPlugin)?),
+        };
+        Ok(Task {
+            operator,
+            is_inherited,
+            idle: Idle::default(),
             attempt: 0,
             state: TaskState::Running,
         })

@@ -20,7 +20,6 @@ pub(super) struct Schedule {
     last: [Monotonic; 3],
     /// Whether the changelog has commits that the store lacks.
     pub is_store_behind: bool,
-    pub is_checkpoint_forced: bool,
 }
 
 impl Schedule {
@@ -31,15 +30,19 @@ impl Schedule {
         }
     }
 
+    pub(super) fn now(&self) -> Monotonic {
+        self.now.unwrap_or_default()
+    }
+
     pub(super) fn next(&self, action: Action, interval: Duration) -> Monotonic {
         self.last[action as usize].plus(interval)
     }
 
     pub(super) fn is_due(&self, action: Action, interval: Duration) -> bool {
-        self.next(action, interval) <= self.now.unwrap_or_default()
+        self.next(action, interval) <= self.now()
     }
 
     pub(super) fn done(&mut self, action: Action) {
-        self.last[action as usize] = self.now.unwrap_or_default();
+        self.last[action as usize] = self.now();
     }
 }

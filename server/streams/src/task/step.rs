@@ -14,6 +14,11 @@ pub(super) struct Step<'a> {
     pub traps_left: u32,
     /// Whether any plugin call has succeeded.
     pub any_succeeded: bool,
+    /// Whether any row or timer has been handled.
+    pub has_progressed: bool,
+    pub timer_calls: usize,
+    /// Whether the step ends with a checkpoint even if none is due.
+    pub wants_checkpoint: bool,
 }
 
 impl<'a> Step<'a> {
@@ -25,6 +30,9 @@ impl<'a> Step<'a> {
             results: 0,
             traps_left: limits.traps_per_step,
             any_succeeded: false,
+            has_progressed: false,
+            timer_calls: 0,
+            wants_checkpoint: false,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Splits rows into plugin calls, applies the outcomes and isolates bad rows.
+//! Splits rows into plugin calls and isolates bad rows.
 //!
 //! A call that traps is rolled back and bisected until one row traps on its own. That row goes to the dead-letter topic
 //! and the others are processed. A call whose state does not fit in one commit is split the same way.
@@ -7,11 +7,11 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use model::Offset;
-use plugin::{Batch, Failure, Trap, TrapKind};
+use plugin::{Batch, CallError, ColumnsError, Failure, Trap, TrapKind};
 
-use super::Task;
-use super::fold::FoldOutcome;
+use super::operator::{Core, Operator};
 use super::step::Step;
+use crate::changelog::ChangelogError;
 use crate::store::StoreError;
 
 /// The reason a step ended early. Outcomes that were already applied are kept.
@@ -24,39 +24,19 @@ pub(super) enum Halt {
     Store(String),
 }
 
-impl From<StoreError> for Halt {
-    fn from(error: StoreError) -> Self {
-        Halt::Store(describe(&error))
-    }
-}
-
-fn describe(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        None => error.to_string(),
-        Some(source) => format!("{error}: {source}"),
-    }
-}
-
 /// The reason a call failed.
-pub(super) enum FoldError {
-    /// The plugin trapped. `given_up` is the outcome to apply if the call's only row becomes a dead letter.
-    Trap {
-        trap: Trap,
-        given_up: Box<FoldOutcome>,
-    },
-    /// The state or the results of these rows are too large for one commit.
-    TooLarge {
-        reason: String,
-        given_up: Box<FoldOutcome>,
-    },
+pub(super) enum Setback {
+    Trap(Trap),
+    /// The state or the results of these rows are too large.
+    TooLarge(String),
     /// A row has no valid event time, and the task is to stop there.
     Invalid(String),
     Halt(Halt),
 }
 
-impl From<StoreError> for FoldError {
+impl From<StoreError> for Halt {
     fn from(error: StoreError) -> Self {
-        FoldError::Halt(error.into())
+        Halt::Store(format!("{error}: {}", error.0))
     }
 }
 
@@ -69,14 +49,47 @@ impl From<Failure> for Halt {
     }
 }
 
-impl Task {
-    /// Finishes what an earlier step left undone, and emits the updates that are due.
-    pub(super) fn catch_up(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
-        self.close_due(step)?;
-        self.continue_emission(step)?;
-        self.emit_if_due(step)
+impl From<StoreError> for Setback {
+    fn from(error: StoreError) -> Self {
+        Setback::Halt(error.into())
     }
+}
 
+impl From<ChangelogError> for Setback {
+    fn from(error: ChangelogError) -> Self {
+        StoreError::from(error).into()
+    }
+}
+
+impl From<CallError> for Setback {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Failure(failure) => Setback::Halt(failure.into()),
+            CallError::Trap(trap) => Setback::Trap(trap),
+        }
+    }
+}
+
+impl From<Trap> for Setback {
+    fn from(trap: Trap) -> Self {
+        Setback::Trap(trap)
+    }
+}
+
+impl From<ColumnsError> for Setback {
+    fn from(error: ColumnsError) -> Self {
+        Setback::Trap(error.into())
+    }
+}
+
+/// What to do after a setback.
+pub(super) enum Remedy {
+    Repeat,
+    Split,
+    GiveUp(String),
+}
+
+impl Core {
     pub(super) fn count_trap(&mut self, trap: &Trap, step: &mut Step<'_>) -> Result<(), Halt> {
         self.calls.traps += 1;
         step.traps_left = step.traps_left.saturating_sub(1);
@@ -87,93 +100,91 @@ impl Task {
         }
     }
 
-    pub(super) fn work(&mut self, batch: &Batch, next: Offset, step: &mut Step<'_>) -> Result<(), Halt> {
-        self.close_due(step)?;
-        self.continue_emission(step)?;
-        let first = batch
-            .rows()
-            .position(|row| row.offset() >= self.position)
-            .unwrap_or(batch.len());
-        let mut ranges = cut(first..batch.len(), self.options.rows_per_call());
-        // A busy machine can cause a timeout, so an isolated row is retried once.
-        let mut interrupted = None;
-        let position = self.position;
-        while let Some(range) = ranges.pop() {
-            if self.position > position && (step.is_full(&self.options.limits) || self.is_cache_full()) {
-                self.emit_if_due(step)?;
-                return Err(Halt::Yield);
-            }
-            let end = ranges
-                .last()
-                .map_or(next, |following| batch.row(following.start).offset());
-            let rows = match range.len() == batch.len() {
-                true => Cow::Borrowed(batch),
-                false => Cow::Owned(batch.slice(range.clone())),
-            };
-            let setback = match self.fold(&rows) {
-                Ok(unit) => {
-                    step.any_succeeded = true;
-                    self.settle(unit, &rows, end, step)?;
-                    continue;
-                }
-                Err(setback) => setback,
-            };
-            if let FoldError::Trap { trap, .. } = &setback {
-                self.count_trap(trap, step)?;
-                let alone = range.len() == 1 && trap.kind == TrapKind::Interrupted;
-                if alone && interrupted.replace(range.start) != Some(range.start) {
-                    ranges.push(range);
-                    continue;
-                }
-            }
-            match setback {
-                FoldError::Halt(halt) => return Err(halt),
-                _ if range.len() > 1 => ranges.extend(cut(range.clone(), range.len().div_ceil(2))),
-                FoldError::Invalid(reason) => return Err(Halt::Stop(reason)),
-                FoldError::Trap {
-                    trap: Trap { reason, .. },
-                    given_up,
-                }
-                | FoldError::TooLarge { reason, given_up } => {
-                    let mut unit = *given_up;
-                    unit.give_up(&batch.row(range.start), reason);
-                    self.settle(unit, &rows, end, step)?;
-                }
-            }
+    /// Judges the setback of a call with `items` rows or timers. A busy machine can cause a timeout, so an isolated item
+    /// is repeated once.
+    pub(super) fn remedy(
+        &mut self,
+        setback: Setback,
+        items: usize,
+        is_repeated: bool,
+        step: &mut Step<'_>,
+    ) -> Result<Remedy, Halt> {
+        if let Setback::Trap(trap) = &setback {
+            self.count_trap(trap, step)?;
         }
-        if self.position < next {
-            self.position = next;
-            self.uncommitted.is_changed = true;
+        match setback {
+            Setback::Halt(halt) => Err(halt),
+            _ if items > 1 => Ok(Remedy::Split),
+            Setback::Trap(trap) if trap.kind == TrapKind::Interrupted && !is_repeated => Ok(Remedy::Repeat),
+            Setback::Invalid(reason) => Err(Halt::Stop(reason)),
+            Setback::Trap(Trap { reason, .. }) | Setback::TooLarge(reason) => Ok(Remedy::GiveUp(reason)),
         }
-        self.emit_if_due(step)
     }
 
-    /// Applies an outcome to the task, then closes expired windows.
-    fn settle(&mut self, unit: FoldOutcome, rows: &Batch, end: Offset, step: &mut Step<'_>) -> Result<(), Halt> {
-        self.make_room(unit.change_bytes, step);
-        for change in &unit.changes {
-            self.cache.update(change.id, &change.state(&unit.accumulators));
-        }
-        self.watermark = unit.watermark;
-        self.counters.add(&unit.counters);
-        self.has_changed_keys |= unit.has_changed_keys;
-        unit.track_rejections(rows, &mut self.rejections);
-        (self.position, self.advances) = (end, unit.advances);
-        self.uncommitted.is_changed = true;
-        step.add_results(unit.results, unit.result_bytes);
-        step.delivery.dead_letters.extend(unit.dead_letters);
-        step.delivery.refusals.extend(unit.refusals);
-        self.close_due(step)
+    /// Ends a step that has done some work and reached a limit.
+    pub(super) fn is_step_full(&self, step: &Step<'_>) -> bool {
+        step.has_progressed && (step.is_full(&self.options.limits) || self.is_cache_full())
     }
 }
 
-/// Splits `range` into pieces of at most `length`, in reverse order.
-fn cut(range: Range<usize>, length: usize) -> Vec<Range<usize>> {
-    let end = range.end;
-    let mut pieces: Vec<_> = range
-        .step_by(length)
-        .map(|start| start..end.min(start + length))
-        .collect();
-    pieces.reverse();
-    pieces
+/// Processes a range of rows. `next` is the position after the whole batch.
+pub(super) fn work(
+    operator: &mut dyn Operator,
+    (batch, next): (&Batch, Offset),
+    range: Range<usize>,
+    step: &mut Step<'_>,
+) -> Result<(), Halt> {
+    // The ends of the ranges that remain, the nearest last.
+    let (mut start, mut ends, mut repeated) = (range.start, vec![range.end], None);
+    while let Some(&end) = ends.last() {
+        if start == end {
+            ends.pop();
+            continue;
+        }
+        if operator.core().is_step_full(step) {
+            operator.emit_if_due(step)?;
+            return Err(Halt::Yield);
+        }
+        let end = end.min(start + operator.rows_per_call().min(operator.core().call_rows));
+        let position = if end < batch.len() {
+            batch.row(end).offset()
+        } else {
+            next
+        };
+        let rows = match end - start == batch.len() {
+            true => Cow::Borrowed(batch),
+            false => Cow::Owned(batch.slice(start..end)),
+        };
+        match operator.process(&rows, position, step) {
+            Ok(count) => {
+                let core = operator.core_mut();
+                core.call_rows = if count < rows.len() {
+                    2 * count
+                } else {
+                    core.call_rows.max(2 * count)
+                };
+                (start, step.any_succeeded) = (start + count, true);
+            }
+            Err(setback) => match operator
+                .core_mut()
+                .remedy(setback, rows.len(), repeated == Some(start), step)?
+            {
+                Remedy::Repeat => {
+                    repeated = Some(start);
+                    continue;
+                }
+                Remedy::Split => {
+                    ends.extend([end, start + rows.len().div_ceil(2)]);
+                    continue;
+                }
+                Remedy::GiveUp(reason) => {
+                    operator.give_up(&rows, position, reason, step);
+                    start = end;
+                }
+            },
+        }
+        step.has_progressed = true;
+        operator.catch_up(step)?;
+    }
+    Ok(())
 }

@@ -1,8 +1,7 @@
 //! Parses a window case file.
 
+use plugin::operation::FieldError;
 use serde_json::{Map, Value};
-
-use crate::window::WindowError;
 
 /// An invalid case file.
 #[derive(Debug, thiserror::Error)]
@@ -14,7 +13,7 @@ pub enum CaseError {
     #[error("{0}: {1}")]
     Param(&'static str, String),
     #[error(transparent)]
-    Windows(#[from] WindowError),
+    Operation(#[from] FieldError),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,12 +34,17 @@ pub struct Case {
     pub wanted: Outcome,
 }
 
-/// The parameters that concern time windows.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Params {
     pub size_ms: Option<i64>,
     pub advance_ms: Option<i64>,
+    pub gap_ms: Option<i64>,
+    pub before_ms: Option<i64>,
+    pub after_ms: Option<i64>,
     pub grace_ms: Option<i64>,
+    pub versioned_history_ms: Option<i64>,
+    pub join: Option<String>,
+    pub stop_words: Vec<String>,
     pub aggregate: Option<String>,
     pub emit: Option<String>,
     pub value_field: Option<String>,
@@ -50,6 +54,7 @@ pub struct Params {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Input {
+    pub topic: String,
     pub key: Option<String>,
     pub value: Option<Value>,
     pub timestamp: i64,
@@ -88,7 +93,7 @@ impl Case {
     /// # Errors
     /// If the text is not a valid case.
     pub fn parse(json: &str) -> Result<Case, CaseError> {
-        let whole: Map<String, Value> = serde_json::from_str(json)?;
+        let whole: Map<String, Value> = serde_json::from_str(json.trim_start_matches('\u{feff}'))?;
         let level = match string(&whole, "level").as_deref() {
             Some("must") => Level::Must,
             Some("quirk") => Level::Quirk,
@@ -111,6 +116,13 @@ impl Case {
                 size_ms: params.get("size_ms").and_then(Value::as_i64),
                 advance_ms: params.get("advance_ms").and_then(Value::as_i64),
                 grace_ms: params.get("grace_ms").and_then(Value::as_i64),
+                gap_ms: params.get("gap_ms").and_then(Value::as_i64),
+                before_ms: params.get("before_ms").and_then(Value::as_i64),
+                after_ms: params.get("after_ms").and_then(Value::as_i64),
+                versioned_history_ms: params.get("versioned_history_ms").and_then(Value::as_i64),
+                join: string(params, "join"),
+                stop_words: serde_json::from_value::<Option<_>>(params.get("stop_words").cloned().unwrap_or_default())?
+                    .unwrap_or_default(),
                 aggregate: string(params, "aggregate"),
                 emit: string(params, "emit"),
                 value_field: string(params, "value_field"),
@@ -154,6 +166,7 @@ fn time(entry: &Map<String, Value>) -> Result<i64, CaseError> {
 fn input(entry: &Map<String, Value>) -> Result<Input, CaseError> {
     let value = entry.get("value").filter(|value| !value.is_null()).cloned();
     Ok(Input {
+        topic: string(entry, "topic").unwrap_or_else(|| "in".to_owned()),
         key: string(entry, "key"),
         value,
         timestamp: time(entry)?,

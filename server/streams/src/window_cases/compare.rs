@@ -1,31 +1,62 @@
 //! Compares the expected and actual outcome of a case.
 //!
-//! Some differences are allowed. Rows with the same `in` may be reordered, drop counts may differ (with `rekey_field`,
-//! drops are ignored), floats may differ by 1e-9, and closed windows may remain in the store.
+//! Some differences are allowed. Rows with the same `in` may be reordered, and so may the list of a session. A row
+//! without a partner may come at any time after it has closed. Drop counts may differ (with `rekey_field`, drops are
+//! ignored), floats may differ by 1e-9, and closed windows may remain in the store.
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::feed::Row;
 use super::{Case, Outcome, OutputEntry, StoreEntry};
+use crate::definition::{Definition, StreamStream};
 
-pub(super) fn differences(case: &Case, ours: &Outcome, is_open: &dyn Fn(i64) -> bool) -> Vec<String> {
-    let wanted = &case.wanted;
-    let mut lines = Vec::new();
+/// `last` is the task that gave the output, and `rows` are its rows.
+pub(super) fn differences(
+    case: &Case,
+    mut ours: Outcome,
+    last: &Definition,
+    rows: &[Row],
+    stream_time: Option<i64>,
+) -> Vec<String> {
+    let (mut wanted, mut lines) = (case.wanted.clone(), Vec::new());
+    if case.operator == "clickstream" {
+        for entry in &mut wanted.output {
+            let Value::Object(fields) = &entry.value else { continue };
+            let field = |name| fields.get(name).cloned().unwrap_or_default();
+            let view = if field("page").is_null() {
+                Value::Null
+            } else {
+                json!([field("page"), field("profile")])
+            };
+            entry.value = json!([view, field("search")]);
+        }
+    }
+    match last {
+        Definition::Session(_) => {
+            check_tombstone_order(&ours.output, &mut lines);
+            [&mut wanted, &mut ours].into_iter().for_each(sort_lists);
+        }
+        Definition::StreamStream(join) => {
+            check_unmatched(join, &ours.output, rows, &mut lines);
+            let output = wanted.output.iter_mut().chain(&mut ours.output);
+            output
+                .filter(|entry| lone_side(entry).is_some())
+                .for_each(|entry| entry.input = None);
+        }
+        _ => {}
+    }
     match_up("result", &wanted.output, &ours.output, same_output, &mut lines);
     if let (Some(wanted), Some(ours)) = (&wanted.store, &ours.store) {
-        let open = |entries: &[StoreEntry]| -> Vec<StoreEntry> {
-            entries
-                .iter()
-                .filter(|entry| entry.window_end.is_none_or(is_open))
-                .cloned()
-                .collect()
-        };
-        match_up("store", &open(wanted), &open(ours), same_stored, &mut lines);
+        let closed_end = closed_end(last, stream_time);
+        let mut wanted = wanted.clone();
+        wanted.retain(|entry| entry.window_end.is_none() || entry.window_end > closed_end);
+        match_up("store", &wanted, ours, same_stored, &mut lines);
     }
     if case.params.rekey_field.is_none() {
         let dropped = |outcome: &Outcome| outcome.dropped.iter().map(|(input, _)| *input).collect::<BTreeSet<_>>();
-        let (wanted, ours) = (dropped(wanted), dropped(ours));
+        let (wanted, ours) = (dropped(&wanted), dropped(&ours));
         lines.extend(
             wanted
                 .difference(&ours)
@@ -36,11 +67,58 @@ pub(super) fn differences(case: &Case, ours: &Outcome, is_open: &dyn Fn(i64) -> 
                 .map(|input| format!("+ dropped: input {input}")),
         );
     }
-    if wanted.error.is_some() != ours.error.is_some() {
+    let stopped_at = |outcome: &Outcome| Some(outcome.error.as_ref()?.get("in").cloned());
+    if stopped_at(&wanted) != stopped_at(&ours) {
         lines.push(format!("- error: {:?}", wanted.error));
         lines.push(format!("+ error: {:?}", ours.error));
     }
     lines
+}
+
+/// The greatest end of a closed window.
+fn closed_end(definition: &Definition, stream_time: Option<i64>) -> Option<i64> {
+    match definition {
+        Definition::Aligned(it) => Some(stream_time? - it.grace_ms),
+        Definition::Sliding(it) => Some(stream_time? - it.grace_ms - 1),
+        Definition::Session(it) => Some(stream_time? - it.grace_ms - it.gap_ms - 1),
+        _ => None,
+    }
+}
+
+fn sort_lists(outcome: &mut Outcome) {
+    let stored = outcome.store.iter_mut().flatten().map(|entry| &mut entry.value);
+    for value in outcome.output.iter_mut().map(|entry| &mut entry.value).chain(stored) {
+        if let Value::Array(list) = value {
+            list.sort_by_key(Value::to_string);
+        }
+    }
+}
+
+fn check_tombstone_order(output: &[OutputEntry], lines: &mut Vec<String>) {
+    let is_wrong =
+        |pair: &&[OutputEntry]| pair[0].input == pair[1].input && !pair[0].value.is_null() && pair[1].value.is_null();
+    lines.extend(
+        output
+            .windows(2)
+            .filter(is_wrong)
+            .map(|pair| format!("+ tombstone after its merged session: {:?}", pair[1])),
+    );
+}
+
+/// The side of a result that has no partner.
+fn lone_side(entry: &OutputEntry) -> Option<usize> {
+    Some(1 - entry.value.as_array()?.iter().take(2).position(Value::is_null)?)
+}
+
+fn check_unmatched(join: &StreamStream, output: &[OutputEntry], rows: &[Row], lines: &mut Vec<String>) {
+    for entry in output.iter().filter(|entry| entry.key.is_some()) {
+        let Some(side) = lone_side(entry) else { continue };
+        let seen = rows.iter().filter(|row| Some(row.origin) <= entry.input);
+        let open_until = entry.timestamp + [join.after_ms, join.before_ms][side] + join.grace_ms;
+        if seen.map(|row| row.timestamp).max() <= Some(open_until) {
+            lines.push(format!("+ result before its row had closed: {entry:?}"));
+        }
+    }
 }
 
 /// Matches expected and actual entries one to one.

@@ -1,16 +1,16 @@
-//! Feeds a case's input to a task, and crashes the task on request. A row's offset is its index in the input.
+//! Feeds a case's input to a task, and crashes the task on request. A row's offset is its index among the rows of all inputs.
 
 use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp};
-use plugin::{Batch, BatchBuilder, WindowAggregator};
-use serde_json::Value;
+use plugin::{Batch, BatchBuilder};
 
-use super::{CaseError, Input};
+use super::CaseError;
 use crate::changelog::ChangelogRecord;
 use crate::store::MemoryStore;
-use crate::task::{Delivery, Effect, Task, TaskOptions, TaskState};
+use crate::task::{Delivery, Effect, Plugin, Task, TaskOptions, TaskState};
 
 /// Whether the task loses its memory and its local store after each call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +22,15 @@ pub enum Crashes {
     Committed,
 }
 
+pub(super) struct Row {
+    pub input: u32,
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    pub timestamp: i64,
+    /// The index of the case's record that this row is, or derives from.
+    pub origin: usize,
+}
+
 pub(super) struct Fed {
     pub task: Task,
     /// Output that was repeated after a crash counts once.
@@ -30,7 +39,7 @@ pub(super) struct Fed {
     pub guest_calls: u64,
 }
 
-type NewPlugin<'a> = &'a mut dyn FnMut() -> Result<Box<dyn WindowAggregator>, CaseError>;
+type NewPlugin<'a> = &'a mut dyn FnMut() -> Result<Plugin, CaseError>;
 
 /// What outlives a task.
 #[derive(Default)]
@@ -43,7 +52,7 @@ struct Written {
 
 pub(super) fn feed(
     options: &TaskOptions,
-    input: &[Input],
+    input: &[Row],
     plugin: NewPlugin<'_>,
     cut: &mut dyn FnMut() -> usize,
     crashes: Crashes,
@@ -65,7 +74,9 @@ pub(super) fn feed(
     let (mut calls, mut faults, mut guest_calls): (Vec<Range<usize>>, _, _) = (Vec::new(), Vec::new(), 0);
     let mut at = 0;
     while at < input.len() && *task.state() == TaskState::Running {
-        let rows = at..input.len().min(at.saturating_add(cut().max(1)));
+        // A call has rows of one input, so that the order of the case is kept.
+        let same_input = input[at..].iter().take_while(|row| row.input == input[at].input);
+        let rows = at..at + same_input.take(cut().max(1)).count();
         at = rows.end;
         written.call(&mut task, input, rows.clone());
         calls.push(rows);
@@ -76,7 +87,7 @@ pub(super) fn feed(
         let uncommitted = written.deliveries.split_off(written.committed);
         task = restore(&written.changelog)?;
         for rows in &calls {
-            if offset(rows.end) > task.position() {
+            if offset(rows.end) > task.positions()[input[rows.start].input as usize] {
                 written.call(&mut task, input, rows.clone());
             }
         }
@@ -95,7 +106,7 @@ pub(super) fn feed(
 }
 
 impl Written {
-    fn call(&mut self, task: &mut Task, input: &[Input], rows: Range<usize>) {
+    fn call(&mut self, task: &mut Task, input: &[Row], rows: Range<usize>) {
         let batch = batch(input, rows.clone());
         loop {
             let mut effects = Vec::new();
@@ -123,11 +134,10 @@ impl Written {
     }
 }
 
-fn batch(input: &[Input], rows: Range<usize>) -> Batch {
-    let mut builder = BatchBuilder::new(0, PartitionIndex::new(0), offset(rows.start));
+fn batch(input: &[Row], rows: Range<usize>) -> Batch {
+    let mut builder = BatchBuilder::new(input[rows.start].input, PartitionIndex::new(0), offset(rows.start));
     for (index, row) in rows.clone().zip(&input[rows]) {
-        let (key, value) = (row.key.as_ref(), row.value.as_ref().map(Value::to_string));
-        let (key, value) = (key.map(String::as_bytes), value.as_ref().map(String::as_bytes));
+        let (key, value) = (row.key.as_deref(), row.value.as_deref());
         let time = Timestamp::from_millis(row.timestamp);
         let pushed = builder.push(offset(index), time, key, value, std::iter::empty());
         pushed.expect("a case is small");

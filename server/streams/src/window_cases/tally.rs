@@ -17,8 +17,6 @@ const RUNS: &[(usize, Crashes)] = &[
 pub struct Tally {
     pub passed: u32,
     pub failed: u32,
-    /// Cases whose operator is not built.
-    pub skipped: u32,
     pub guest_calls: u64,
 }
 
@@ -33,10 +31,6 @@ impl Tally {
             self.guest_calls += run.guest_calls;
             match run.verdict {
                 Verdict::Passed => {}
-                Verdict::Skipped(why) => {
-                    self.skipped += 1;
-                    return Ok(vec![format!("skip {}: {why}", case.name)]);
-                }
                 Verdict::Failed(differences) => {
                     self.failed += 1;
                     let rows = if *cut == usize::MAX {
@@ -61,14 +55,11 @@ impl Tally {
         let Tally {
             passed,
             failed,
-            skipped,
             guest_calls,
         } = self;
-        let skipped = (*skipped > 0).then(|| format!("{skipped} skipped"));
-        let closing = [
+        vec![
             format!("{guest_calls} plugin calls"),
             format!("{passed} passed, {failed} failed"),
-        ];
-        skipped.into_iter().chain(closing).collect()
+        ]
     }
 }

@@ -58,6 +58,10 @@ impl Store for OpenStore {
         self.view.scan(from, to, limit)
     }
 
+    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError> {
+        self.view.last(from, to)
+    }
+
     fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError> {
         self.buffered.extend_from_slice(changes);
         self.view.apply(changes)

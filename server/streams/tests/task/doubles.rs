@@ -6,12 +6,14 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp};
+use plugin::state::{StateEntry, StateQuery};
 use plugin::{
     Accumulated, Batch, BatchBuilder, CallError, Failure, Firing, FiringReason, Keying, Keys, KeysColumns, Output,
     OutputRow, Pane, Rejection, Row, Trap, TrapKind, WindowAggregator,
 };
 use streams::{
-    ChangelogRecord, DeadLetter, DeadLetterSource, Effect, MemoryStore, Refusal, Refused, ResultRow, Task, TaskOptions,
+    ChangelogRecord, DeadLetter, DeadLetterSource, Effect, MemoryStore, Plugin, Refusal, Refused, ResultRow, Task,
+    TaskOptions,
 };
 
 /// The plugin behaviour that a row triggers.
@@ -229,8 +231,8 @@ impl Seen {
         let text = |bytes: &Option<Bytes>| String::from_utf8_lossy(bytes.as_deref().unwrap_or_default()).into_owned();
         Seen {
             key: text(&result.key),
-            start: result.window.start.millis(),
-            end: result.window.end.millis(),
+            start: result.window.map_or(-1, |window| window.start.millis()),
+            end: result.window.map_or(-1, |window| window.end.millis()),
             rows: text(&result.value),
             timestamp: result.timestamp.millis(),
         }
@@ -244,6 +246,7 @@ pub(crate) struct Shell {
     /// The row that triggered each result.
     pub(crate) causes: Vec<Option<Offset>>,
     pub(crate) dead: Vec<DeadLetter>,
+    pub(crate) late: Vec<DeadLetter>,
     pub(crate) refusals: Vec<Refusal>,
     pub(crate) changelog: Vec<ChangelogRecord>,
     pub(crate) commits: usize,
@@ -251,8 +254,8 @@ pub(crate) struct Shell {
     pub(crate) commit_bytes_max: usize,
     pub(crate) checkpoints: usize,
     pub(crate) yields: usize,
-    /// The lengths of `results`, `dead` and `refusals` at the last commit.
-    pub(crate) committed: [usize; 3],
+    /// The lengths of `results`, `dead`, `refusals` and `late` at the last commit.
+    pub(crate) committed: [usize; 4],
     pub(crate) back_offs: Vec<u64>,
     pub(crate) stopped: Option<String>,
     pub(crate) store_failed: Option<String>,
@@ -269,13 +272,19 @@ impl Shell {
                     self.causes.extend(delivery.results.iter().map(|result| result.cause));
                     self.dead.extend(delivery.dead_letters);
                     self.refusals.extend(delivery.refusals);
+                    self.late.extend(delivery.late);
                 }
                 Effect::Commit(commit) => {
                     let bytes = commit.changelog[1..].iter().map(ChangelogRecord::size_bytes).sum();
                     self.commit_bytes_max = self.commit_bytes_max.max(bytes);
                     self.changelog.extend(commit.changelog);
                     self.commits += 1;
-                    self.committed = [self.results.len(), self.dead.len(), self.refusals.len()];
+                    self.committed = [
+                        self.results.len(),
+                        self.dead.len(),
+                        self.refusals.len(),
+                        self.late.len(),
+                    ];
                 }
                 Effect::Checkpoint => {
                     task.checkpoint(offset(self.changelog.len())).expect("the store works");
@@ -307,7 +316,8 @@ impl Shell {
 
     /// Takes back the output since the last commit, as an aborted transaction would, and returns its results.
     pub(crate) fn abort(&mut self) -> Vec<Seen> {
-        let [results, dead, refusals] = self.committed;
+        let [results, dead, refusals, late] = self.committed;
+        self.late.truncate(late);
         self.dead.truncate(dead);
         self.refusals.truncate(refusals);
         self.causes.truncate(results);
@@ -336,7 +346,7 @@ impl Shell {
     pub(crate) fn dead_rows(&self) -> Vec<i64> {
         let rows = self.dead.iter().filter_map(|letter| match letter.source {
             DeadLetterSource::Row(offset) => Some(offset.get()),
-            DeadLetterSource::Window(_) => None,
+            DeadLetterSource::Window(_) | DeadLetterSource::Result(_) => None,
         });
         rows.collect()
     }
@@ -344,7 +354,7 @@ impl Shell {
     /// Offset and number of windows that refused it; 0 for a null key.
     pub(crate) fn refused_rows(&self) -> Vec<(i64, u32)> {
         let windows = |why| match why {
-            Refused::NullKey => 0,
+            Refused::NullKey | Refused::NullValue => 0,
             Refused::Late { windows, .. } => windows,
         };
         self.refusals
@@ -356,7 +366,24 @@ impl Shell {
 
 /// A task with this plugin, as the changelog left it.
 pub(crate) fn restore(options: &TaskOptions, plugin: Box<Listing>, changelog: Vec<ChangelogRecord>) -> Task {
-    Task::restore(options.clone(), plugin, Box::new(MemoryStore::new()), changelog).expect("the changelog is sound")
+    Task::restore(
+        options.clone(),
+        Plugin::Aggregator(plugin),
+        Box::new(MemoryStore::new()),
+        changelog,
+    )
+    .expect("the changelog is sound")
+}
+
+pub(crate) fn listing() -> Plugin {
+    Plugin::Aggregator(Box::<Listing>::default())
+}
+
+/// The open windows with their accumulators.
+pub(crate) fn panes(task: &Task) -> Vec<StateEntry> {
+    task.entries(&StateQuery::all("windows", usize::MAX))
+        .expect("the store works")
+        .entries
 }
 
 /// Feeds all events in one call.

@@ -6,7 +6,7 @@ use model::Monotonic;
 use streams::{Emit, Restoration, Task, TaskOptions, Tumbling, Windows};
 
 use crate::disk_store::DiskStore;
-use crate::doubles::{Event, Listing, Shell, event, feed, restore};
+use crate::doubles::{Event, Shell, event, feed, listing, restore};
 
 struct Run {
     task: Task,
@@ -27,7 +27,7 @@ impl Run {
     fn new(options: TaskOptions) -> Run {
         let store = DiskStore::default();
         let restoration = Restoration::new(options, store.reopen()).unwrap();
-        let mut task = restoration.finish(Box::<Listing>::default()).unwrap();
+        let mut task = restoration.finish(listing()).unwrap();
         task.set_clock(Monotonic::default());
         Run {
             task,

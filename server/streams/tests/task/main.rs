@@ -1,4 +1,4 @@
-//! Tests the windowed task with a brute-force oracle, worked examples and misbehaving plugins.
+//! Tests tasks with naive models, worked examples and misbehaving plugins.
 
 #[cfg(test)]
 mod disk_store;
@@ -6,6 +6,10 @@ mod disk_store;
 mod doubles;
 #[cfg(test)]
 mod intervals;
+#[cfg(test)]
+mod models;
+#[cfg(test)]
+mod operators;
 #[cfg(test)]
 mod oracle;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use plugin::{CallError, Failure, FiringReason, Trap, TrapKind};
 use streams::{DeadLetterSource, Emit, InvalidTimestamps, Task, TaskOptions, TaskState, Tumbling, Windows};
 
-use crate::doubles::{Behaviour, Event, Listing, PluginControls, Shell, event, feed, restore, retry};
+use crate::doubles::{Behaviour, Event, Listing, PluginControls, Shell, event, feed, panes, restore, retry};
 
 fn options(emit: Emit) -> TaskOptions {
     TaskOptions::new(Windows::Tumbling(Tumbling::new(10).unwrap()), 0, emit).unwrap()
@@ -225,8 +225,8 @@ fn a_window_that_outgrows_a_commit_takes_no_more_rows() {
         "{}",
         shell.dead[0].reason
     );
-    let pane = &task.panes(None, 2).unwrap()[0];
-    assert!(pane.accumulator.starts_with(b"0,1,2,3,4,5,6,7,8,9"));
+    let pane = &panes(&task)[0];
+    assert!(pane.value.as_ref().unwrap().starts_with(b"0,1,2,3,4,5,6,7,8,9"));
     assert_eq!(task.counters().processed, 100);
 }
 
@@ -314,7 +314,8 @@ fn a_firing_says_whether_its_window_has_ended() {
             FiringReason::Early
         ]
     );
-    options.emit = Emit::Final;
+    options.definition =
+        streams::Definition::aligned(Windows::Tumbling(Tumbling::new(10).unwrap()), 5, Emit::Final).unwrap();
     let (mut task, wishes, mut shell) = self::task(&options);
     feed(&mut task, &events, &mut shell);
     assert_eq!(wishes.lock().unwrap().reasons, [FiringReason::OnTime]);
@@ -331,7 +332,7 @@ fn a_result_too_large_for_a_record_is_a_dead_letter() {
     feed(&mut task, &events, &mut shell);
     assert_eq!(shell.results.iter().map(|seen| seen.start).collect::<Vec<_>>(), [10]);
     assert!(matches!(shell.dead[0].source, DeadLetterSource::Window(window) if window.start.millis() == 0));
-    options.emit = Emit::Update;
+    options.definition = self::options(Emit::Update).definition;
     let (mut task, _, mut shell) = self::task(&options);
     feed(&mut task, &rows(30, &[], Behaviour::Fold), &mut shell);
     assert_eq!(shell.results.len() + shell.dead.len(), 30);

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use model::{Monotonic, Timestamp};
 use plugin::Batch;
+use plugin::state::{KeyRange, StateQuery};
 use proptest::prelude::*;
 use streams::{Effect, Emit, Hopping, Limits, Restoration, Task, TaskEpoch, TaskOptions, TaskState, Tumbling, Windows};
 
 use crate::disk_store::DiskStore;
-use crate::doubles::{Behaviour, Event, Listing, Seen, Shell, batch, feed, offset, restore};
+use crate::doubles::{Behaviour, Event, Listing, Seen, Shell, batch, feed, offset, panes, restore};
 use crate::oracle::{Expected, Rules, expected};
 
 fn any_event() -> impl Strategy<Value = Event> {
@@ -151,7 +152,7 @@ fn any_options() -> impl Strategy<Value = (Rules, TaskOptions)> {
     let rules = any_rules(&[Emit::Update, Emit::Final, Emit::Interval]);
     (rules, calls, bytes, intervals, any::<[u64; 2]>()).prop_map(|(rules, calls, bytes, intervals, hash_key)| {
         let mut options = options(rules);
-        let (per_row, limits) = (options.windows().per_row_max(), &mut options.limits);
+        let (per_row, limits) = (options.definition.folds_per_row(), &mut options.limits);
         (
             limits.rows_per_call,
             limits.firings_per_call,
@@ -192,7 +193,9 @@ impl World {
             keyed: true,
             ..Listing::default()
         };
-        let mut task = restoration.finish(Box::new(plugin)).unwrap();
+        let mut task = restoration
+            .finish(streams::Plugin::Aggregator(Box::new(plugin)))
+            .unwrap();
         task.set_clock(self.now);
         task
     }
@@ -272,10 +275,10 @@ proptest! {
         prop_assert_eq!(causes, expected.causes);
         prop_assert_eq!(task.counters(), expected.counters);
         prop_assert_eq!(task.stream_time(), expected.stream_time.map(Timestamp::from_millis));
-        let panes: Vec<_> = task.panes(None, 10_000).unwrap().into_iter().map(|pane| {
+        let panes: Vec<_> = panes(&task).into_iter().map(|pane| {
             let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-            let place = (pane.window.start.millis(), text(&pane.key));
-            (place, (text(&pane.accumulator), pane.timestamp.millis()))
+            let place = (pane.window.unwrap().start.millis(), text(&pane.key));
+            (place, (text(&pane.value.unwrap()), pane.timestamp.unwrap().millis()))
         }).collect();
         prop_assert_eq!(panes, expected.open.into_iter().collect::<Vec<_>>());
     }
@@ -309,13 +312,22 @@ proptest! {
         for seen in aborted {
             prop_assert!(true_results.contains(seen), "{:?} was written before a crash, and is wrong", seen);
         }
+        let mut pages = StateQuery { keys: KeyRange::only(b"a"), ..StateQuery::all("windows", 2) };
+        let mut paged = Vec::new();
+        loop {
+            let page = task.entries(&pages).unwrap();
+            paged.extend(page.entries);
+            let Some(next) = page.next else { break };
+            pages.cursor = Some(next);
+        }
+        prop_assert_eq!(paged, panes(&task).into_iter().filter(|pane| pane.key == "a").collect::<Vec<_>>());
         // The store and the compacted changelog each have the whole state.
         prop_assert_eq!(world.store.end(), shell.changelog.len());
-        let panes = task.panes(None, usize::MAX).unwrap();
-        prop_assert_eq!(panes.len(), expected.open.len());
+        let open = panes(&task);
+        prop_assert_eq!(open.len(), expected.open.len());
         for mut restored in [world.restore(), restore(options, Box::default(), shell.compacted())] {
             prop_assert_eq!((restored.counters(), restored.position()), (expected.counters, offset(events.len())));
-            prop_assert_eq!(&restored.panes(None, usize::MAX).unwrap(), &panes);
+            prop_assert_eq!(&panes(&restored), &open);
             let mut after = Shell::default();
             after.run(&mut restored, Task::resume);
             prop_assert_eq!(after.results, []);

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use model::Offset;
+use plugin::state::StateQuery;
 use streams::changelog::ChangelogKey;
 use streams::{
     ChangelogRecord, Emit, MemoryStore, Restoration, RestoreError, ScanLimit, Store, StoreError, Task, TaskEpoch,
@@ -9,7 +10,7 @@ use streams::{
 };
 
 use crate::disk_store::DiskStore;
-use crate::doubles::{Listing, PluginControls, Shell, event, feed, offset, restore, retry};
+use crate::doubles::{Listing, PluginControls, Shell, event, feed, listing, offset, panes, restore, retry};
 
 fn options(size: i64, epoch: u32) -> TaskOptions {
     let windows = Windows::Tumbling(Tumbling::new(size).unwrap());
@@ -19,13 +20,7 @@ fn options(size: i64, epoch: u32) -> TaskOptions {
 }
 
 fn refusal(options: TaskOptions, changelog: Vec<ChangelogRecord>) -> Option<RestoreError> {
-    Task::restore(
-        options,
-        Box::<Listing>::default(),
-        Box::new(MemoryStore::new()),
-        changelog,
-    )
-    .err()
+    Task::restore(options, listing(), Box::new(MemoryStore::new()), changelog).err()
 }
 
 /// Two rows in [0, 10).
@@ -99,7 +94,7 @@ fn the_commits_of_an_owner_that_lost_the_task_are_passed_over() {
     shell.changelog.extend(zombie.changelog);
     let mut task = restore(&options(10, 3), Box::default(), shell.changelog);
     assert_eq!(task.position(), offset(2));
-    let panes = task.panes(None, 10).unwrap();
+    let panes = panes(&task);
     assert_eq!(panes.iter().map(|pane| &pane.key[..]).collect::<Vec<_>>(), [b"k"]);
     let mut effects = Vec::new();
     task.resume(&mut effects);
@@ -166,9 +161,9 @@ fn a_store_that_holds_the_beginning_needs_only_the_rest() {
         for record in &shell.changelog[kept..] {
             restoration.apply(record.clone()).unwrap();
         }
-        let restored = restoration.finish(Box::<Listing>::default()).unwrap();
+        let restored = restoration.finish(listing()).unwrap();
         assert_eq!(restored.position(), task.position());
-        assert_eq!(restored.panes(None, 10).unwrap(), task.panes(None, 10).unwrap());
+        assert_eq!(panes(&restored), panes(&task));
     }
 }
 
@@ -177,7 +172,7 @@ fn a_store_that_holds_everything_needs_nothing_of_the_changelog() {
     let store = DiskStore::default();
     let restored = || {
         let restoration = Restoration::new(options(10, 0), store.reopen()).unwrap();
-        restoration.finish(Box::<Listing>::default()).unwrap()
+        restoration.finish(listing()).unwrap()
     };
     let mut shell = Shell::default();
     let mut task = restored();
@@ -186,10 +181,10 @@ fn a_store_that_holds_everything_needs_nothing_of_the_changelog() {
     let again = restored();
     assert_eq!((again.position(), again.counters()), (task.position(), task.counters()));
     assert_eq!(again.stream_time(), task.stream_time());
-    assert_eq!(again.panes(None, 10).unwrap(), task.panes(None, 10).unwrap());
+    assert_eq!(panes(&again), panes(&task));
 }
 
-/// A store of which only the progress can be read.
+/// A store whose panes cannot be read.
 struct Damaged;
 
 impl Store for Damaged {
@@ -200,7 +195,14 @@ impl Store for Damaged {
         Err(StoreError("a block is damaged".into()))
     }
 
-    fn scan(&self, _: &[u8], _: &[u8], _: ScanLimit) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+    fn scan(&self, from: &[u8], _: &[u8], _: ScanLimit) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+        match ChangelogKey::decode(Bytes::copy_from_slice(from)) {
+            Ok(ChangelogKey::Pane { .. }) => Err(StoreError("a block is damaged".into())),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    fn last(&self, _: &[u8], _: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError> {
         Err(StoreError("a block is damaged".into()))
     }
 
@@ -220,7 +222,7 @@ impl Store for Damaged {
 #[test]
 fn a_store_that_cannot_be_read_is_no_reason_to_stop_for_good() {
     let restoration = Restoration::new(options(10, 0), Box::new(Damaged)).unwrap();
-    let mut task = restoration.finish(Box::<Listing>::default()).unwrap();
+    let mut task = restoration.finish(listing()).unwrap();
     let mut shell = Shell::default();
     feed(&mut task, &[event("k", 1)], &mut shell);
     assert_eq!((shell.stopped, shell.commits), (None, 0));
@@ -239,14 +241,12 @@ fn panes_are_read_page_by_page() {
         &mut shell,
     );
     let mut keys = Vec::new();
-    let mut after: Option<(model::Timestamp, Vec<u8>)> = None;
+    let mut query = StateQuery::all("windows", 1);
     loop {
-        let page = task
-            .panes(after.as_ref().map(|(start, key)| (*start, &key[..])), 1)
-            .unwrap();
-        let Some(pane) = page.into_iter().next() else { break };
-        keys.push(String::from_utf8(pane.key.to_vec()).unwrap());
-        after = Some((pane.window.start, pane.key.to_vec()));
+        let page = task.query(&query).unwrap();
+        keys.extend(page.entries.into_iter().map(|pane| pane.key));
+        let Some(next) = page.next else { break };
+        query.cursor = Some(next);
     }
     assert_eq!(keys, ["", "a", "ab", "b"]);
 }

@@ -7,9 +7,8 @@ const PACKAGE: &str = "millstream:plugin/";
 /// The supported interface versions: 0.1.x.
 const VERSION: &str = "0.1.";
 
-/// Imports allowed for all kinds. Aggregators may also import `output`.
+/// Imports allowed for all kinds.
 const IMPORTS: &[&str] = &["types", "context", "log", "metrics", "schemas"];
-const AGGREGATOR_IMPORTS: &[&str] = &["output"];
 
 /// The export that makes a component one kind of plugin.
 const KINDS: &[(&str, World)] = &[
@@ -17,6 +16,9 @@ const KINDS: &[(&str, World)] = &[
     ("coding", World::Serde),
     ("validation", World::Validator),
     ("aggregation", World::WindowAggregator),
+    ("transforming", World::Transform),
+    ("processing", World::Processor),
+    ("joining", World::Joiner),
 ];
 const LIFECYCLE: &str = "lifecycle";
 const KEYING: &str = "keying";
@@ -35,13 +37,22 @@ pub(super) fn recognize(component: &Component, engine: &wasmtime::Engine) -> Res
     let world = of_exports(&exports)?;
     for import in &imports {
         let interface = interface(import);
-        let offered = interface
-            .is_some_and(|name| IMPORTS.contains(&name) || (world.aggregates() && AGGREGATOR_IMPORTS.contains(&name)));
+        let offered = interface.is_some_and(|name| IMPORTS.contains(&name) || own_imports(world).contains(&name));
         if !offered {
             return Err(ModuleError::Import((*import).to_owned()));
         }
     }
     Ok(world)
+}
+
+/// The imports that a kind has beside [`IMPORTS`].
+fn own_imports(world: World) -> &'static [&'static str] {
+    match world {
+        World::Partitioner | World::Serde | World::Validator => &[],
+        World::Transform => &["state"],
+        World::Processor => &["state", "timers", "output"],
+        _ => &["output"],
+    }
 }
 
 fn of_exports(exports: &[&str]) -> Result<World, ModuleError> {
@@ -77,6 +88,7 @@ fn of_exports(exports: &[&str]) -> Result<World, ModuleError> {
         (World::WindowAggregator, Some(_), Some(_)) => World::MigratingAggregator,
         (World::WindowAggregator, Some(_), None) => World::KeyedAggregator,
         (World::WindowAggregator, None, Some(_)) => return missing(format!("{PACKAGE}{KEYING}@0.1.0")),
+        (World::Joiner, Some(_), _) => World::KeyedJoiner,
         (world, ..) => world,
     })
 }
@@ -110,7 +122,7 @@ mod tests {
         let text = |names: &[&str]| of(names).unwrap_err().to_string();
         assert!(text(&["lifecycle"]).contains("millstream:plugin/aggregation@0.1.0"));
         assert!(text(&["coding"]).contains("lacks the export millstream:plugin/lifecycle@0.1.0"));
-        assert!(text(&["lifecycle", "processing"]).contains("exports millstream:plugin/processing@0.1.0"));
+        assert!(text(&["lifecycle", "intercepting"]).contains("exports millstream:plugin/intercepting@0.1.0"));
         let both = text(&["lifecycle", "coding", "validation"]);
         assert!(both.contains("coding") && both.contains("validation"), "{both}");
         let migrating = text(&["lifecycle", "aggregation", "migration"]);

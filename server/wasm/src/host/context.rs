@@ -33,13 +33,21 @@ impl context::Host for HostState {
         Ok(None)
     }
 
-    /// All supported plugins are stateless, and their caller manages time.
+    /// -1 before the first row.
     fn stream_time(&mut self) -> Result<i64> {
-        Err(Error::msg("stream-time is not available to this kind of plugin"))
+        if self.call.state.is_none() {
+            return Err(Error::msg(
+                "stream-time is available only while a transform handles rows or timers",
+            ));
+        }
+        self.with_state(|state| Ok(state.stream_time().map_or(-1, |time| time.millis())))
     }
 
     fn now(&mut self) -> Result<i64> {
-        Ok(super::now().millis())
+        match self.call.state {
+            Some(_) => self.with_state(|state| Ok(state.now().millis())),
+            None => Ok(super::now().millis()),
+        }
     }
 
     fn seed(&mut self) -> Result<u64> {

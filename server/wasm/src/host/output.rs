@@ -14,7 +14,7 @@ use crate::bindings::millstream::plugin::{output, types};
 
 impl HostState {
     fn output(&mut self) -> Result<&mut Output> {
-        let closed = || Error::msg("rows can be emitted only during `fire`");
+        let closed = || Error::msg("rows can be emitted only during `fire`, `join`, `process` and `on-timers`");
         self.call.output.as_mut().ok_or_else(closed)
     }
 }
@@ -34,29 +34,36 @@ impl output::Host for HostState {
         Ok(self.output()?.emit(&columns)?)
     }
 
-    /// Aggregators emit results and cannot forward input rows.
-    fn forward(&mut self, _output: u32, _rows: Vec<u32>) -> Result<()> {
-        Err(Error::msg("a window aggregator has no input rows to forward"))
+    fn forward(&mut self, output: u32, rows: Vec<u32>) -> Result<()> {
+        Ok(self.output()?.forward(output, &rows)?)
     }
 
     fn send(&mut self, output: u32, partition: Option<u32>, message: types::MessageResult) -> Result<()> {
-        let partition = partition.map(|partition| {
-            let number = i32::try_from(partition).ok().and_then(PartitionIndex::from_wire);
-            number.ok_or_else(|| Error::msg(format!("{partition} is not a valid partition")))
-        });
-        let headers = message.headers.into_iter().map(|header| Header {
-            name: Cow::Owned(header.name),
-            value: header.value.map(Into::into),
-        });
-        let row = OutputRow {
-            output,
-            partition: partition.transpose()?,
-            timestamp: Some(Timestamp::from_millis(message.timestamp)),
-            origin: None,
-            key: message.key.map(Into::into),
-            value: message.value.map(Into::into),
-            headers: headers.collect(),
-        };
+        let row = output_row(output, partition, message).map_err(Error::msg)?;
         Ok(self.output()?.send(row)?)
     }
+}
+
+pub(crate) fn output_row(
+    output: u32,
+    partition: Option<u32>,
+    message: types::MessageResult,
+) -> Result<OutputRow, String> {
+    let partition = partition.map(|partition| {
+        let number = i32::try_from(partition).ok().and_then(PartitionIndex::from_wire);
+        number.ok_or_else(|| format!("{partition} is not a valid partition"))
+    });
+    let headers = message.headers.into_iter().map(|header| Header {
+        name: Cow::Owned(header.name),
+        value: header.value.map(Into::into),
+    });
+    Ok(OutputRow {
+        output,
+        partition: partition.transpose()?,
+        timestamp: Some(Timestamp::from_millis(message.timestamp)),
+        origin: None,
+        key: message.key.map(Into::into),
+        value: message.value.map(Into::into),
+        headers: headers.collect(),
+    })
 }

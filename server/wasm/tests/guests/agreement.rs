@@ -6,54 +6,31 @@ use plugin::partitioner::{Partitioner, Topic};
 use plugin::{Batch, OutputBounds, WindowAggregator};
 use proptest::prelude::*;
 use streams::changelog::Progress;
-use streams::window_cases::{Case, CaseError, Params, Tally};
-use streams::{Effect, Emit, Hopping, MemoryStore, Task, TaskOptions, TaskState, Windows};
+use streams::window_cases::{Case, CaseError, Example, Tally};
+use streams::{Definition, Effect, Emit, Hopping, MemoryStore, Plugin, Task, TaskOptions, TaskState, Windows};
 
 use crate::fixtures::{Event, aggregator, batch, module, settings};
 
-/// The cases whose operators are built.
-const CASES: &[&str] = &[
-    "001_tumbling_boundaries",
-    "002_tumbling_grace_limit",
-    "003_tumbling_other_key_moves_time",
-    "004_tumbling_null_key_value",
-    "005_tumbling_final",
-    "006_tumbling_zero_negative_skip",
-    "007_tumbling_rekey",
-    "008_hopping_overlap",
-    "009_hopping_partly_late",
-    "010_hopping_near_zero",
-    "030_quirk_final_lost",
-    "033_stock_stats",
-    "036_random_tumbling_update_120",
-    "037_random_hopping_final_80",
-];
-
-fn guest(params: &Params) -> Result<Box<dyn WindowAggregator>, CaseError> {
-    let named = [
-        ("aggregate", &params.aggregate),
-        ("value_field", &params.value_field),
-        ("rekey_field", &params.rekey_field),
-    ];
-    let config: Vec<(&str, &str)> = named
-        .into_iter()
-        .filter_map(|(name, value)| Some((name, value.as_deref()?)))
+fn guest(definition: &Definition, example: &Example) -> Result<Plugin, CaseError> {
+    let config: Vec<_> = example
+        .config
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()))
         .collect();
-    Ok(aggregator("window-aggregates", &config))
+    Ok(Plugin::start(definition, Some(module(example.name).as_ref()), settings(&config)).unwrap())
 }
 
 #[test]
-fn every_built_window_case_passes_with_a_guest() {
+fn every_window_case_passes_with_guests() {
     let mut tally = Tally::default();
-    for name in CASES {
-        let path = format!("{}/../../tests/cases/windows/{name}.json", env!("CARGO_MANIFEST_DIR"));
-        let case =
-            Case::parse(&std::fs::read_to_string(path).expect("the case is recorded")).expect("the case is sound");
-        let lines = tally
-            .judge(&case, &mut |params| guest(params))
-            .expect("the case is sound");
-        assert_eq!(lines, [format!("pass {name}")]);
+    for entry in std::fs::read_dir(format!("{}/../../tests/cases/windows", env!("CARGO_MANIFEST_DIR"))).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_some_and(|extension| extension == "json") {
+            let case = Case::parse(&std::fs::read_to_string(path).unwrap()).unwrap();
+            assert_eq!(tally.judge(&case, &mut guest).unwrap(), [format!("pass {}", case.name)]);
+        }
     }
+    assert_eq!(tally.passed, 40);
     assert!(tally.guest_calls > 0);
 }
 
@@ -61,7 +38,7 @@ fn every_built_window_case_passes_with_a_guest() {
 fn effects(plugin: Box<dyn WindowAggregator>, events: &Batch, rows: usize, emit: Emit) -> Vec<Effect> {
     let windows = Windows::Hopping(Hopping::new(60, 20).unwrap());
     let options = TaskOptions::new(windows, 10, emit).unwrap();
-    let mut task = Task::restore(options, plugin, Box::new(MemoryStore::new()), []).unwrap();
+    let mut task = Task::restore(options, Plugin::Aggregator(plugin), Box::new(MemoryStore::new()), []).unwrap();
     let mut effects = Vec::new();
     for start in (0..events.len()).step_by(rows) {
         let end = events.len().min(start + rows);

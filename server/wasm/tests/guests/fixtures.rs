@@ -33,10 +33,9 @@ pub(crate) fn component(name: &str) -> Vec<u8> {
 /// Modules stay loaded, as they do where they are deployed.
 pub(crate) fn module(name: &str) -> Arc<dyn Module> {
     static LOADED: Mutex<BTreeMap<String, Arc<dyn Module>>> = Mutex::new(BTreeMap::new());
-    let module = ENGINE.load(&component(name)).expect("the module is sound");
     let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
-    loaded.insert(name.to_owned(), Arc::clone(&module));
-    module
+    let load = || ENGINE.load(&component(name)).expect("the module is sound");
+    Arc::clone(loaded.entry(name.to_owned()).or_insert_with(load))
 }
 
 pub(crate) fn engine() -> &'static Engine {

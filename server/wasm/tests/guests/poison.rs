@@ -27,7 +27,13 @@ fn run(wish: &str) -> Outcome {
     };
     let guest = module("evil").window_aggregator(settings).unwrap();
     let options = TaskOptions::new(Windows::Tumbling(Tumbling::new(10).unwrap()), 0, Emit::Update).unwrap();
-    let mut task = Task::restore(options, guest, Box::new(MemoryStore::new()), []).unwrap();
+    let mut task = Task::restore(
+        options,
+        streams::Plugin::Aggregator(guest),
+        Box::new(MemoryStore::new()),
+        [],
+    )
+    .unwrap();
     let mut effects = Vec::new();
     let end = Offset::new(i64::try_from(ROWS).unwrap());
     task.on_rows(&rows(&values), end, &mut effects);
@@ -88,7 +94,13 @@ fn rows_that_only_cost_much_are_counted_like_all_others() {
 fn a_retry_and_a_fatal_failure_are_the_tasks_to_handle() {
     let task = |wish: &str| {
         let options = TaskOptions::new(Windows::Tumbling(Tumbling::new(10).unwrap()), 0, Emit::Update).unwrap();
-        let mut task = Task::restore(options, aggregator("evil", &[]), Box::new(MemoryStore::new()), []).unwrap();
+        let mut task = Task::restore(
+            options,
+            streams::Plugin::Aggregator(aggregator("evil", &[])),
+            Box::new(MemoryStore::new()),
+            [],
+        )
+        .unwrap();
         task.on_rows(&rows(&["count", wish]), Offset::new(2), &mut Vec::new());
         task.state().clone()
     };

@@ -113,8 +113,8 @@ fn exports_that_are_missing_or_have_no_place_are_named() {
         text.contains("lacks the export millstream:plugin/lifecycle@0.1.0"),
         "{text}"
     );
-    let text = with(&[lifecycle, "millstream:plugin/processing@0.1.0"]);
-    assert!(text.contains("exports millstream:plugin/processing@0.1.0"), "{text}");
+    let text = with(&[lifecycle, "millstream:plugin/intercepting@0.1.0"]);
+    assert!(text.contains("exports millstream:plugin/intercepting@0.1.0"), "{text}");
     let text = with(&[lifecycle, "wasi:cli/run@0.2.0"]);
     assert!(text.contains("exports wasi:cli/run@0.2.0"), "{text}");
     // The right names, but nothing in them.

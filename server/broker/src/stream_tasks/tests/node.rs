@@ -103,6 +103,20 @@ impl Module for Double {
         Err(self.wrong("validator"))
     }
 
+    fn transform(&self, _: InstanceSettings) -> Result<Box<dyn plugin::Transform>, ModuleError> {
+        Err(ModuleError::Kind {
+            wanted: "transform",
+            got: self.info().world,
+        })
+    }
+
+    fn joiner(&self, _: InstanceSettings) -> Result<Box<dyn plugin::Joiner>, ModuleError> {
+        Err(ModuleError::Kind {
+            wanted: "joiner",
+            got: self.info().world,
+        })
+    }
+
     fn window_aggregator(&self, _: InstanceSettings) -> Result<Box<dyn WindowAggregator>, ModuleError> {
         Ok(Box::new(Counter {
             count: JsonAggregate {

@@ -14,6 +14,7 @@ use plugin::host::{Digest, MODULE_BYTES_MAX};
 use serde_json::{Value, json};
 
 use super::Processor;
+use super::operation::{OperationArgs, without_nulls};
 use super::show::{module_line, processors, text};
 use crate::cli::OutputFormat;
 use crate::commands::config::{key_value, topic_name};
@@ -26,21 +27,25 @@ use crate::commands::time::{TIME_FORMS, time_argument};
 use crate::output::{print_json, tell};
 
 const DEPLOY_EXAMPLES: &str = "\
-Example:
+Examples:
+  millstream wasm deploy errors --module route-by-text.wasm --input logs \\
+      --output-topic errors --config text=ERROR
   millstream wasm deploy delays --module delay-statistics.wasm --input flights \\
-      --output-topic delays --window tumbling --size 1h --config value_field=delay";
+      --output-topic delays --window tumbling --size 1h --config value_field=delay
+  millstream wasm deploy enrich --input orders --join stream-table --with customers \\
+      --output-topic enriched-orders";
 
 /// Create or update a processor.
 ///
-/// The topics that the processor writes to are created if they do not exist.
+/// Without --window, --join, --table or --rekey, the module must be a transform. The topics that the processor writes to are created if they do not exist.
 #[derive(Args, Debug)]
 #[command(after_help = DEPLOY_EXAMPLES)]
 pub(crate) struct DeployArgs {
     /// Processor name.
     name: Processor,
     /// Module to run: a file to upload, or the digest of an uploaded module (a unique prefix is enough).
-    #[arg(short, long, value_name = "FILE|SHA256")]
-    module: String,
+    #[arg(short, long, value_name = "FILE|SHA256", required_unless_present_any = ["join", "table", "rekey"])]
+    module: Option<String>,
     /// Topic to read.
     #[arg(short, long, value_name = "TOPIC", value_parser = topic_name)]
     input: TopicName,
@@ -52,31 +57,18 @@ pub(crate) struct DeployArgs {
     /// For compatibility, this option names the output topic if --output-topic is absent.
     #[arg(short, long, value_name = "FORMAT", value_parser = topic_name)]
     output: Vec<TopicName>,
-    /// Window type.
-    #[arg(short, long)]
-    window: WindowKind,
-    /// Window size, such as 60m or 90d.
-    #[arg(short, long, value_name = "DURATION", value_parser = duration_argument)]
-    size: i64,
-    /// Interval between the starts of hopping windows.
-    #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, required_if_eq("window", "hopping"))]
-    advance: Option<i64>,
-    /// Grace period: how long a window accepts late records after its end.
-    #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, default_value = "0ms")]
-    grace: i64,
+    /// Another topic that the module can write to (repeatable). The first is output 1.
+    #[arg(long = "extra-output", value_name = "TOPIC", value_parser = topic_name)]
+    extra_outputs: Vec<TopicName>,
+    /// Topic for records that are too late to have any effect. Without it, they are counted and dropped.
+    #[arg(long, value_name = "TOPIC", value_parser = topic_name, help_heading = "Time")]
+    late_topic: Option<TopicName>,
     /// How far a record's event time may be ahead of the node's clock, or `none` for no limit.
     ///
     /// Records beyond the limit are rejected and do not advance stream time. The default for a new processor is the
     /// grace period plus one minute.
-    #[arg(long, value_name = "DURATION|none", value_parser = max_future)]
+    #[arg(long, value_name = "DURATION|none", value_parser = max_future, help_heading = "Time")]
     max_future: Option<MaxFuture>,
-    /// When to emit results: after every record (update), once when the window closes (final), or once per
-    /// --emit-interval for each window that has changed (interval).
-    #[arg(short, long, value_enum, default_value_t = Emit::Update)]
-    emit: Emit,
-    /// Time between two updates of a window, with --emit interval: 1ms to 1d.
-    #[arg(long, value_name = "DURATION", value_parser = duration_argument, required_if_eq("emit", "interval"))]
-    emit_interval: Option<i64>,
     /// Longest time until a task commits its state and position (0ms to 1h; 500ms for a new processor).
     ///
     /// After a crash, the results since the last commit are written again. `wasm status` shows the last commit.
@@ -85,7 +77,7 @@ pub(crate) struct DeployArgs {
     /// Commit earlier if this much of a task's state has changed (1KiB to 16MiB; 8MiB for a new processor).
     #[arg(long, value_name = "SIZE", value_parser = size_argument)]
     commit_bytes: Option<i64>,
-    /// Memory of each task for open windows; the least recently used ones move to disk (64KiB to 4GiB; 64MiB for a new processor).
+    /// Memory of each task for its state; the rest is on disk (64KiB to 4GiB; 64MiB for a new processor).
     #[arg(long, value_name = "SIZE", value_parser = size_argument)]
     cache_bytes: Option<i64>,
     /// Where a new processor starts: earliest, latest, offset:N, time:MILLISECONDS, or a time.
@@ -99,6 +91,8 @@ pub(crate) struct DeployArgs {
     /// Same as --output json.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    operation: OperationArgs,
 }
 
 impl DeployArgs {
@@ -145,42 +139,13 @@ fn begin(text: &str) -> Result<From, String> {
     }
 }
 
-#[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
-enum WindowKind {
-    Tumbling,
-    Hopping,
-}
-
-#[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
-enum Emit {
-    Update,
-    Final,
-    Interval,
-}
-
-/// The name of a value, which is the same on the command line and in the HTTP API.
-fn word(value: impl ValueEnum) -> String {
-    let value = value.to_possible_value();
-    value.map_or_else(String::new, |value| value.get_name().to_owned())
-}
-
 pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()> {
     let (_, is_json) = args.outputs()?;
-    let module = match args.module.parse::<Digest>() {
-        Ok(digest) => digest.to_string(),
-        Err(_) if digest::is_prefix(&args.module) && !Path::new(&args.module).is_file() => {
-            let found = digest::find(api, &args.module).await?;
-            found
-                .with_context(|| format!("no file or uploaded module matches {}", args.module))?
-                .to_string()
-        }
-        Err(_) => {
-            let uploaded = upload(api, Path::new(&args.module)).await?;
-            tell(&format!("{}: {}", args.module, module_line(&uploaded)));
-            text(&uploaded, "sha256").to_owned()
-        }
-    };
-    let wanted = Payload::Json(request(&args, &module)?);
+    let mut wanted = request(&args)?;
+    if let Some(module) = &args.module {
+        wanted["module"] = find_or_upload(api, module).await?.into();
+    }
+    let wanted = Payload::Json(wanted);
     let (status, processor) = api.send(Method::PUT, &args.name.path(), wanted).await?;
     let done = if status == StatusCode::CREATED {
         "deployed"
@@ -203,39 +168,48 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     Ok(())
 }
 
-fn request(args: &DeployArgs, module: &str) -> anyhow::Result<Value> {
+/// The digest of a module that is given as a file, a digest or a prefix of one.
+pub(super) async fn find_or_upload(api: &HttpClient, module: &str) -> anyhow::Result<String> {
+    Ok(match module.parse::<Digest>() {
+        Ok(digest) => digest.to_string(),
+        Err(_) if digest::is_prefix(module) && !Path::new(module).is_file() => {
+            let found = digest::find(api, module).await?;
+            found
+                .with_context(|| format!("no file or uploaded module matches {module}"))?
+                .to_string()
+        }
+        Err(_) => {
+            let uploaded = upload(api, Path::new(module)).await?;
+            tell(&format!("{module}: {}", module_line(&uploaded)));
+            text(&uploaded, "sha256").to_owned()
+        }
+    })
+}
+
+/// The request without its module.
+fn request(args: &DeployArgs) -> anyhow::Result<Value> {
     let (output, _) = args.outputs()?;
-    let mut window = json!({"type": word(args.window), "size_ms": args.size, "grace_ms": args.grace});
-    if let Some(advance) = args.advance {
-        window["advance_ms"] = advance.into();
-    }
     let config: BTreeMap<&str, &str> = args
         .configs
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .collect();
-    let mut body = json!({
-        "module": module,
+    let extra_outputs: Vec<_> = args.extra_outputs.iter().map(TopicName::as_str).collect();
+    let mut body = without_nulls(json!({
         "input": args.input.as_str(),
         "from": args.from.to_string(),
         "output": output.as_str(),
-        "window": window,
-        "emit": word(args.emit),
+        "extra_outputs": (!extra_outputs.is_empty()).then_some(extra_outputs),
+        "late_topic": args.late_topic.as_ref().map(TopicName::as_str),
+        "commit_interval_ms": args.commit_interval,
+        "commit_bytes": args.commit_bytes,
+        "cache_bytes": args.cache_bytes,
         "config": config,
-    });
+    }));
+    body.extend(args.operation.fields()?);
+    let mut body = Value::Object(body);
     if let Some(MaxFuture(limit)) = args.max_future {
         body["max_future_ms"] = json!(limit);
-    }
-    let settings = [
-        ("emit_interval_ms", args.emit_interval),
-        ("commit_interval_ms", args.commit_interval),
-        ("commit_bytes", args.commit_bytes),
-        ("cache_bytes", args.cache_bytes),
-    ];
-    for (field, value) in settings {
-        if let Some(value) = value {
-            body[field] = value.into();
-        }
     }
     Ok(body)
 }
@@ -278,19 +252,50 @@ mod tests {
                     --advance 15m --emit final --from offset:7 --config a=b=c --config d=";
         let args = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap();
         let expected = json!({
-            "module": "abc", "input": "flights", "from": "offset:7", "output": "by-origin", "emit": "final",
+            "input": "flights", "from": "offset:7", "output": "by-origin", "emit": "final",
             "window": {"type": "hopping", "size_ms": 3_600_000, "advance_ms": 900_000, "grace_ms": 0},
             "config": {"a": "b=c", "d": ""},
         });
-        assert_eq!(request(&args, "abc").unwrap(), expected);
+        assert_eq!(request(&args).unwrap(), expected);
     }
 
     #[test]
     fn hopping_windows_want_an_advance_and_tumbling_ones_do_not() {
         assert!(parse("d --module x --input a --output b --window hopping --size 1m").is_err());
         let args = parse("d --module x --input a --output b --window tumbling --size 1m").unwrap();
-        assert_eq!(request(&args, "x").unwrap()["window"].get("advance_ms"), None);
+        assert_eq!(request(&args).unwrap()["window"].get("advance_ms"), None);
         assert!(parse("d --module x --input a --output b --window tumbling --size 1m --from never").is_err());
+    }
+
+    #[test]
+    fn each_kind_of_processor_sends_only_its_own_fields() {
+        let base = json!({"input": "a", "from": "earliest", "output": "b", "config": {}});
+        for (options, fields) in [
+            ("-m x --extra-output c", json!({"extra_outputs": ["c"]})),
+            (
+                "-m x -w global",
+                json!({"window": {"type": "global"}, "emit": "update"}),
+            ),
+            ("--table --history 1s", json!({"table": {"history_ms": 1000}})),
+            (
+                "--rekey user --time field:at",
+                json!({"rekey": {"field": "user"}, "time": "field:at"}),
+            ),
+            (
+                "--join table-table --with c",
+                json!({"join": {"type": "table-table", "with": "c", "kind": "inner"}}),
+            ),
+        ] {
+            let mut expected = without_nulls(base.clone());
+            expected.extend(without_nulls(fields));
+            assert_eq!(
+                request(&parse(&format!("d -i a -o b {options}")).unwrap()).unwrap(),
+                Value::Object(expected)
+            );
+        }
+        let refused = request(&parse("d -i a -o b -m x --grace 1s").unwrap()).unwrap_err();
+        assert!(refused.to_string().starts_with("--grace applies only to"), "{refused}");
+        assert!(parse("d -i a -o b").is_err());
     }
 
     #[test]
@@ -325,7 +330,7 @@ mod tests {
             ("--from time:1970-01-01T00:00:01Z", "from", json!("time:1000")),
         ] {
             let args = parse(&format!("d -m x -i a -o b -w tumbling -s 1m {options}")).unwrap();
-            assert_eq!(request(&args, "x").unwrap().get(field), Some(&expected), "{options}");
+            assert_eq!(request(&args).unwrap().get(field), Some(&expected), "{options}");
         }
     }
 }

@@ -29,7 +29,8 @@ fn short_digest(value: &Value, name: &str) -> String {
     text(value, name).chars().take(DIGEST_SHOWN).collect()
 }
 
-fn window(spec: &Value) -> String {
+/// Describes a window or a join.
+fn summary(spec: &Value) -> String {
     let millis = |name: &str| spec[name].as_i64();
     let mut line = text(spec, "type").to_owned();
     if let Some(size) = millis("size_ms") {
@@ -37,6 +38,22 @@ fn window(spec: &Value) -> String {
     }
     if let Some(advance) = millis("advance_ms") {
         line.push_str(&format!(" by {}", shown(advance)));
+    }
+    if let Some(gap) = millis("gap_ms") {
+        line.push_str(&format!(" gap {}", shown(gap)));
+    }
+    if spec["unit"].is_string() {
+        line.push_str(&format!(" {} in {}", text(spec, "unit"), cell(spec, "time_zone")));
+    }
+    if spec["with"].is_string() {
+        line.push_str(&format!(" {} with {}", text(spec, "kind"), text(spec, "with")));
+    }
+    for (what, name) in [
+        ("before", "before_ms"),
+        ("after", "after_ms"),
+        ("history", "history_ms"),
+    ] {
+        line.extend(millis(name).map(|millis| format!(", {what} {}", shown(millis))));
     }
     if let Some(grace) = millis("grace_ms").filter(|grace| *grace != 0) {
         line.push_str(&format!(", grace {}", shown(grace)));
@@ -55,6 +72,7 @@ pub(super) fn processors(rows: &[Value]) -> Table {
         "EMIT",
         "MODULE",
         "FUTURE ROWS",
+        "KIND",
         "LAST REJECTION",
     ]);
     for row in rows {
@@ -64,10 +82,11 @@ pub(super) fn processors(rows: &[Value]) -> Table {
             cell(row, "version"),
             cell(row, "input"),
             cell(row, "output"),
-            window(&row["window"]),
+            summary(&row["window"]),
             cell(row, "emit"),
             short_digest(row, "module"),
             cell(row, "future_rows"),
+            cell(row, "kind"),
             cell(row, "last_rejection"),
         ]);
     }
@@ -128,14 +147,31 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
         text(processor, "state")
     ))?;
     let mut table = Table::new(&["FIELD", "VALUE"]);
+    let list = |name: &str| {
+        processor[name]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let rows = [
+        ("kind", cell(processor, "kind")),
         ("module", cell(processor, "module")),
         ("input", cell(processor, "input")),
         ("from", start_position(text(processor, "from"))),
         ("output", cell(processor, "output")),
+        ("extra outputs", list("extra_outputs")),
+        ("late records", cell(processor, "late_topic")),
         ("dead letters", cell(processor, "dead_letter_topic")),
         ("changelog", cell(processor, "changelog_topic")),
-        ("window", window(&processor["window"])),
+        ("stores", list("stores")),
+        ("window", summary(&processor["window"])),
+        ("join", summary(&processor["join"])),
+        ("count by", cell(&processor["table"], "count_by")),
+        ("new key", cell(&processor["rekey"], "field")),
+        ("time", cell(processor, "time")),
         (
             "max future",
             processor["max_future_ms"]
@@ -148,11 +184,18 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
     let setting = |what, field, show: fn(i64) -> String| Some((what, show(processor[field].as_i64()?)));
     let settings = [
         setting("emit interval", "emit_interval_ms", shown),
+        setting("idle after", "idle_after_ms", shown),
+        processor["table"]["history_ms"]
+            .as_i64()
+            .map(|millis| ("history", shown(millis))),
         setting("commit interval", "commit_interval_ms", shown),
         setting("commit bytes", "commit_bytes", shown_size),
         setting("cache bytes", "cache_bytes", shown_size),
     ];
-    for (what, value) in rows.into_iter().chain(settings.into_iter().flatten()) {
+    let rows = rows
+        .into_iter()
+        .filter(|(_, value)| !matches!(value.as_str(), "" | "-"));
+    for (what, value) in rows.chain(settings.into_iter().flatten()) {
         table.row([what.to_owned(), value]);
     }
     if let Some(config) = processor["config"].as_object() {
@@ -234,10 +277,10 @@ mod tests {
     #[test]
     fn windows_are_shown_in_the_units_that_they_were_meant_in() {
         let hopping = json!({"type": "hopping", "size_ms": 3_600_000, "advance_ms": 900_000, "grace_ms": 0});
-        assert_eq!(window(&hopping), "hopping 1h by 15m");
+        assert_eq!(summary(&hopping), "hopping 1h by 15m");
         let tumbling = json!({"type": "tumbling", "size_ms": 1_500, "grace_ms": 60_000});
-        assert_eq!(window(&tumbling), "tumbling 1500ms, grace 1m");
-        assert_eq!(window(&Value::Null), "-");
+        assert_eq!(summary(&tumbling), "tumbling 1500ms, grace 1m");
+        assert_eq!(summary(&Value::Null), "-");
     }
 
     #[test]

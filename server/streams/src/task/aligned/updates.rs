@@ -4,15 +4,14 @@
 //! below the position. A full cache starts an emission early, because a pane that owes an update cannot be evicted.
 
 use bytes::Bytes;
-use model::Timestamp;
 
-use super::Task;
+use super::Aggregation;
 use super::firing::{DuePane, DuePanes};
-use super::schedule::Action;
-use super::step::Step;
-use super::work::Halt;
-use crate::changelog::{pane_after, pane_bound};
-use crate::window::TIME_MS_MAX;
+use super::stored::pane_end;
+use crate::changelog::pane_after;
+use crate::task::schedule::Action;
+use crate::task::step::Step;
+use crate::task::work::Halt;
 
 /// An emission in progress.
 pub(super) enum Emission {
@@ -21,18 +20,14 @@ pub(super) enum Emission {
     Stored(Bytes),
 }
 
-impl Task {
-    pub(super) fn emit_if_due(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
-        let is_due = self.schedule.is_due(Action::Emit, self.options.emit_interval) || self.is_cache_full();
-        match is_due {
-            true => self.emit_now(step),
-            false => Ok(()),
-        }
+impl Aggregation {
+    pub(super) fn is_emission_due(&self) -> bool {
+        self.core.schedule.is_due(Action::Emit, self.core.options.emit_interval) || self.core.is_cache_full()
     }
 
     /// All expired panes must have been closed.
     pub(super) fn emit_now(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
-        if self.cache.owes_updates() {
+        if self.core.cache.owes_updates() {
             self.emission = Some(Emission::Cached);
         }
         self.continue_emission(step)
@@ -43,23 +38,23 @@ impl Task {
             let mut due = DuePanes::default();
             match emission {
                 Emission::Cached => {
-                    let mut panes = self.cache.unemitted();
-                    panes.all(|pane| due.push_cached(pane, false, &self.options));
+                    let mut panes = self.core.cache.unemitted();
+                    panes.all(|pane| due.push_cached(pane, false, &self.core.options));
                 }
                 Emission::Stored(from) => {
-                    let page = self.stored_page(from, &pane_bound(Timestamp::from_millis(TIME_MS_MAX + 1)))?;
+                    let page = self.stored_page(from, &pane_end())?;
                     let mut panes = page.iter();
-                    panes.all(|pane| due.push_stored(pane, self.emitted_below, &self.options));
+                    panes.all(|pane| due.push_stored(pane, self.core.emitted_below, &self.core.options));
                 }
             }
             if due.panes.is_empty() {
-                (self.emission, self.emitted_below) = (None, self.position);
-                self.uncommitted.is_changed = true;
-                self.schedule.done(Action::Emit);
+                (self.emission, self.core.emitted_below) = (None, self.core.positions[0]);
+                self.core.uncommitted.is_changed = true;
+                self.core.schedule.done(Action::Emit);
                 break;
             }
-            self.fire_due(&due, Task::mark_emitted, step)?;
-            if step.is_full(&self.options.limits) {
+            self.fire_due(&due, Aggregation::mark_emitted, step)?;
+            if step.is_full(&self.core.options.limits) {
                 return Err(Halt::Yield);
             }
         }
@@ -69,7 +64,7 @@ impl Task {
     fn mark_emitted(&mut self, due: &DuePanes, panes: &[DuePane], _: &mut Step<'_>) -> Result<(), Halt> {
         match (&mut self.emission, panes.last()) {
             (Some(Emission::Stored(from)), Some(last)) => *from = pane_after(last.start, due.key(last)),
-            _ => panes.iter().for_each(|pane| self.cache.mark_emitted(pane.start)),
+            _ => panes.iter().for_each(|pane| self.core.cache.mark_emitted(pane.start)),
         }
         Ok(())
     }

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use model::{Offset, Timestamp};
 use plugin::{Batch, Firing, Pane};
 
-use super::cache::{Cache, PaneId, Touched};
 use crate::changelog::PaneState;
 use crate::emit::{Emit, update_reason};
 use crate::store::{Store, StoreError};
+use crate::task::cache::{Cache, PaneId, Touched};
 use crate::window::Windows;
 
 /// One row in one pane.

@@ -4,14 +4,19 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use model::{Offset, Timestamp};
+use plugin::state::{StateEntry, StatePage};
 use plugin::{CallError, Firing, FiringReason, Output, OutputBounds, Trap, TrapKind, WindowAggregator};
 
-use super::cache::CachedPane;
-use super::step::Step;
-use super::work::Halt;
-use super::{DeadLetter, DeadLetterSource, Limits, ResultRow, StoredPane, Task, TaskOptions};
+use super::Aggregation;
+use super::stored::StoredPane;
 use crate::changelog::{PaneState, pane_record_bytes};
-use crate::emit::{Emit, update_reason, window_header_bytes};
+use crate::emit::{Emit, update_reason};
+use crate::task::cache::CachedPane;
+use crate::task::outcome::result_size_bytes;
+use crate::task::step::Step;
+use crate::task::work::Halt;
+use crate::task::{DeadLetter, DeadLetterSource, Limits, ResultRow, TaskOptions};
+use crate::window::{GLOBAL, Windows};
 
 /// A pane that is to be closed or to emit an update.
 pub(super) struct DuePane {
@@ -51,7 +56,7 @@ impl DuePanes {
         let Some(due) = self.push(start, pane.key(), &state, &options.limits) else {
             return false;
         };
-        due.owes_result = options.emit == Emit::Final || pane.is_unemitted;
+        due.owes_result = options.definition.emit() == Some(Emit::Final) || pane.is_unemitted;
         (due.is_cached, due.is_stored) = (true, is_stored);
         true
     }
@@ -61,7 +66,7 @@ impl DuePanes {
         let Some(due) = self.push(pane.window.start, &pane.key, &pane.state(), &options.limits) else {
             return false;
         };
-        due.owes_result = options.emit == Emit::Final || pane.updated_by >= Some(emitted_below);
+        due.owes_result = options.definition.emit() == Some(Emit::Final) || pane.updated_by >= Some(emitted_below);
         true
     }
 
@@ -92,9 +97,9 @@ impl DuePanes {
 }
 
 /// Records that some panes need no further firing. It may commit the state from before.
-pub(super) type Finish = fn(&mut Task, &DuePanes, &[DuePane], &mut Step<'_>) -> Result<(), Halt>;
+pub(super) type Finish = fn(&mut Aggregation, &DuePanes, &[DuePane], &mut Step<'_>) -> Result<(), Halt>;
 
-impl Task {
+impl Aggregation {
     /// Emits the results that the panes owe, and finishes all of them in order. A pane that traps on its own goes to the
     /// dead-letter topic.
     pub(super) fn fire_due(&mut self, due: &DuePanes, finish: Finish, step: &mut Step<'_>) -> Result<(), Halt> {
@@ -108,8 +113,8 @@ impl Task {
                 finish(self, due, panes, step)?;
                 continue;
             }
-            self.calls.guest_calls += 1;
-            let trap = match fire(self.aggregator.as_mut(), self.options.outputs, &firings, |at| {
+            self.core.calls.guest_calls += 1;
+            let trap = match fire(self.aggregator.as_mut(), self.core.options.outputs, &firings, |at| {
                 causes[at]
             }) {
                 Ok((results, origins)) => {
@@ -121,7 +126,7 @@ impl Task {
                 Err(CallError::Failure(failure)) => return Err(failure.into()),
                 Err(CallError::Trap(trap)) => trap,
             };
-            self.count_trap(&trap, step)?;
+            self.core.count_trap(&trap, step)?;
             if range.len() > 1 {
                 let middle = range.start + range.len() / 2;
                 ranges.extend([middle..range.end, range.start..middle]);
@@ -137,11 +142,11 @@ impl Task {
 
     /// Returns the firing and the row that caused it.
     fn firing<'a>(&self, due: &'a DuePanes, pane: &DuePane) -> (Firing<'a>, Option<Offset>) {
-        let window = self.options.windows().starting_at(pane.start);
-        let (reason, cause) = match self.options.emit {
+        let window = self.rules.windows.starting_at(pane.start);
+        let (reason, cause) = match self.rules.emit {
             Emit::Final => (FiringReason::OnTime, self.closing_row(window)),
             Emit::Update | Emit::Interval => {
-                let stream_time = self.stream_time().unwrap_or(pane.timestamp);
+                let stream_time = self.core.stream_time.unwrap_or(pane.timestamp);
                 (update_reason(window, stream_time), pane.updated_by)
             }
         };
@@ -162,10 +167,10 @@ impl Task {
         mut firings: impl Iterator<Item = &'a Firing<'a>>,
         step: &mut Step<'_>,
     ) {
-        let (limit, mut taken_bytes) = (self.options.limits.result_bytes, 0);
+        let (limit, mut taken_bytes) = (self.core.options.limits.result_bytes, 0);
         results.retain(|result| {
             let firing = firings.next().expect("each result has a firing");
-            let size = result_size_bytes(result, self.options.emit);
+            let size = result_size_bytes(result, &self.core.options);
             if size > limit {
                 let reason = format!("the window's result is {size} bytes, the limit is {limit}");
                 self.give_up_window(firing, reason, step);
@@ -174,13 +179,22 @@ impl Task {
             taken_bytes += size;
             true
         });
+        self.hide_global_window(&mut results);
         step.add_results(results, taken_bytes);
     }
 
+    /// The bounds of the global window would tell a reader nothing.
+    pub(super) fn hide_global_window(&self, results: &mut [ResultRow]) {
+        if self.rules.windows == Windows::Global {
+            results.iter_mut().for_each(|result| result.window = None);
+        }
+    }
+
     fn give_up_window(&mut self, firing: &Firing<'_>, reason: String, step: &mut Step<'_>) {
-        self.counters.rejected += 1;
-        self.uncommitted.is_changed = true;
+        self.core.counters.rejected += 1;
+        self.core.uncommitted.is_changed = true;
         step.delivery.dead_letters.push(DeadLetter {
+            input: 0,
             source: DeadLetterSource::Window(firing.window),
             key: Some(Bytes::copy_from_slice(firing.key)),
             value: Some(Bytes::copy_from_slice(firing.accumulator)),
@@ -192,7 +206,7 @@ impl Task {
 }
 
 /// Calls the plugin's `fire`. Returns the results in the plugin's order, and the index of the firing of each.
-pub(super) fn fire(
+pub(in crate::task) fn fire(
     aggregator: &mut dyn WindowAggregator,
     outputs: u32,
     firings: &[Firing<'_>],
@@ -221,7 +235,8 @@ pub(super) fn fire(
             timestamp: row.timestamp.unwrap_or(firing.timestamp),
             key: row.key,
             value: row.value,
-            window: firing.window,
+            window: Some(firing.window),
+            input: 0,
             headers: row.headers,
             cause: cause(origin),
         });
@@ -229,9 +244,32 @@ pub(super) fn fire(
     Ok((results, origins))
 }
 
-pub(super) fn result_size_bytes(result: &ResultRow, emit: Emit) -> usize {
-    let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
-    let headers = result.headers.iter();
-    let headers: usize = headers.map(|header| header.name.len() + length(&header.value)).sum();
-    length(&result.key) + length(&result.value) + window_header_bytes(result.window, emit) + headers
+/// Replaces each accumulator with the value of its first result, or with none.
+pub(in crate::task) fn render(
+    aggregator: &mut dyn WindowAggregator,
+    outputs: u32,
+    page: &mut StatePage,
+) -> Result<(), CallError> {
+    let accumulators: Vec<_> = page
+        .entries
+        .iter_mut()
+        .map(|entry| entry.value.take().unwrap_or_default())
+        .collect();
+    let firings: Vec<_> = page
+        .entries
+        .iter()
+        .zip(&accumulators)
+        .map(|(entry, accumulator): (&StateEntry, &Bytes)| Firing {
+            window: entry.window.unwrap_or(GLOBAL),
+            key: &entry.key,
+            accumulator,
+            timestamp: entry.timestamp.unwrap_or(GLOBAL.start),
+            reason: FiringReason::Early,
+        })
+        .collect();
+    let (results, origins) = fire(aggregator, outputs, &firings, |_| None)?;
+    for (result, origin) in results.into_iter().zip(origins).rev() {
+        page.entries[origin].value = result.value;
+    }
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! Closes windows. Each pane emits the result that it still owes, and is deleted.
 //!
-//! All windows have the same size, so they close in the order of the store's keys. A jump in stream time can close many
+//! Windows close in the order of the store's keys. A jump in stream time can close many
 //! panes, so they are closed in slices. A step or a commit can end between slices, because the remaining panes stay.
 
 use std::cmp::Ordering;
@@ -8,12 +8,12 @@ use std::cmp::Ordering;
 use model::{Offset, Timestamp};
 use plugin::Window;
 
-use super::Task;
+use super::Aggregation;
 use super::firing::{DuePane, DuePanes};
-use super::step::Step;
-use super::work::Halt;
 use crate::changelog::{PaneEncoder, pane_after, pane_bound, pane_record_bytes};
 use crate::store::StoreError;
+use crate::task::step::Step;
+use crate::task::work::Halt;
 
 /// The memory of a tombstone in the store's buffer, apart from its record.
 const BUFFERED_TOMBSTONE_BYTES: usize = 96;
@@ -25,10 +25,10 @@ pub(super) struct Advance {
     pub stream_time: Timestamp,
 }
 
-impl Task {
+impl Aggregation {
     /// Closes all expired panes.
     pub(super) fn close_due(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
-        let Some(bound) = self.watermark.closed_below(self.options.windows().size_ms()) else {
+        let Some(bound) = self.watermark().closed_below(&self.rules.windows) else {
             return Ok(());
         };
         let to = pane_bound(bound);
@@ -40,20 +40,20 @@ impl Task {
             if due.panes.is_empty() {
                 break;
             }
-            self.fire_due(&due, Task::delete, step)?;
-            // The cache shrinks when a window has closed, so only the tombstones can justify a checkpoint.
-            if step.is_full(&self.options.limits) || self.buffered_tombstone_bytes > self.options.cache_bytes / 4 {
+            self.fire_due(&due, Aggregation::delete, step)?;
+            // A full cache is no reason to yield: it shrinks when the window has closed.
+            if step.is_full(&self.core.options.limits) || self.core.has_many_tombstones() {
                 return Err(Halt::Yield);
             }
         }
-        self.cache.forget_below(bound);
+        self.core.cache.forget_below(bound);
         self.closed_below = to;
         Ok(())
     }
 
     /// The first row after which the window was closed, unless the task has been restored since.
     pub(super) fn closing_row(&self, window: Window) -> Option<Offset> {
-        let closes_at = window.end.millis() + self.options.grace_ms();
+        let closes_at = window.end.millis() + self.rules.grace_ms;
         let advances = &self.advances;
         let at = advances.partition_point(|advance| advance.stream_time.millis() < closes_at);
         advances.get(at).map(|advance| advance.offset)
@@ -62,7 +62,7 @@ impl Task {
     /// Merges the next expired panes of the store and the cache. The cache has the newer version.
     fn next_closed(&mut self, bound: Timestamp, to: &[u8]) -> Result<DuePanes, StoreError> {
         let page = self.stored_page(&self.closed_below, to)?;
-        let (mut stored, mut cached) = (page.iter().peekable(), self.cache.closed(bound).peekable());
+        let (mut stored, mut cached) = (page.iter().peekable(), self.core.cache.closed(bound).peekable());
         let mut due = DuePanes::default();
         loop {
             let order = match (stored.peek(), cached.peek()) {
@@ -75,8 +75,10 @@ impl Task {
                 (None, _) => return Ok(due),
             };
             let fits = match (stored.next_if(|_| order.is_le()), cached.next_if(|_| order.is_ge())) {
-                (stored, Some(cached)) => due.push_cached(cached, stored.is_some(), &self.options),
-                (stored, None) => stored.is_some_and(|pane| due.push_stored(pane, self.emitted_below, &self.options)),
+                (stored, Some(cached)) => due.push_cached(cached, stored.is_some(), &self.core.options),
+                (stored, None) => {
+                    stored.is_some_and(|pane| due.push_stored(pane, self.core.emitted_below, &self.core.options))
+                }
             };
             if !fits {
                 return Ok(due);
@@ -87,21 +89,21 @@ impl Task {
     /// Deletes the next closed panes wherever they are.
     fn delete(&mut self, due: &DuePanes, panes: &[DuePane], step: &mut Step<'_>) -> Result<(), Halt> {
         let tombstone_bytes = panes.iter().map(|pane| pane_record_bytes(due.key(pane), None));
-        self.make_room(tombstone_bytes.sum(), step);
-        self.uncommitted.is_changed = true;
+        self.core.make_room(tombstone_bytes.sum(), step);
+        self.core.uncommitted.is_changed = true;
         let mut encoder = PaneEncoder::default();
         for pane in panes {
             // Making room may just have committed the pane, so only the cache knows.
-            let is_in_changelog = !pane.is_cached || self.cache.remove_closed(pane.start);
+            let is_in_changelog = !pane.is_cached || self.core.cache.remove_closed(pane.start);
             if !is_in_changelog {
                 continue;
             }
             let tombstone = encoder.record(pane.start, due.key(pane), None);
             if pane.is_stored {
-                self.store.apply(std::slice::from_ref(&tombstone))?;
-                self.buffered_tombstone_bytes += tombstone.size_bytes() + BUFFERED_TOMBSTONE_BYTES;
+                self.core.entries.store.apply(std::slice::from_ref(&tombstone))?;
+                self.core.buffered_tombstone_bytes += tombstone.size_bytes() + BUFFERED_TOMBSTONE_BYTES;
             }
-            self.uncommitted.add_tombstone(tombstone);
+            self.core.uncommitted.add_tombstone(tombstone);
         }
         if let Some(last) = panes.last() {
             self.closed_below = pane_after(last.start, due.key(last));

@@ -1,0 +1,183 @@
+//! Fetches the rows of a task's inputs.
+//!
+//! A join merges two inputs by event time. It goes on with one alone only if the other was found at its end after those
+//! rows had been fetched. A record therefore never overtakes an earlier one that was acknowledged before it was sent.
+
+use std::time::Duration;
+
+use client::{FetchLimits, Fetched, Isolation, Start};
+use model::{Monotonic, Offset, TopicPartition};
+use plugin::logs::Level;
+use streams::Task;
+use tracing::warn;
+
+use super::rows::{Step, Steps};
+use super::run::{Halt, Job};
+use super::step_size::StepSize;
+use crate::errors::describe;
+
+/// How long one fetch waits for new rows.
+const FETCH_WAIT: Duration = Duration::from_secs(5);
+/// A fetch and its decoded records fit into a core's cache.
+const FETCH_BYTES_MAX: usize = 256 << 10;
+/// The maximum records per fetch. It only matters for large or compressed batches.
+const FETCH_RECORDS_MAX: usize = 65_536;
+
+/// What a task has fetched and not yet processed.
+pub(super) struct Inputs(Vec<Reader>);
+
+struct Reader {
+    steps: Steps,
+    step: Option<Step>,
+    /// Its last fetch found nothing, and no input has had new rows since.
+    is_at_end: bool,
+}
+
+pub(super) enum Read {
+    /// A step of each input that has rows.
+    Rows(Vec<Step>),
+    /// All inputs were at their end when the wait was over.
+    Idle,
+    /// A command has arrived.
+    Interrupted,
+}
+
+impl Inputs {
+    pub(super) fn at(task: &Task) -> Self {
+        let reader = |(input, position): (u32, &Offset)| Reader {
+            steps: Steps::new(input, task.options().partition, *position),
+            step: None,
+            is_at_end: false,
+        };
+        Inputs((0..).zip(task.positions()).map(reader).collect())
+    }
+
+    /// Keeps the steps that the task has not finished.
+    pub(super) fn put_back(&mut self, steps: Vec<Step>, task: &Task) {
+        for step in steps {
+            let input = step.batch.input() as usize;
+            self.0[input].step = (task.positions()[input] < step.next).then_some(step);
+        }
+    }
+}
+
+impl Job {
+    /// Waits for rows, at most until the task's deadline.
+    pub(super) async fn read(
+        &self,
+        inputs: &mut Inputs,
+        deadline: Option<Monotonic>,
+        size: &StepSize,
+    ) -> Result<Read, Halt> {
+        let mut commands = self.commands.clone();
+        commands.mark_unchanged();
+        if !self.may_run() {
+            return Ok(Read::Interrupted);
+        }
+        tokio::select! {
+            read = self.fill(&mut inputs.0, deadline, size) => read,
+            changed = commands.changed() => changed.map(|()| Read::Interrupted).map_err(|_| Halt::Asked(None)),
+        }
+    }
+
+    async fn fill(&self, readers: &mut [Reader], deadline: Option<Monotonic>, size: &StepSize) -> Result<Read, Halt> {
+        let mut has_waited = false;
+        // Each round adds rows to a step or finds an input at its end.
+        loop {
+            for reader in readers.iter_mut().filter(|reader| reader.step.is_none()) {
+                reader.step = reader.steps.next(size.rows(), size.bytes());
+            }
+            let unknown = readers
+                .iter()
+                .position(|reader| reader.step.is_none() && !reader.is_at_end);
+            let has_rows = readers.iter().any(|reader| reader.step.is_some());
+            let (input, fetched) = match (unknown, &*readers) {
+                (None, _) if has_rows => {
+                    return Ok(Read::Rows(
+                        readers.iter_mut().filter_map(|reader| reader.step.take()).collect(),
+                    ));
+                }
+                (None, _) if has_waited => return Ok(Read::Idle),
+                (Some(input), [_, _]) => (input, self.fetch(input, &readers[input], Duration::ZERO).await),
+                (_, waiting) => {
+                    has_waited = true;
+                    self.wait_for_rows(waiting, deadline).await
+                }
+            };
+            self.take(readers, input, fetched)?;
+        }
+    }
+
+    async fn wait_for_rows(
+        &self,
+        readers: &[Reader],
+        deadline: Option<Monotonic>,
+    ) -> (usize, Result<Fetched, client::Error>) {
+        let now = self.parts.broker.clock().monotonic();
+        // A fetch waits whole milliseconds, and must not return before the deadline.
+        let wait = deadline
+            .map_or(FETCH_WAIT, |deadline| deadline.since(now) + Duration::from_micros(999))
+            .min(FETCH_WAIT);
+        let fetch = |input: usize| async move { (input, self.fetch(input, &readers[input], wait).await) };
+        tokio::select! {
+            fetched = fetch(0) => fetched,
+            fetched = fetch(1), if readers.len() > 1 => fetched,
+        }
+    }
+
+    async fn fetch(&self, input: usize, reader: &Reader, wait: Duration) -> Result<Fetched, client::Error> {
+        let limits = FetchLimits {
+            records_max: FETCH_RECORDS_MAX,
+            bytes_max: FETCH_BYTES_MAX,
+            wait,
+            isolation: Isolation::ReadCommitted,
+        };
+        let (parts, start) = (&self.parts, Start::Offset(reader.steps.fetch_position()));
+        Box::pin(parts.client.fetch(&parts.context, &self.inputs[input], start, &limits)).await
+    }
+
+    fn take(&self, readers: &mut [Reader], input: usize, fetched: Result<Fetched, client::Error>) -> Result<(), Halt> {
+        let position = readers[input].steps.fetch_position();
+        let (records, next, end) = match fetched {
+            Ok(Fetched {
+                mut records, next, end, ..
+            }) => {
+                self.place.set_end(input, end);
+                records.retain(|record| !self.redrive_targets[input].ignores(record));
+                (records, next, end)
+            }
+            Err(client::Error::OutOfRange { log_start, .. }) if position < log_start => {
+                self.report_deleted(&self.inputs[input], position, log_start);
+                (Vec::new(), log_start, log_start)
+            }
+            Err(error) => return Err(Halt::Again(describe(&error))),
+        };
+        readers[input].steps.add(records, next, end);
+        if next > position {
+            readers.iter_mut().for_each(|reader| reader.is_at_end = false);
+        } else {
+            readers[input].is_at_end = true;
+        }
+        Ok(())
+    }
+
+    fn report_deleted(&self, input: &TopicPartition, position: Offset, log_start: Offset) {
+        let lost = log_start.since(position);
+        warn!(plugin = %self.name, topic = %input.topic, partition = %input.partition, offset = %position, lost, "rows were deleted before they were read");
+        let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
+        self.log(Level::Error, text, vec![("topic".to_owned(), input.topic.to_string())]);
+    }
+
+    /// Updates the end offsets in the status of a task that does not fetch.
+    pub(super) async fn refresh_ends(&self) {
+        let parts = &self.parts;
+        for (input, partition) in self.inputs.iter().enumerate() {
+            let end = parts
+                .client
+                .position(&parts.context, partition, Start::Latest, Isolation::ReadCommitted);
+            if let Ok(end) = end.await {
+                self.place.set_end(input, end);
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Lets stream time follow the clock while no rows arrive, so that the last windows close.
+//!
+//! After [`TaskOptions::idle_after`], stream time gains the time for which the task has been idle, up to the wall clock.
+//! Processing time is the wall clock itself. Stream time moves only if that closes something, so an idle task does not
+//! keep writing to its changelog.
+
+use std::time::Duration;
+
+use model::{Monotonic, Timestamp};
+use plugin::operation::TimeSource;
+
+use super::TaskOptions;
+use super::operator::Operator;
+use super::step::Step;
+use super::work::Halt;
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Idle {
+    /// When the last rows arrived.
+    since: Option<Monotonic>,
+    /// Stream time after the last rows. Set once the idle time has passed.
+    base: Option<Timestamp>,
+    next: Next,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Next {
+    #[default]
+    Unknown,
+    At(Monotonic),
+    /// Nothing is open.
+    Never,
+}
+
+impl Idle {
+    pub(super) fn since(now: Monotonic) -> Self {
+        Idle {
+            since: Some(now),
+            ..Idle::default()
+        }
+    }
+
+    /// The idle time of a restored task begins with its first call.
+    pub(super) fn start(&mut self, now: Monotonic) {
+        self.since.get_or_insert(now);
+    }
+
+    pub(super) fn deadline(&self, options: &TaskOptions) -> Option<Monotonic> {
+        match self.next {
+            Next::Unknown => Some(self.since?.plus(idle_after(options)?)),
+            Next::At(at) => Some(at),
+            Next::Never => None,
+        }
+    }
+
+    pub(super) fn follow_clock(&mut self, operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
+        let core = operator.core();
+        let idle_for = core.schedule.now().since(self.since.unwrap_or_default());
+        if idle_after(&core.options).is_none_or(|idle_after| idle_for < idle_after) {
+            return Ok(());
+        }
+        let (Some(stream_time), Some(wall_clock)) = (core.stream_time, core.wall_clock) else {
+            self.next = Next::Never;
+            return Ok(());
+        };
+        let idle_ms = i64::try_from(idle_for.as_millis()).unwrap_or(i64::MAX);
+        let gained = Timestamp::from_millis(self.base.get_or_insert(stream_time).millis().saturating_add(idle_ms));
+        let now = match core.options.time {
+            TimeSource::Processing => wall_clock,
+            _ => gained.min(wall_clock),
+        };
+        if operator.next_close()?.is_some_and(|close| close <= now) {
+            let core = operator.core_mut();
+            (core.stream_time, core.last_row) = (core.stream_time.max(Some(now)), None);
+            core.uncommitted.is_changed = true;
+            operator.catch_up(step)?;
+        }
+        let lag_ms = wall_clock.millis() - now.millis();
+        let on_wall_clock = |close: Timestamp| Timestamp::from_millis(close.millis().saturating_add(lag_ms));
+        self.next = match operator.next_close()? {
+            Some(close) => Next::At(operator.core().monotonic(on_wall_clock(close))),
+            None => Next::Never,
+        };
+        Ok(())
+    }
+}
+
+fn idle_after(options: &TaskOptions) -> Option<Duration> {
+    match options.time {
+        TimeSource::Processing => Some(Duration::ZERO),
+        _ => options.idle_after,
+    }
+}

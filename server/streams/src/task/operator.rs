@@ -1,0 +1,133 @@
+//! The interface of operators, and the progress and state that every operator has.
+
+use std::time::Duration;
+
+use model::{Monotonic, Offset, Timestamp};
+use plugin::builtin::JsonPairs;
+use plugin::state::{StatePage, StateQuery};
+use plugin::{Batch, CallError, InstanceSettings, Joiner, Module, ModuleError, Transform, WindowAggregator};
+
+use super::cache::Cache;
+use super::commit::Uncommitted;
+use super::entries::Entries;
+use super::schedule::Schedule;
+use super::step::Step;
+use super::work::{Halt, Setback};
+use super::{Calls, Counters, QueryError, TaskOptions};
+use crate::definition::Definition;
+use crate::rejections::Rejections;
+use crate::store::StoreError;
+
+/// The user's code of a task.
+pub enum Plugin {
+    None,
+    Transform(Box<dyn Transform>),
+    Aggregator(Box<dyn WindowAggregator>),
+    Joiner(Box<dyn Joiner>),
+}
+
+impl Plugin {
+    /// Starts the plugin that a definition needs.
+    ///
+    /// # Errors
+    /// If the module is missing, is of another kind or refuses its settings.
+    pub fn start(
+        definition: &Definition,
+        module: Option<&dyn Module>,
+        settings: InstanceSettings,
+    ) -> Result<Self, ModuleError> {
+        let required = || module.ok_or_else(|| ModuleError::Start("the processor has no module".to_owned()));
+        Ok(match definition {
+            Definition::Rekey { .. } | Definition::Table(_) => Plugin::None,
+            Definition::Transform => Plugin::Transform(required()?.transform(settings)?),
+            Definition::Aligned(_) | Definition::Sliding(_) | Definition::Session(_) => {
+                Plugin::Aggregator(required()?.window_aggregator(settings)?)
+            }
+            Definition::StreamTable(_) | Definition::StreamStream(_) | Definition::TableTable(_) => match module {
+                Some(module) => Plugin::Joiner(module.joiner(settings)?),
+                None => Plugin::Joiner(Box::new(JsonPairs)),
+            },
+        })
+    }
+}
+
+pub(super) trait Operator: Send {
+    fn core(&self) -> &Core;
+
+    fn core_mut(&mut self) -> &mut Core;
+
+    fn rows_per_call(&self) -> usize;
+
+    /// Processes some of the first rows, and returns how many. `end` is the position after all of them. A setback other
+    /// than a halt leaves the task unchanged.
+    fn process(&mut self, rows: &Batch, end: Offset, step: &mut Step<'_>) -> Result<usize, Setback>;
+
+    /// Sends the only row of the last call, which had a setback, to the dead-letter topic.
+    fn give_up(&mut self, rows: &Batch, end: Offset, reason: String, step: &mut Step<'_>) {
+        let mut outcome = self.core().outcome();
+        outcome.give_up(&rows.row(0), reason);
+        self.core_mut().settle_rows(outcome, rows, 1, end, step);
+    }
+
+    /// Does what stream time or the wall clock has made due. No row is processed until it has succeeded.
+    fn catch_up(&mut self, step: &mut Step<'_>) -> Result<(), Halt>;
+
+    /// Emits the interval updates that are due.
+    fn emit_if_due(&mut self, _step: &mut Step<'_>) -> Result<(), Halt> {
+        Ok(())
+    }
+
+    /// Emits all interval updates.
+    fn emit_outstanding(&mut self, _step: &mut Step<'_>) -> Result<(), Halt> {
+        Ok(())
+    }
+
+    /// The lowest stream time at which something closes.
+    fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError>;
+
+    /// A page of a store that the task has.
+    fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError>;
+
+    /// Replaces accumulators with their results.
+    fn render(&mut self, _page: &mut StatePage) -> Result<(), CallError> {
+        Ok(())
+    }
+}
+
+/// The progress and the state of a task.
+pub(super) struct Core {
+    pub options: TaskOptions,
+    /// The state of aligned windows.
+    pub cache: Cache,
+    /// The state of all other operators, and the local store.
+    pub entries: Entries,
+    pub uncommitted: Uncommitted,
+    pub schedule: Schedule,
+    /// The memory of the pane tombstones that the store has buffered since the last checkpoint.
+    pub buffered_tombstone_bytes: usize,
+    pub stream_time: Option<Timestamp>,
+    /// By input.
+    pub positions: Vec<Offset>,
+    /// The input and offset of the row that was processed last. `None` after a restore and while idle.
+    pub last_row: Option<(u32, Offset)>,
+    /// The rows below this offset are in an emitted update, with [`Emit::Interval`](crate::Emit::Interval).
+    pub emitted_below: Offset,
+    pub counters: Counters,
+    pub rejections: Rejections,
+    pub has_changed_keys: bool,
+    pub wall_clock: Option<Timestamp>,
+    pub calls: Calls,
+    /// The rows for the next call. It shrinks when an operator takes only some of them, and then grows again.
+    pub call_rows: usize,
+}
+
+impl Core {
+    /// The monotonic time at which the wall clock will show `at`.
+    pub(super) fn monotonic(&self, at: Timestamp) -> Monotonic {
+        /// Keeps the sum in range. The deadline is computed again long before.
+        const WAIT_MS_MAX: i64 = 86_400_000;
+        let ahead_ms = at.millis().saturating_sub(self.wall_clock.map_or(0, Timestamp::millis));
+        let wait = Duration::from_millis(ahead_ms.clamp(0, WAIT_MS_MAX).unsigned_abs());
+        self.schedule.now().plus(wait)
+    }
+}

@@ -1,0 +1,307 @@
+//! What one plugin call has produced, apart from its state. It is applied only if the whole call succeeds.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use model::{Offset, Timestamp};
+use plugin::json_field::JsonFields;
+use plugin::operation::TimeSource;
+use plugin::{Batch, Header, Keys, Rejection, Row};
+
+use super::operator::Core;
+use super::step::Step;
+use super::work::Setback;
+use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, TaskOptions};
+use crate::definition::Definition;
+use crate::emit::window_header_bytes;
+use crate::window::TIME_MS_MAX;
+
+#[derive(Clone, Default)]
+pub(super) struct Outcome {
+    pub stream_time: Option<Timestamp>,
+    pub results: Vec<ResultRow>,
+    /// Set by [`Outcome::check_results`].
+    result_bytes: usize,
+    pub dead_letters: Vec<DeadLetter>,
+    late: Vec<DeadLetter>,
+    refusals: Vec<Refusal>,
+    pub counters: Counters,
+    has_changed_keys: bool,
+}
+
+type KeyAndTime<'a> = (Option<&'a [u8]>, Timestamp);
+
+/// The keys, event times and rejections that a plugin has assigned to the rows of a call.
+#[derive(Default)]
+pub(super) struct Assigned {
+    keys: Option<Keys>,
+    pub rejected: BTreeMap<usize, String>,
+}
+
+impl Assigned {
+    pub(super) fn new(keys: Option<Keys>) -> Self {
+        let rejected = reasons(keys.as_ref().map_or(&[], Keys::rejections));
+        Assigned { keys, rejected }
+    }
+
+    #[inline]
+    pub(super) fn key<'a>(&'a self, row: &Row<'a>) -> Option<&'a [u8]> {
+        let assigned = self.keys.as_ref().and_then(|keys| keys.key(row.index()));
+        assigned.unwrap_or_else(|| row.key())
+    }
+
+    #[inline]
+    pub(super) fn time(&self, row: &Row<'_>) -> Timestamp {
+        let assigned = self.keys.as_ref().and_then(|keys| keys.timestamp(row.index()));
+        assigned.unwrap_or_else(|| row.timestamp())
+    }
+}
+
+impl Outcome {
+    /// Records an event time. Returns whether stream time advanced.
+    #[inline]
+    pub(super) fn observe(&mut self, event_time: Timestamp) -> bool {
+        let moves = self.stream_time < Some(event_time);
+        if moves {
+            self.stream_time = Some(event_time);
+        }
+        moves
+    }
+
+    /// The row goes to the dead-letter topic.
+    pub(super) fn give_up(&mut self, row: &Row<'_>, reason: String) {
+        self.bury(letter(row, reason));
+    }
+
+    pub(super) fn bury(&mut self, mut letter: DeadLetter) {
+        plugin::error::shorten(&mut letter.reason);
+        self.counters.rejected += 1;
+        self.dead_letters.push(letter);
+    }
+
+    /// Counts and logs a skipped row.
+    pub(super) fn refuse(&mut self, row: &Row<'_>, why: Refused) {
+        match why {
+            Refused::NullKey => self.counters.null_keys += 1,
+            Refused::NullValue => {}
+            Refused::Late { windows, of } => {
+                self.counters.late += u64::from(windows);
+                self.counters.late_rows += u64::from(windows == of);
+            }
+        }
+        let (input, offset) = (row.input(), row.offset());
+        self.refusals.push(Refusal { input, offset, why });
+    }
+
+    /// Keeps a row that was too late to have any effect, if the task has a late topic.
+    pub(super) fn keep_late(&mut self, options: &TaskOptions, row: &Row<'_>, event_time: Timestamp, now: Timestamp) {
+        if options.keeps_late_rows {
+            let behind_ms = now.millis() - event_time.millis();
+            let reason = format!("event time {event_time} is {behind_ms} ms behind stream time {now}");
+            self.late.push(letter(row, reason));
+        }
+    }
+
+    /// Each result must fit into a record.
+    pub(super) fn check_results(&mut self, options: &TaskOptions) -> Result<(), Setback> {
+        let limit = options.limits.result_bytes;
+        for result in &self.results {
+            let size = result_size_bytes(result, options);
+            if size > limit {
+                let reason = format!("a result for this record is {size} bytes, the limit is {limit}");
+                return Err(Setback::TooLarge(reason));
+            }
+            self.result_bytes += size;
+        }
+        Ok(())
+    }
+}
+
+impl Core {
+    pub(super) fn outcome(&self) -> Outcome {
+        Outcome {
+            stream_time: self.stream_time,
+            ..Outcome::default()
+        }
+    }
+
+    /// Returns the row's key and event time, or `None` if the row has become a dead letter.
+    #[inline]
+    pub(super) fn admit<'a>(
+        &self,
+        row: &Row<'a>,
+        assigned: &'a Assigned,
+        outcome: &mut Outcome,
+    ) -> Result<Option<KeyAndTime<'a>>, Setback> {
+        let time = match assigned.rejected.get(&row.index()) {
+            Some(reason) => Err(reason.clone()),
+            None => self.event_time(row, assigned.time(row)),
+        };
+        let reason = match time {
+            Err(reason) => reason,
+            Ok(time) if !(0..=self.time_ms_max()).contains(&time.millis()) => {
+                let reason = format!("the event time {time} is not between 0 and {}", self.time_ms_max());
+                if self.options.invalid_timestamps == InvalidTimestamps::Stop {
+                    return Err(Setback::Invalid(format!("offset {}: {reason}", row.offset())));
+                }
+                reason
+            }
+            Ok(time) => match self.future_rejection(time) {
+                Some(reason) => {
+                    outcome.counters.future_rows += 1;
+                    reason
+                }
+                None => match (assigned.key(row), self.key_bytes_max()) {
+                    (Some(key), limit) if key.len() > limit => {
+                        format!("the key has {} bytes, the limit is {limit}", key.len())
+                    }
+                    (key, _) => {
+                        outcome.has_changed_keys |= assigned.keys.is_some() && key.is_some() && key != row.key();
+                        return Ok(Some((key, time)));
+                    }
+                },
+            },
+        };
+        outcome.give_up(row, reason);
+        Ok(None)
+    }
+
+    /// `assigned` is the time from the record or the plugin. Fails with the reason to reject the row.
+    #[inline]
+    pub(super) fn event_time(&self, row: &Row<'_>, assigned: Timestamp) -> Result<Timestamp, String> {
+        match (&self.options.time, row.value()) {
+            (TimeSource::Record, _) => Ok(assigned),
+            // A tombstone has no fields.
+            (TimeSource::Append, _) | (TimeSource::Field(_), None) => Ok(row.timestamp()),
+            // A clock that is set back must not make rows late.
+            (TimeSource::Processing, _) => Ok(self.wall_clock.max(self.stream_time).unwrap_or(assigned)),
+            (TimeSource::Field(name), Some(value)) => JsonFields::parse(value)?.time(name).map(Timestamp::from_millis),
+        }
+    }
+
+    /// The reason to reject an event time that would close the windows of all rows with a correct clock.
+    #[inline]
+    pub(super) fn future_rejection(&self, event_time: Timestamp) -> Option<String> {
+        let limit_ms = self.options.max_future_ms?;
+        let ahead_ms = event_time.millis().saturating_sub(self.wall_clock?.millis());
+        (ahead_ms > limit_ms && self.options.time != TimeSource::Processing)
+            .then(|| format!("event time {event_time} is {ahead_ms} ms in the future; max_future_ms is {limit_ms}"))
+    }
+
+    /// The local store takes keys below 64 KiB. An entry's key can be twice as long as the row's.
+    fn key_bytes_max(&self) -> usize {
+        match self.options.definition {
+            Definition::Aligned(_) => 65_526,
+            _ => 32_000,
+        }
+    }
+
+    fn time_ms_max(&self) -> i64 {
+        match &self.options.definition {
+            Definition::Aligned(aligned) => aligned.windows.time_ms_max(),
+            _ => TIME_MS_MAX,
+        }
+    }
+
+    /// Applies the outcome of the first `count` rows. `end` is the position after all of `rows`.
+    pub(super) fn settle_rows(
+        &mut self,
+        outcome: Outcome,
+        rows: &Batch,
+        count: usize,
+        end: Offset,
+        step: &mut Step<'_>,
+    ) {
+        self.track_rejections(&outcome, rows, count);
+        self.counters.processed += count as u64;
+        self.positions[rows.input() as usize] = if count < rows.len() {
+            rows.row(count).offset()
+        } else {
+            end
+        };
+        self.last_row = Some((rows.input(), rows.row(count - 1).offset()));
+        self.settle(outcome, step);
+    }
+
+    pub(super) fn settle(&mut self, outcome: Outcome, step: &mut Step<'_>) {
+        self.stream_time = outcome.stream_time;
+        self.counters.add(&outcome.counters);
+        self.has_changed_keys |= outcome.has_changed_keys;
+        self.uncommitted.is_changed = true;
+        step.add_results(outcome.results, outcome.result_bytes);
+        step.delivery.dead_letters.extend(outcome.dead_letters);
+        step.delivery.late.extend(outcome.late);
+        step.delivery.refusals.extend(outcome.refusals);
+    }
+
+    /// Records the outcome of each row, in offset order.
+    fn track_rejections(&mut self, outcome: &Outcome, rows: &Batch, count: usize) {
+        if outcome.dead_letters.is_empty() && outcome.refusals.is_empty() {
+            return self.rejections.accept();
+        }
+        let letters = outcome
+            .dead_letters
+            .iter()
+            .filter(|letter| letter.input == rows.input());
+        let dead = letters.filter_map(|letter| match letter.source {
+            DeadLetterSource::Row(offset) => Some((offset, letter.reason.as_str())),
+            DeadLetterSource::Window(_) | DeadLetterSource::Result(_) => None,
+        });
+        let keyless = outcome
+            .refusals
+            .iter()
+            .filter(|refusal| refusal.why == Refused::NullKey);
+        let keyless = keyless.map(|refusal| (refusal.offset, "the row has no key"));
+        let reasons: BTreeMap<_, _> = keyless.chain(dead).collect();
+        for row in rows.rows().take(count) {
+            match reasons.get(&row.offset()) {
+                Some(reason) => self.rejections.reject(reason),
+                None => self.rejections.accept(),
+            }
+        }
+    }
+}
+
+fn letter(row: &Row<'_>, reason: String) -> DeadLetter {
+    DeadLetter {
+        input: row.input(),
+        source: DeadLetterSource::Row(row.offset()),
+        key: row.shared_key(),
+        value: row.shared_value(),
+        headers: headers(row),
+        timestamp: row.timestamp(),
+        reason,
+    }
+}
+
+/// A copy of a row's headers. Invalid UTF-8 in names is replaced.
+pub(super) fn headers(row: &Row<'_>) -> Vec<Header> {
+    let header = |(name, value): (&[u8], Option<&[u8]>)| Header {
+        name: plugin::error::lossy(name).into_owned().into(),
+        value: value.map(Bytes::copy_from_slice),
+    };
+    row.headers().map(header).collect()
+}
+
+pub(super) fn header_bytes(headers: &[Header]) -> usize {
+    let size = |header: &Header| header.name.len() + header.value.as_ref().map_or(0, Bytes::len);
+    headers.iter().map(size).sum()
+}
+
+pub(super) fn result_size_bytes(result: &ResultRow, options: &TaskOptions) -> usize {
+    let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
+    let window = result.window.zip(options.definition.emit());
+    let window_bytes = window.map_or(0, |(window, emit)| window_header_bytes(window, emit));
+    length(&result.key) + length(&result.value) + window_bytes + header_bytes(&result.headers)
+}
+
+/// Maps each rejected row to its first reason.
+pub(super) fn reasons(rejections: &[Rejection]) -> BTreeMap<usize, String> {
+    let mut reasons = BTreeMap::new();
+    for rejection in rejections {
+        reasons
+            .entry(rejection.row as usize)
+            .or_insert_with(|| rejection.reason.clone());
+    }
+    reasons
+}

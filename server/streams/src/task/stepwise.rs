@@ -1,0 +1,231 @@
+//! Runs the operators that take one row at a time: sliding and session windows, tables, joins and re-keying.
+//!
+//! ```text
+//! plugin: keys, one accumulator for each row ──► pattern: state, row by row ──► plugin: results
+//! ```
+//!
+//! A [`Pattern`] holds the rules of one operator and keeps all its state in [`Entries`](super::entries::Entries). A
+//! timer fires right after the row that makes it due, so results do not depend on where a call ends.
+
+mod call;
+mod rekey;
+mod results;
+mod session;
+mod sliding;
+mod stream_stream;
+mod stream_table;
+mod table;
+mod table_table;
+mod versions;
+
+use bytes::Bytes;
+use model::{Offset, Timestamp};
+use plugin::state::{Clock, LEFT_STORE, StateEntry, StatePage, StateQuery, WINDOWS_STORE};
+use plugin::{Batch, CallError, Row, Window};
+
+use super::QueryError;
+use super::entry_format::{Key, Parts, Stored, Table};
+use super::operator::{Core, Operator, Plugin};
+use super::outcome::Outcome;
+use super::step::Step;
+use super::work::{Halt, Remedy, Setback};
+use crate::changelog::ChangelogError;
+use crate::definition::Definition;
+use crate::store::StoreError;
+use call::Call;
+
+/// A row costs far more than a call, so larger calls would only make a rollback dearer.
+const ROWS_PER_CALL_MAX: usize = 2_048;
+
+/// A row with a valid event time.
+struct Event<'a> {
+    row: Row<'a>,
+    key: Option<&'a [u8]>,
+    time: i64,
+    /// The accumulator of this row alone. Empty unless the operator aggregates.
+    accumulator: Bytes,
+}
+
+trait Pattern: Send + Sync {
+    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback>;
+
+    /// Handles the timer of an entry. Stream time has reached it, and it has been removed.
+    fn on_timer(&self, _entry: &[u8], _call: &mut Call<'_>) -> Result<(), Setback> {
+        Ok(())
+    }
+
+    /// The table of one of [`Definition::stores`].
+    fn table(&self, store: &str) -> Table {
+        match store {
+            WINDOWS_STORE => Table::Windows,
+            LEFT_STORE => Table::Left,
+            _ => Table::Right,
+        }
+    }
+
+    /// The window and the event time of an entry, from the rest of its key and its stored time.
+    fn place(&self, _rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
+        Ok((None, time))
+    }
+}
+
+pub(super) struct Stepwise {
+    core: Core,
+    pattern: Box<dyn Pattern>,
+    plugin: Plugin,
+}
+
+impl Stepwise {
+    /// `None` if the definition is not stepwise, or needs another kind of plugin.
+    pub(super) fn new(core: Core, plugin: Plugin) -> Option<Self> {
+        let pattern: Box<dyn Pattern> = match (core.options.definition.clone(), &plugin) {
+            (Definition::Rekey { field }, Plugin::None) => Box::new(rekey::Rekey { field }),
+            (Definition::Table(table), Plugin::None) => Box::new(table),
+            (Definition::Sliding(sliding), Plugin::Aggregator(_)) => Box::new(sliding),
+            (Definition::Session(session), Plugin::Aggregator(_)) => Box::new(session),
+            (Definition::StreamTable(join), Plugin::Joiner(_)) => Box::new(join),
+            (Definition::StreamStream(join), Plugin::Joiner(_)) => Box::new(join),
+            (Definition::TableTable(kind), Plugin::Joiner(_)) => Box::new(table_table::TableTable { kind }),
+            _ => return None,
+        };
+        Some(Stepwise { core, pattern, plugin })
+    }
+
+    /// Runs `work` as one call. Its writes are taken back if it fails.
+    fn attempt<T>(
+        &mut self,
+        step: &mut Step<'_>,
+        work: impl FnOnce(&dyn Pattern, &mut Call<'_>) -> Result<T, Setback>,
+    ) -> Result<(T, Outcome), Setback> {
+        self.core.make_room(self.core.options.limits.call_state_bytes(), step);
+        self.core.entries.begin_call();
+        let mut call = Call::new(&mut self.core, &mut self.plugin);
+        let done = work(self.pattern.as_ref(), &mut call).and_then(|done| Ok((done, call.finish()?)));
+        done.inspect_err(|_| self.core.entries.roll_back())
+    }
+}
+
+/// Fires up to `limit` timers, while the call has room. Returns whether none remains due.
+fn fire_timers(pattern: &dyn Pattern, call: &mut Call<'_>, limit: usize) -> Result<bool, Setback> {
+    let Some(now) = call.outcome.stream_time else {
+        return Ok(true);
+    };
+    let mut left = limit;
+    while let Some((due, entry)) = call.entries().first_timer(Clock::EventTime, now)? {
+        if left == 0 || call.is_full() {
+            return Ok(false);
+        }
+        call.entries().cancel_timer(Clock::EventTime, due.millis(), &entry);
+        pattern.on_timer(&entry, call)?;
+        (left, call.timers) = (left - 1, call.timers + 1);
+    }
+    Ok(true)
+}
+
+impl Operator for Stepwise {
+    fn core(&self) -> &Core {
+        &self.core
+    }
+
+    fn core_mut(&mut self) -> &mut Core {
+        &mut self.core
+    }
+
+    fn rows_per_call(&self) -> usize {
+        self.core.options.limits.rows_per_call.clamp(1, ROWS_PER_CALL_MAX)
+    }
+
+    fn process(&mut self, rows: &Batch, end: Offset, step: &mut Step<'_>) -> Result<usize, Setback> {
+        // A row on its own leaves the timers to `catch_up`, so that it is not blamed for their traps.
+        let timers_max = if rows.len() > 1 { usize::MAX } else { 0 };
+        let (count, outcome) = self.attempt(step, |pattern, call| {
+            let (assigned, accumulators) = call.prepare(rows)?;
+            for row in rows.rows() {
+                call.cause = Some((row.input(), row.offset()));
+                if let Some((key, time)) = call.core.admit(&row, &assigned, &mut call.outcome)? {
+                    let accumulator = accumulators.get(row.index()).cloned().unwrap_or_default();
+                    pattern.on_row(
+                        &Event {
+                            row,
+                            key,
+                            time: time.millis(),
+                            accumulator,
+                        },
+                        call,
+                    )?;
+                }
+                if !fire_timers(pattern, call, timers_max)? || call.is_full() {
+                    return Ok(row.index() + 1);
+                }
+            }
+            Ok(rows.len())
+        })?;
+        self.core.settle_rows(outcome, rows, count, end, step);
+        Ok(count)
+    }
+
+    fn catch_up(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
+        let most = self.core.options.limits.firings_per_call.max(1);
+        let (mut limit, mut is_repeated, mut given_up) = (most, false, None::<String>);
+        while let Some(now) = self.core.stream_time
+            && self.core.entries.first_timer(Clock::EventTime, now)?.is_some()
+        {
+            if self.core.is_step_full(step) {
+                return Err(Halt::Yield);
+            }
+            let (mut timers, is_giving_up) = (0, given_up.is_some());
+            let fired = self.attempt(step, |pattern, call| {
+                let fired = fire_timers(pattern, call, limit);
+                timers = call.timers;
+                if let Some(reason) = given_up.take() {
+                    call.give_up_pending(&reason);
+                }
+                fired
+            });
+            match fired {
+                Ok((_, outcome)) => {
+                    self.core.settle(outcome, step);
+                    (step.has_progressed, step.any_succeeded) = (true, step.any_succeeded || !is_giving_up);
+                    (limit, is_repeated) = (most.min(2 * limit), false);
+                }
+                Err(setback) => match self.core.remedy(setback, timers, is_repeated, step)? {
+                    Remedy::Split => limit = timers.div_ceil(2),
+                    Remedy::Repeat => (limit, is_repeated) = (1, true),
+                    Remedy::GiveUp(reason) if is_giving_up => return Err(Halt::Stop(reason)),
+                    Remedy::GiveUp(reason) => (limit, given_up) = (1, Some(reason)),
+                },
+            }
+        }
+        Ok(())
+    }
+
+    fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError> {
+        self.core.entries.next_event_timer()
+    }
+
+    fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError> {
+        let table = Key::new(self.pattern.table(&query.store));
+        self.core
+            .entries
+            .page(table, query, |mut parts, Stored { time, value, .. }| {
+                let key = parts.bytes()?;
+                let (window, time) = self.pattern.place(parts, time)?;
+                let timestamp = Some(Timestamp::from_millis(time));
+                Ok(Some(StateEntry {
+                    key,
+                    window,
+                    timestamp,
+                    value,
+                }))
+            })
+    }
+
+    fn render(&mut self, page: &mut StatePage) -> Result<(), CallError> {
+        match &mut self.plugin {
+            Plugin::Aggregator(aggregator) => {
+                super::aligned::render(aggregator.as_mut(), self.core.options.outputs, page)
+            }
+            _ => Ok(()),
+        }
+    }
+}

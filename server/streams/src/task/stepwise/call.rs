@@ -1,0 +1,198 @@
+//! What a pattern can do during one call: read and write entries, merge accumulators and ask for results.
+
+use bytes::Bytes;
+use model::{Offset, Timestamp};
+use plugin::state::Clock;
+use plugin::{Batch, Pane, Trap, TrapKind, Window};
+
+use super::Event;
+use super::results::Pending;
+use crate::store::ScanLimit;
+use crate::task::Refused;
+use crate::task::entries::Entries;
+use crate::task::entry_format::Stored;
+use crate::task::operator::{Core, Plugin};
+use crate::task::outcome::{Assigned, Outcome, reasons};
+use crate::task::work::Setback;
+
+pub(super) struct Call<'a> {
+    pub core: &'a mut Core,
+    pub(super) plugin: &'a mut Plugin,
+    pub outcome: Outcome,
+    pub(super) pending: Pending,
+    /// The input and offset of the row that is the reason for the next results.
+    pub cause: Option<(u32, Offset)>,
+    /// The number of timers that have fired.
+    pub timers: usize,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn new(core: &'a mut Core, plugin: &'a mut Plugin) -> Self {
+        Call {
+            outcome: core.outcome(),
+            cause: core.last_row,
+            pending: Pending::default(),
+            timers: 0,
+            core,
+            plugin,
+        }
+    }
+
+    /// Asks the plugin for the keys and event times of the rows. An aggregator also gives an accumulator for each.
+    pub(super) fn prepare(&mut self, rows: &Batch) -> Result<(Assigned, Vec<Bytes>), Setback> {
+        let keying = match &mut self.plugin {
+            Plugin::Aggregator(aggregator) => aggregator.keying(),
+            Plugin::Joiner(joiner) => joiner.keying(),
+            Plugin::None | Plugin::Transform(_) => None,
+        };
+        self.core.calls.guest_calls += u64::from(keying.is_some());
+        let mut assigned = Assigned::new(keying.map(|keying| keying.assign(rows)).transpose()?);
+        let Plugin::Aggregator(aggregator) = &mut self.plugin else {
+            return Ok((assigned, Vec::new()));
+        };
+        let indexes: Vec<u32> = (0..).take(rows.len()).collect();
+        let wanted = rows.rows().filter(|row| !assigned.rejected.contains_key(&row.index()));
+        let pane = |row: plugin::Row<'_>| {
+            // The row's windows are not known yet.
+            let time = assigned.time(&row);
+            Some(Pane {
+                window: Window { start: time, end: time },
+                key: assigned.key(&rows.row(row.index()))?,
+                accumulator: None,
+                rows: std::slice::from_ref(&indexes[row.index()]),
+                each: false,
+            })
+        };
+        let panes: Vec<_> = wanted.filter_map(pane).collect();
+        self.core.calls.guest_calls += 1;
+        let reply = aggregator.accumulate(rows, &panes)?;
+        reply.check(&panes, rows.len())?;
+        let (mut accumulators, mut rejected) = (vec![Bytes::new(); rows.len()], reasons(&reply.rejections));
+        let asked: Vec<usize> = panes.iter().map(|pane| pane.rows[0] as usize).collect();
+        for (row, accumulator) in asked.into_iter().zip(reply.accumulators) {
+            accumulators[row] = accumulator;
+            assigned.rejected.extend(rejected.remove_entry(&row));
+        }
+        Ok((assigned, accumulators))
+    }
+
+    /// Computes the results and checks the limits.
+    pub(super) fn finish(mut self) -> Result<Outcome, Setback> {
+        self.core.entries.check_call(&self.core.options.limits)?;
+        self.compute_results()?;
+        self.outcome.check_results(&self.core.options)?;
+        Ok(self.outcome)
+    }
+
+    /// Whether the call should end. The margin leaves room for the row or timer that fills it.
+    pub(super) fn is_full(&self) -> bool {
+        let limits = &self.core.options.limits;
+        self.core.entries.written_bytes() > limits.call_state_bytes() / 4
+            || self.pending.size_bytes > limits.call_bytes / 4
+            || self.pending.len() >= limits.firings_per_call.max(1)
+    }
+
+    pub(super) fn entries(&mut self) -> &mut Entries {
+        &mut self.core.entries
+    }
+
+    /// All entries in a range. A row that needs more of them than fit into a call is rejected.
+    pub(super) fn all(&self, from: &[u8], to: &[u8]) -> Result<Vec<(Bytes, Stored)>, Setback> {
+        let limits = &self.core.options.limits;
+        // Any page that is cut short exceeds one of the limits below.
+        let page = ScanLimit {
+            entries: limits.entries_per_row + 1,
+            bytes: limits.call_bytes.saturating_add(limits.pane_bytes),
+        };
+        let found = self.core.entries.scan(from, to, page)?;
+        let size = |(key, stored): &(Bytes, Stored)| key.len() + stored.size_bytes();
+        if found.len() > limits.entries_per_row || found.iter().map(size).sum::<usize>() > limits.call_bytes {
+            return Err(Setback::TooLarge(format!(
+                "the key has more than {} records or {} bytes in reach of this record",
+                limits.entries_per_row, limits.call_bytes
+            )));
+        }
+        Ok(found)
+    }
+
+    /// Sets a timer on stream time.
+    pub(super) fn set_timer(&mut self, due: i64, entry: &[u8]) {
+        self.core.entries.set_timer(Clock::EventTime, due, entry);
+    }
+
+    /// Sets a timer that the entry may have already.
+    pub(super) fn set_timer_again(&mut self, due: i64, entry: &[u8]) {
+        self.core.entries.set_timer_again(Clock::EventTime, due, entry);
+    }
+
+    /// Removes the first entries of a range. Returns whether that were all.
+    pub(super) fn remove_some(&mut self, from: &[u8], to: &[u8]) -> Result<bool, Setback> {
+        /// More than a row adds, and far less than a call may write.
+        const PAGE: ScanLimit = ScanLimit {
+            entries: 16,
+            bytes: 16 << 10,
+        };
+        let entries = &mut self.core.entries;
+        for (key, _) in entries.scan(from, to, PAGE)? {
+            entries.remove(&key);
+        }
+        Ok(entries.last(from, to)?.is_none())
+    }
+
+    /// Records an event time, and returns stream time.
+    pub(super) fn observe(&mut self, time: i64) -> i64 {
+        self.outcome.observe(Timestamp::from_millis(time));
+        self.stream_time()
+    }
+
+    pub(super) fn stream_time(&self) -> i64 {
+        self.outcome.stream_time.map_or(-1, Timestamp::millis)
+    }
+
+    /// The event's key. A row without one is counted.
+    pub(super) fn key<'e>(&mut self, event: &Event<'e>) -> Option<&'e [u8]> {
+        if event.key.is_none() {
+            self.outcome.refuse(&event.row, Refused::NullKey);
+        }
+        event.key
+    }
+
+    /// The event's value. A row without one is logged.
+    pub(super) fn value(&mut self, event: &Event<'_>) -> Option<Bytes> {
+        let value = event.row.shared_value();
+        if value.is_none() {
+            self.outcome.refuse(&event.row, Refused::NullValue);
+        }
+        value
+    }
+
+    /// The event is too far behind `now` to have any effect.
+    pub(super) fn late(&mut self, event: &Event<'_>, now: i64) {
+        self.outcome.refuse(&event.row, Refused::Late { windows: 1, of: 1 });
+        let [time, now] = [event.time, now].map(Timestamp::from_millis);
+        self.outcome.keep_late(&self.core.options, &event.row, time, now);
+    }
+
+    /// Merges each list into one accumulator, keeping the order. All lists share one plugin call for each level.
+    pub(super) fn merge(&mut self, mut lists: Vec<Vec<Bytes>>) -> Result<Vec<Bytes>, Setback> {
+        while lists.iter().any(|list| list.len() > 1) {
+            let Plugin::Aggregator(aggregator) = &mut self.plugin else {
+                return Err(Trap::new(TrapKind::Fault, "the plugin is not an aggregator").into());
+            };
+            let pairs = lists.iter().flat_map(|list| list.chunks_exact(2));
+            let pairs: Vec<_> = pairs.map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+            self.core.calls.guest_calls += 1;
+            let merged = aggregator.merge(&pairs)?;
+            plugin::serde::check_items(merged.len(), pairs.len())?;
+            let mut merged = merged.into_iter();
+            for list in &mut lists {
+                let odd = if list.len() % 2 == 1 { list.pop() } else { None };
+                *list = merged.by_ref().take(list.len() / 2).chain(odd).collect();
+            }
+        }
+        Ok(lists
+            .into_iter()
+            .map(|mut list| list.pop().unwrap_or_default())
+            .collect())
+    }
+}

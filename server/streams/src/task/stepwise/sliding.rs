@@ -1,0 +1,177 @@
+//! Sliding windows: one window for each different set of rows that fits into the size (KIP-450).
+//!
+//! A window is `[start, start + size]` with both ends included. It closes when stream time exceeds its end plus the
+//! grace period. A row at time `t` has up to two windows of its own:
+//!
+//! ```text
+//!     [t - size ─────── t]                        always
+//!                          [t + 1 ─────── t + 1 + size]    once another row lies in it
+//!
+//! Windows | key | start          ──►   time: the greatest event time, value: accumulator
+//! Rows    | key | time | offset  ──►   value: the row's accumulator, kept while a new window could need it
+//! ```
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use model::Timestamp;
+use plugin::Window;
+
+use super::call::Call;
+use super::{Event, Pattern};
+use crate::changelog::ChangelogError;
+use crate::definition::Sliding;
+use crate::emit::Emit;
+use crate::task::Refused;
+use crate::task::entry_format::{Key, Parts, Stored, Table, time_of};
+use crate::task::work::Setback;
+
+/// A window that a row changes or creates.
+struct Changed {
+    start: i64,
+    time: i64,
+    is_new: bool,
+}
+
+/// A stored row.
+struct Kept {
+    offset: i64,
+    time: i64,
+    accumulator: Bytes,
+}
+
+impl Sliding {
+    fn closes_at(&self, start: i64) -> i64 {
+        start + self.size_ms + self.grace_ms + 1
+    }
+
+    fn window(&self, start: i64) -> Window {
+        Window {
+            start: Timestamp::from_millis(start),
+            end: Timestamp::from_millis(start + self.size_ms),
+        }
+    }
+
+    /// The rows that can share a window with a row at `time`, or begin one for it, in the order of their arrival.
+    fn rows_in_reach(&self, key: &[u8], time: i64, call: &Call<'_>) -> Result<Vec<Kept>, Setback> {
+        let rows = Key::new(Table::Rows).bytes(key);
+        let (from, to) = (
+            rows.clone().number(time - self.size_ms - 1),
+            rows.number(time + self.size_ms + 2),
+        );
+        let mut kept = Vec::new();
+        for (entry, row) in call.all(&from, &to)? {
+            let mut parts = Parts::of(&entry)?;
+            let (_, time, offset) = (parts.bytes()?, parts.number()?, parts.number()?);
+            kept.push(Kept {
+                offset,
+                time,
+                accumulator: row.value.unwrap_or_default(),
+            });
+        }
+        kept.sort_unstable_by_key(|row| row.offset);
+        Ok(kept)
+    }
+}
+
+impl Pattern for Sliding {
+    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        let Some(key) = call.key(event) else { return Ok(()) };
+        if call.value(event).is_none() {
+            return Ok(());
+        }
+        let (time, now) = (event.time, call.observe(event.time));
+        if now >= self.closes_at(time) {
+            call.late(event, now);
+            return Ok(());
+        }
+        let row = Key::new(Table::Rows)
+            .bytes(key)
+            .number(time)
+            .number(event.row.offset().get());
+        call.entries()
+            .insert(&row, &Stored::new(time, Some(event.accumulator.clone())));
+        call.set_timer(self.closes_at(time + 1), &row);
+
+        let (windows, left) = (Key::new(Table::Windows).bytes(key), (time - self.size_ms).max(0));
+        let first_open = now - self.size_ms - self.grace_ms;
+        let rows = self.rows_in_reach(key, time, call)?;
+        let previous = rows.iter().map(|row| row.time).filter(|other| *other < time).max();
+        let own = [left, time + 1]
+            .into_iter()
+            .chain(previous.map(|previous| previous + 1));
+        let mut missing: BTreeSet<i64> = own.filter(|start| *start >= first_open).collect();
+        let (mut changed, mut lists) = (Vec::new(), Vec::new());
+        let (from, to) = (
+            windows.clone().number(left.max(first_open)),
+            windows.clone().number(time + 2),
+        );
+        for (entry, window) in call.all(&from, &to)? {
+            let start = time_of(&entry)?;
+            missing.remove(&start);
+            if start <= time {
+                changed.push(Changed {
+                    start,
+                    time: window.time.max(time),
+                    is_new: false,
+                });
+                lists.push(vec![window.value.unwrap_or_default(), event.accumulator.clone()]);
+            }
+        }
+        for start in missing {
+            let inside = rows
+                .iter()
+                .filter(|row| (start..=start + self.size_ms).contains(&row.time));
+            if let Some(time) = inside.clone().map(|row| row.time).max() {
+                changed.push(Changed {
+                    start,
+                    time,
+                    is_new: true,
+                });
+                lists.push(inside.map(|row| row.accumulator.clone()).collect());
+            }
+        }
+        if left < first_open {
+            call.outcome.refuse(&event.row, Refused::Late { windows: 1, of: 2 });
+        }
+        for (Changed { start, time, is_new }, accumulator) in changed.into_iter().zip(call.merge(lists)?) {
+            let (entry, stored) = (
+                windows.clone().number(start),
+                Stored::new(time, Some(accumulator.clone())),
+            );
+            if is_new {
+                call.entries().insert(&entry, &stored);
+                call.set_timer(self.closes_at(start), &entry);
+            } else {
+                call.entries().put(&entry, &stored);
+            }
+            if self.emit == Emit::Update {
+                call.fire(key, self.window(start), accumulator, time, false);
+            }
+        }
+        Ok(())
+    }
+
+    fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
+        let mut parts = Parts::of(entry)?;
+        if self.emit == Emit::Final
+            && parts.is_in(Table::Windows)
+            && let Some(window) = call.entries().get(entry)?
+        {
+            let (key, start) = (parts.bytes()?, parts.number()?);
+            call.fire(
+                &key,
+                self.window(start),
+                window.value.unwrap_or_default(),
+                window.time,
+                true,
+            );
+        }
+        call.entries().remove(entry);
+        Ok(())
+    }
+
+    fn place(&self, mut rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
+        Ok((Some(self.window(rest.number()?)), time))
+    }
+}

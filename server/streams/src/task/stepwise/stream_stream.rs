@@ -1,0 +1,153 @@
+//! A windowed join of two streams.
+//!
+//! A left row at time `l` and a right row at time `r` with the same key join if `l - before <= r <= l + after`. A row
+//! closes when stream time exceeds the last time of a partner plus the grace period. A row that arrives closed joins
+//! nothing. A row of a preserved side that has no partner when it closes is emitted alone.
+//!
+//! A row is kept for `before + after + grace`, which is as long as an open row of the other side can reach it.
+//!
+//! ```text
+//! Left | key | time | offset, Right | …   ──►   value; marked while it is to be emitted alone
+//! ```
+
+use bytes::Bytes;
+use model::Offset;
+use plugin::operation::JoinKind;
+
+use super::call::Call;
+use super::results::{Match, Side};
+use super::{Event, Pattern};
+use crate::definition::StreamStream;
+use crate::task::entry_format::{Key, Parts, Stored, Table};
+use crate::task::outcome::headers;
+use crate::task::work::Setback;
+use crate::task::{DeadLetterSource, Refused};
+
+/// Whether the rows of an input give a result without a partner.
+pub(super) fn is_preserved(kind: JoinKind, input: u32) -> bool {
+    kind == JoinKind::Outer || (kind == JoinKind::Left && input == 0)
+}
+
+pub(super) fn side_table(input: u32) -> Table {
+    if input == 0 { Table::Left } else { Table::Right }
+}
+
+impl StreamStream {
+    /// How far the partners of an input's rows can be behind and ahead.
+    fn reach_ms(&self, input: u32) -> (i64, i64) {
+        if input == 0 {
+            (self.before_ms, self.after_ms)
+        } else {
+            (self.after_ms, self.before_ms)
+        }
+    }
+
+    fn expires_at(&self, time: i64) -> i64 {
+        time + self.before_ms + self.after_ms + self.grace_ms + 1
+    }
+}
+
+impl Pattern for StreamStream {
+    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        let (input, time, now) = (event.row.input(), event.time, call.observe(event.time));
+        let Some(value) = call.value(event) else { return Ok(()) };
+        let (own, (behind_ms, ahead_ms)) = (Side { value, time }, self.reach_ms(input));
+        let (closes_at, is_preserved) = (time + ahead_ms + self.grace_ms + 1, is_preserved(self.kind, input));
+        let shared_key = event.key.map(Bytes::copy_from_slice);
+        let pair = |other: Option<Side>| Match {
+            headers: headers(&event.row),
+            ..matched(shared_key.clone(), (input, event.row.offset()), own.clone(), other)
+        };
+        let Some(key) = event.key.filter(|_| now < closes_at) else {
+            match (is_preserved, event.key) {
+                (true, _) => call.join(pair(None)),
+                (false, None) => call.outcome.refuse(&event.row, Refused::NullKey),
+                (false, Some(_)) => call.late(event, now),
+            }
+            return Ok(());
+        };
+        let others = Key::new(side_table(1 - input)).bytes(key);
+        let partners = call.all(
+            &others.clone().number(time - behind_ms),
+            &others.number(time + ahead_ms + 1),
+        )?;
+        let is_marked = is_preserved && partners.is_empty();
+        for (entry, partner) in partners {
+            if partner.is_marked {
+                call.entries().put(
+                    &entry,
+                    &Stored {
+                        is_marked: false,
+                        ..partner.clone()
+                    },
+                );
+            }
+            call.join(pair(Some(Side {
+                value: partner.value.unwrap_or_default(),
+                time: partner.time,
+            })));
+            call.check_pending()?;
+        }
+        let entry = Key::new(side_table(input))
+            .bytes(key)
+            .number(time)
+            .number(event.row.offset().get());
+        call.entries().insert(
+            &entry,
+            &Stored {
+                time,
+                is_marked,
+                value: Some(own.value.clone()),
+            },
+        );
+        call.set_timer(if is_marked { closes_at } else { self.expires_at(time) }, &entry);
+        Ok(())
+    }
+
+    fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
+        let Some(row) = call.entries().get(entry)? else {
+            return Ok(());
+        };
+        if row.is_marked {
+            let mut parts = Parts::of(entry)?;
+            let input = u32::from(!parts.is_in(Table::Left));
+            let (key, time, offset) = (parts.bytes()?, parts.number()?, Offset::new(parts.number()?));
+            let own = Side {
+                value: row.value.clone().unwrap_or_default(),
+                time,
+            };
+            call.join(matched(Some(key), (input, offset), own, None));
+        }
+        if call.stream_time() >= self.expires_at(row.time) {
+            call.entries().remove(entry);
+            return Ok(());
+        }
+        call.set_timer(self.expires_at(row.time), entry);
+        if row.is_marked {
+            call.entries().put(
+                entry,
+                &Stored {
+                    is_marked: false,
+                    ..row
+                },
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The row stays in the state if its match fails, so its dead letter must not be redriven.
+fn matched(key: Option<Bytes>, (input, offset): (u32, Offset), own: Side, other: Option<Side>) -> Match {
+    Match {
+        key,
+        time: other.as_ref().map_or(own.time, |other| other.time.max(own.time)),
+        sides: if input == 0 {
+            [Some(own), other]
+        } else {
+            [other, Some(own)]
+        },
+        input,
+        headers: Vec::new(),
+        source: DeadLetterSource::Result(Some(offset)),
+    }
+}

@@ -1,0 +1,154 @@
+//! Joins each row of a stream with the value that its key has in a table. Only the stream gives results and moves
+//! stream time.
+//!
+//! Without history, a row sees the table as it has been read so far. With history, it sees the value at its own event
+//! time, and can wait a grace period for late table rows.
+//!
+//! ```text
+//! Right   | key      ──►   event time, value              (with history: see `versions`)
+//! Waiting | offset   ──►   event time, the row's key, value and headers
+//! ```
+
+use bytes::{Buf, BufMut, Bytes};
+use model::Offset;
+use plugin::Header;
+use plugin::operation::JoinKind;
+
+use super::call::Call;
+use super::results::{Match, Side};
+use super::versions::Versions;
+use super::{Event, Pattern};
+use crate::changelog::ChangelogError;
+use crate::definition::StreamTable;
+use crate::task::DeadLetterSource;
+use crate::task::entry_format::{Key, Parts, Stored, Table};
+use crate::task::outcome::headers;
+use crate::task::work::Setback;
+
+/// The length of a null header value.
+const NULL: u32 = u32::MAX;
+
+struct StreamRow {
+    key: Option<Bytes>,
+    value: Bytes,
+    headers: Vec<Header>,
+}
+
+impl StreamTable {
+    fn versions(&self) -> Option<Versions> {
+        self.history_ms.map(|history_ms| Versions { history_ms })
+    }
+
+    fn on_table_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        let Some(key) = call.key(event) else { return Ok(()) };
+        let entry = Key::new(Table::Right).bytes(key);
+        match (self.versions(), event.row.shared_value()) {
+            (Some(versions), _) => versions.put(key, event, call)?,
+            (None, None) => call.entries().remove(&entry),
+            (None, value) => call.entries().put(&entry, &Stored::new(event.time, value)),
+        }
+        Ok(())
+    }
+
+    fn look_up(&self, row: StreamRow, time: i64, offset: Offset, call: &mut Call<'_>) -> Result<(), Setback> {
+        let found = match (&row.key, self.versions()) {
+            (None, _) => None,
+            (Some(key), Some(versions)) => versions.as_of(key, time, call)?,
+            (Some(key), None) => call.entries().get(&Key::new(Table::Right).bytes(key))?,
+        };
+        let found = found.and_then(|found| {
+            Some(Side {
+                value: found.value?,
+                time: found.time,
+            })
+        });
+        if found.is_some() || self.kind == JoinKind::Left {
+            call.join(Match {
+                key: row.key,
+                sides: [Some(Side { value: row.value, time }), found],
+                time,
+                input: 0,
+                headers: row.headers,
+                source: DeadLetterSource::Row(offset),
+            });
+        }
+        Ok(())
+    }
+}
+
+impl Pattern for StreamTable {
+    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        if event.row.input() == 1 {
+            return self.on_table_row(event, call);
+        }
+        if self.kind == JoinKind::Inner && call.key(event).is_none() {
+            return Ok(());
+        }
+        let Some(value) = call.value(event) else { return Ok(()) };
+        let row = StreamRow {
+            key: event.key.map(Bytes::copy_from_slice),
+            value,
+            headers: headers(&event.row),
+        };
+        let (due, offset) = (event.time + self.grace_ms, event.row.offset());
+        if call.observe(event.time) >= due || row.key.is_none() {
+            return self.look_up(row, event.time, offset, call);
+        }
+        let entry = Key::new(Table::Waiting).number(offset.get());
+        call.entries()
+            .insert(&entry, &Stored::new(event.time, Some(row.encode())));
+        call.set_timer(due, &entry);
+        Ok(())
+    }
+
+    fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
+        let mut parts = Parts::of(entry)?;
+        if let (false, Some(versions)) = (parts.is_in(Table::Waiting), self.versions()) {
+            return versions.on_timer(entry, call);
+        }
+        let Some(waiting) = call.entries().get(entry)? else {
+            return Ok(());
+        };
+        call.entries().remove(entry);
+        let row = StreamRow::decode(waiting.value.unwrap_or_default())?;
+        self.look_up(row, waiting.time, Offset::new(parts.number()?), call)
+    }
+}
+
+/// The key, the value, and the name and value of each header. Each has a length u32 before it.
+impl StreamRow {
+    fn encode(&self) -> Bytes {
+        let headers = self
+            .headers
+            .iter()
+            .flat_map(|header| [Some(header.name.as_bytes()), header.value.as_deref()]);
+        let mut bytes = Vec::new();
+        for part in [self.key.as_deref(), Some(&self.value)].into_iter().chain(headers) {
+            bytes.put_u32(part.map_or(NULL, |part| {
+                u32::try_from(part.len()).expect("a row fits into an arena")
+            }));
+            bytes.put_slice(part.unwrap_or_default());
+        }
+        bytes.into()
+    }
+
+    fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
+        let (key, value, mut headers) = (part(&mut bytes)?, part(&mut bytes)?.unwrap_or_default(), Vec::new());
+        while !bytes.is_empty() {
+            let name = plugin::error::lossy(&part(&mut bytes)?.unwrap_or_default()).into_owned();
+            headers.push(Header {
+                name: name.into(),
+                value: part(&mut bytes)?,
+            });
+        }
+        Ok(StreamRow { key, value, headers })
+    }
+}
+
+fn part(bytes: &mut Bytes) -> Result<Option<Bytes>, ChangelogError> {
+    match bytes.try_get_u32() {
+        Ok(NULL) => Ok(None),
+        Ok(length) if length as usize <= bytes.len() => Ok(Some(bytes.split_to(length as usize))),
+        _ => Err(ChangelogError::Length(bytes.len())),
+    }
+}

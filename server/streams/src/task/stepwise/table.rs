@@ -1,0 +1,87 @@
+//! A table: the latest value of each key. A null value deletes the key, and each change is a result.
+//!
+//! With history, the latest value is the one with the greatest event time. An older row is still passed on, as in Kafka
+//! Streams, and a tombstone is remembered for the length of the history.
+//!
+//! With `count_by`, the results are the changes in the sizes of groups. A sum over them counts the keys of each group,
+//! whichever partitions they are in.
+//!
+//! ```text
+//! Right | key   ──►   event time, value
+//! ```
+
+use bytes::Bytes;
+use plugin::json_field::JsonFields;
+
+use super::call::Call;
+use super::{Event, Pattern};
+use crate::definition;
+use crate::task::entry_format::{Key, Stored, Table};
+use crate::task::outcome::headers;
+use crate::task::work::Setback;
+
+impl definition::Table {
+    /// Fails with the reason to reject the row.
+    fn group(&self, value: Option<&[u8]>) -> Result<Option<Bytes>, String> {
+        match (&self.count_by, value) {
+            (Some(field), Some(value)) => Ok(JsonFields::parse(value)?.key(field)),
+            _ => Ok(None),
+        }
+    }
+}
+
+impl Pattern for definition::Table {
+    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        let Some(key) = call.key(event) else { return Ok(()) };
+        let group = match self.group(event.row.value()) {
+            Ok(group) => group,
+            Err(reason) => {
+                call.outcome.give_up(&event.row, reason);
+                return Ok(());
+            }
+        };
+        let (entry, now) = (Key::new(Table::Right).bytes(key), call.observe(event.time));
+        if self.history_ms.is_some_and(|history_ms| event.time < now - history_ms) {
+            call.late(event, now);
+            return Ok(());
+        }
+        let needs_old = self.history_ms.is_some() || self.count_by.is_some();
+        let old = if needs_old { call.entries().get(&entry)? } else { None };
+        let is_latest = self.history_ms.is_none() || old.as_ref().is_none_or(|old| old.time <= event.time);
+        let value = event.row.shared_value();
+        match (&value, self.history_ms) {
+            _ if !is_latest => {}
+            (None, None) => call.entries().remove(&entry),
+            (None, Some(history_ms)) => {
+                call.entries().put(&entry, &Stored::new(event.time, None));
+                call.set_timer_again(event.time + history_ms + 1, &entry);
+            }
+            (Some(_), _) => call.entries().put(&entry, &Stored::new(event.time, value.clone())),
+        }
+        if self.count_by.is_none() {
+            call.send(event.row.shared_key(), value, event.time).headers = headers(&event.row);
+        } else if is_latest {
+            let old_group = self.group(old.and_then(|old| old.value).as_deref()).unwrap_or_default();
+            let changes = match old_group == group {
+                true => vec![(group, "0")],
+                false => vec![(old_group, "-1"), (group, "1")],
+            };
+            for (group, change) in changes.into_iter().filter(|(group, _)| group.is_some()) {
+                call.send(group, Some(change.into()), event.time);
+            }
+        }
+        Ok(())
+    }
+
+    fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
+        let start = call.stream_time() - self.history_ms.unwrap_or(0);
+        if call
+            .entries()
+            .get(entry)?
+            .is_some_and(|latest| latest.value.is_none() && latest.time < start)
+        {
+            call.entries().remove(entry);
+        }
+        Ok(())
+    }
+}

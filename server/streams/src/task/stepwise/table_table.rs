@@ -1,0 +1,69 @@
+//! A join of two tables. A change of either gives the new result for its key, or a tombstone if that result has ceased
+//! to exist.
+//!
+//! ```text
+//! Left | key, Right | key   ──►   event time, value
+//! ```
+
+use bytes::Bytes;
+use plugin::operation::JoinKind;
+
+use super::call::Call;
+use super::results::{Match, Side};
+use super::stream_stream::{is_preserved, side_table};
+use super::{Event, Pattern};
+use crate::task::DeadLetterSource;
+use crate::task::entry_format::{Key, Stored};
+use crate::task::outcome::headers;
+use crate::task::work::Setback;
+
+pub(super) struct TableTable {
+    pub kind: JoinKind,
+}
+
+impl Pattern for TableTable {
+    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        let Some(key) = call.key(event) else { return Ok(()) };
+        call.observe(event.time);
+        let input = event.row.input();
+        let entry = Key::new(side_table(input)).bytes(key);
+        let other = call.entries().get(&Key::new(side_table(1 - input)).bytes(key))?;
+        let other = other.and_then(|other| {
+            Some(Side {
+                value: other.value?,
+                time: other.time,
+            })
+        });
+        let own = event.row.shared_value().map(|value| Side {
+            value,
+            time: event.time,
+        });
+        let has_result = |has_own: bool| match (has_own, other.is_some()) {
+            (true, has_other) => has_other || is_preserved(self.kind, input),
+            (false, has_other) => has_other && is_preserved(self.kind, 1 - input),
+        };
+        let had_own = own.is_none() && call.entries().get(&entry)?.is_some();
+        match &own {
+            Some(own) => call
+                .entries()
+                .put(&entry, &Stored::new(own.time, Some(own.value.clone()))),
+            None if had_own => call.entries().remove(&entry),
+            None => return Ok(()),
+        }
+        let key = Some(Bytes::copy_from_slice(key));
+        let time = other.as_ref().map_or(event.time, |other| other.time.max(event.time));
+        if has_result(own.is_some()) {
+            call.join(Match {
+                key,
+                sides: if input == 0 { [own, other] } else { [other, own] },
+                time,
+                input,
+                headers: headers(&event.row),
+                source: DeadLetterSource::Result(Some(event.row.offset())),
+            });
+        } else if has_result(had_own) {
+            call.send(key, None, time).headers = headers(&event.row);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,259 @@
+//! Runs a transform: whole batches go to the plugin, which may keep state and set timers.
+//!
+//! An event-time timer fires right after the row that makes it due. A call that turns out to have gone past such a row
+//! is taken back and repeated up to it, so results do not depend on how rows are batched.
+
+mod stores;
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use model::{Offset, Timestamp};
+use plugin::output::OUTPUT_BYTES_MAX;
+use plugin::state::{Clock, SharedState, StatePage, StateQuery, Timer};
+use plugin::{Batch, CallError, Output, OutputBounds, OutputRow, Transform};
+
+use super::operator::{Core, Operator};
+use super::outcome::{Outcome, header_bytes, headers, reasons};
+use super::step::Step;
+use super::work::{Halt, Remedy, Setback};
+use super::{DeadLetter, DeadLetterSource, QueryError, ResultRow};
+use crate::store::StoreError;
+use crate::window::TIME_MS_MAX;
+use stores::Stores;
+
+pub(super) struct Transforming {
+    pub core: Core,
+    pub plugin: Box<dyn Transform>,
+}
+
+impl Transforming {
+    /// Calls the plugin with the task's state. Also returns the earliest event-time timer that it has set.
+    fn call<T>(
+        &mut self,
+        call: impl FnOnce(&mut dyn Transform, &SharedState) -> Result<T, CallError>,
+    ) -> Result<(T, Option<Timestamp>), Setback> {
+        let stores = Arc::new(Mutex::new(Stores::borrow(&mut self.core)));
+        self.core.calls.guest_calls += 1;
+        let returned = call(self.plugin.as_mut(), &(stores.clone() as SharedState));
+        let earliest = stores
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .give_back(&mut self.core)?;
+        Ok((returned?, earliest))
+    }
+
+    /// Stream time after each row. An invalid or future time does not count, but its row is transformed all the same.
+    fn stream_times(&self, times: &[Result<Timestamp, String>]) -> Vec<Option<Timestamp>> {
+        let counts = |time: &Timestamp| {
+            (0..=TIME_MS_MAX).contains(&time.millis()) && self.core.future_rejection(*time).is_none()
+        };
+        let mut now = self.core.stream_time;
+        let advance = |time: &Result<Timestamp, String>| {
+            now = now.max(time.as_ref().ok().copied().filter(counts));
+            now
+        };
+        times.iter().map(advance).collect()
+    }
+
+    /// Returns the outcome of all rows, or the number of rows after which a timer is due.
+    fn transform(&mut self, rows: &Batch) -> Result<Result<Outcome, usize>, Setback> {
+        let times: Vec<_> = rows
+            .rows()
+            .map(|row| self.core.event_time(&row, row.timestamp()))
+            .collect();
+        let mut outcome = self.core.outcome();
+        if let Some(invalid) = times.iter().position(Result::is_err) {
+            let (Err(reason), 1) = (&times[0], rows.len()) else {
+                return Ok(Err(invalid.max(1)));
+            };
+            outcome.give_up(&rows.row(0), reason.clone());
+            return Ok(Ok(outcome));
+        }
+        let stream_times = self.stream_times(&times);
+        let rows_until = |due: Option<Timestamp>| {
+            let count = stream_times.partition_point(|now| due.is_none() || *now < due) + 1;
+            (count < rows.len()).then_some(count)
+        };
+        if let Some(count) = rows_until(self.core.entries.next_event_timer()?) {
+            return Ok(Err(count));
+        }
+        let timed = rows.with_timestamps(times.into_iter().flatten());
+        let mut output = Output::of_rows(self.core.options.outputs, &timed);
+        let (rejections, earliest) = self.call(|plugin, state| plugin.transform(&timed, state, &mut output))?;
+        plugin::keying::check_rejections(&rejections, rows.len())?;
+        if let Some(count) = rows_until(earliest) {
+            return Ok(Err(count));
+        }
+        let (rejected, mut header_total) = (reasons(&rejections), 0);
+        let latest = timed
+            .rows()
+            .map(|row| row.timestamp())
+            .max()
+            .unwrap_or(Timestamp::from_millis(0));
+        for row in output.into_rows() {
+            let origin = row.origin.map(|origin| timed.row(origin as usize));
+            if origin.is_some_and(|origin| rejected.contains_key(&origin.index())) {
+                continue;
+            }
+            let mut result = result(row, origin.map_or(latest, |origin| origin.timestamp()));
+            result.cause = origin.map(|origin| origin.offset());
+            result.headers.splice(
+                ..0,
+                origin
+                    .iter()
+                    .filter(|_| self.plugin.inherits_headers())
+                    .flat_map(headers),
+            );
+            header_total += header_bytes(&result.headers) + size_of_val(&result.headers[..]);
+            if header_total > OUTPUT_BYTES_MAX {
+                return Err(Setback::TooLarge(format!(
+                    "the headers of the record's results exceed {OUTPUT_BYTES_MAX} bytes"
+                )));
+            }
+            outcome.results.push(result);
+        }
+        for (row, reason) in rejected {
+            outcome.give_up(&rows.row(row), reason);
+        }
+        outcome.stream_time = stream_times.last().copied().flatten();
+        outcome.check_results(&self.core.options)?;
+        Ok(Ok(outcome))
+    }
+
+    fn begin_call(&mut self, step: &mut Step<'_>) {
+        self.core.make_room(self.core.options.limits.call_state_bytes(), step);
+        self.core.entries.begin_call();
+    }
+
+    /// The clock that has a due timer, and its time.
+    fn due_clock(&mut self) -> Result<Option<(Clock, Timestamp)>, StoreError> {
+        for (clock, now) in [
+            (Clock::EventTime, self.core.stream_time),
+            (Clock::WallClock, self.core.wall_clock),
+        ] {
+            if let Some(now) = now
+                && self.core.entries.first_timer(clock, now)?.is_some()
+            {
+                return Ok(Some((clock, now)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn fire(&mut self, timers: &[Timer]) -> Result<Outcome, Setback> {
+        let mut outcome = self.core.outcome();
+        let Some(last) = timers.last() else { return Ok(outcome) };
+        let mut output = Output::new(OutputBounds {
+            outputs: self.core.options.outputs,
+            origins: 0,
+        });
+        self.call(|plugin, state| plugin.on_timers(timers, state, &mut output))?;
+        outcome.results = output.into_rows().into_iter().map(|row| result(row, last.at)).collect();
+        outcome.check_results(&self.core.options)?;
+        Ok(outcome)
+    }
+
+    fn give_up_timers(&self, timers: Vec<Timer>, reason: &str) -> Outcome {
+        let mut outcome = self.core.outcome();
+        for timer in timers {
+            outcome.bury(DeadLetter {
+                input: 0,
+                source: DeadLetterSource::Result(None),
+                key: Some(timer.key),
+                value: Some(timer.tag.into()),
+                headers: Vec::new(),
+                timestamp: timer.at,
+                reason: format!("a timer failed: {reason}"),
+            });
+        }
+        outcome
+    }
+}
+
+impl Operator for Transforming {
+    fn core(&self) -> &Core {
+        &self.core
+    }
+
+    fn core_mut(&mut self) -> &mut Core {
+        &mut self.core
+    }
+
+    fn rows_per_call(&self) -> usize {
+        self.core.options.limits.rows_per_call.max(1)
+    }
+
+    fn process(&mut self, all: &Batch, end: Offset, step: &mut Step<'_>) -> Result<usize, Setback> {
+        self.begin_call(step);
+        let mut fewer: Option<Batch> = None;
+        // Each round has fewer rows, and one row always has an outcome.
+        loop {
+            let rows = fewer.as_ref().unwrap_or(all);
+            let count = rows.len();
+            match self.transform(rows).inspect_err(|_| self.core.entries.roll_back())? {
+                Ok(outcome) => {
+                    self.core.settle_rows(outcome, all, count, end, step);
+                    return Ok(count);
+                }
+                Err(count) => {
+                    self.core.entries.roll_back();
+                    fewer = Some(all.slice(0..count));
+                }
+            }
+        }
+    }
+
+    fn catch_up(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
+        let most = self.core.options.limits.firings_per_call.max(1);
+        let (mut limit, mut is_repeated, mut given_up) = (most, false, None::<String>);
+        while let Some((clock, now)) = self.due_clock()? {
+            // A plugin can keep its timers due for ever. The task must still commit and obey commands.
+            step.timer_calls += 1;
+            if self.core.is_step_full(step) || (step.has_progressed && step.timer_calls > most) {
+                return Err(Halt::Yield);
+            }
+            self.begin_call(step);
+            let timers = stores::take_timers(&mut self.core, clock, now, limit)?;
+            let (count, is_giving_up) = (timers.len(), given_up.is_some());
+            let fired = match given_up.take() {
+                Some(reason) => Ok(self.give_up_timers(timers, &reason)),
+                None => self.fire(&timers),
+            };
+            match fired.inspect_err(|_| self.core.entries.roll_back()) {
+                Ok(outcome) => {
+                    self.core.settle(outcome, step);
+                    (step.has_progressed, step.any_succeeded) = (true, step.any_succeeded || !is_giving_up);
+                    (limit, is_repeated) = (most.min(2 * limit), false);
+                }
+                Err(setback) => match self.core.remedy(setback, count, is_repeated, step)? {
+                    Remedy::Split => limit = count.div_ceil(2),
+                    Remedy::Repeat => (limit, is_repeated) = (1, true),
+                    Remedy::GiveUp(reason) => (limit, given_up) = (1, Some(reason)),
+                },
+            }
+        }
+        Ok(())
+    }
+
+    fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError> {
+        self.core.entries.next_event_timer()
+    }
+
+    fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError> {
+        stores::page(&self.core, query)
+    }
+}
+
+fn result(row: OutputRow, timestamp: Timestamp) -> ResultRow {
+    ResultRow {
+        output: row.output,
+        partition: row.partition,
+        timestamp: row.timestamp.unwrap_or(timestamp),
+        key: row.key,
+        value: row.value,
+        window: None,
+        headers: row.headers,
+        input: 0,
+        cause: None,
+    }
+}

@@ -1,0 +1,35 @@
+//! The `joining` export, and `keying` where the component has it.
+
+use plugin::{Batch, CallError, Joiner, Keying, Output, Rejection};
+
+use crate::bindings::exports::millstream::plugin::joining;
+use crate::instance::{self, CallSettings, failure};
+use crate::keying::Keyed;
+
+pub(crate) type GuestJoiner = Keyed<joining::Guest>;
+
+impl Joiner for GuestJoiner {
+    fn keying(&mut self) -> Option<&mut dyn Keying> {
+        self.as_keying()
+    }
+
+    fn join(
+        &mut self,
+        left: &Batch,
+        right: &Batch,
+        matches: &[[u32; 2]],
+        output: &mut Output,
+    ) -> Result<Vec<Rejection>, CallError> {
+        let answer = self
+            .instance
+            .call_with_output(CallSettings::default(), output, |store, guest| {
+                guest.main.call_join(
+                    store,
+                    instance::batch(left),
+                    instance::batch(right),
+                    matches.as_flattened(),
+                )
+            })?;
+        Ok(instance::rejections(answer.map_err(failure)?))
+    }
+}
