@@ -1,0 +1,228 @@
+// Adapts a plugin to the WIT exports of its world. The entry module that build.js writes calls this.
+
+import { config, imports, log } from "./host.js";
+import { Output } from "./output.js";
+import { Arena, NULL, Row } from "./rows.js";
+import { toBytes, toText } from "./text.js";
+
+/** @import { Aggregator, Descriptor, Joiner, Plugin, Transform, Validator } from "./plugin.js" */
+/** @import { Batch } from "./rows.js" */
+/** @typedef {{ row: number, reason: string }} Rejection */
+
+/**
+ * @param {Plugin} plugin
+ * @param {Record<string, any>} host The WIT imports by interface name.
+ */
+export function adapt({ definition }, host) {
+  return {
+    lifecycle: lifecycle(definition, host),
+    processing: reporting(processing(definition)),
+    aggregation: reporting(aggregation(definition)),
+    keying: reporting(keying(definition)),
+    joining: reporting(joining(definition)),
+    validation: reporting(validation(definition)),
+  };
+}
+
+/**
+ * @param {Descriptor & { stores?: string[] }} plugin
+ * @param {Record<string, any>} host
+ */
+function lifecycle(plugin, host) {
+  const parameters = Object.entries(plugin.parameters ?? {}).map(([name, parameter]) => ({
+    name,
+    doc: parameter.doc ?? "",
+    fallback: parameter.default === undefined ? null : String(parameter.default),
+    required: parameter.required ?? false,
+    secret: false,
+  }));
+  const { version = "0.1.0", doc = "", stores = [] } = plugin;
+  return {
+    describe: () => ({ name: plugin.name, version, doc, parameters, inputs: [], outputs: [], stores }),
+    init() {
+      Object.assign(imports, host);
+      for (const { name, fallback, required } of parameters) {
+        const value = host.context.config(name) ?? fallback;
+        if (value !== null) config[name] = value;
+        else if (required) throw `the setting ${name} is missing`;
+      }
+      try {
+        plugin.start?.();
+      } catch (error) {
+        // A thrown string becomes the error of the WIT result.
+        throw reason(error);
+      }
+    },
+  };
+}
+
+/** @param {Transform} plugin */
+function processing(plugin) {
+  return {
+    /** @param {Batch} rows */
+    process: (rows) =>
+      writing(rows.offsetDeltas.length, (index, output) => plugin.transform(new Row(rows, index), output)),
+    /** @param {any[]} fired */
+    onTimers(fired) {
+      const output = new Output();
+      for (const timer of fired) plugin.onTimer?.({ ...timer, at: Number(timer.at) }, output);
+      output.flush();
+    },
+  };
+}
+
+/** @param {Aggregator<unknown, unknown>} plugin */
+function aggregation(plugin) {
+  /** @type {(accumulator: unknown) => Uint8Array} */
+  const encode = (accumulator) => toBytes(plugin.encode ? plugin.encode(accumulator) : JSON.stringify(accumulator));
+  /** @type {(bytes: Uint8Array) => unknown} */
+  const decode = (bytes) => (plugin.decode ? plugin.decode(bytes) : JSON.parse(toText(bytes)));
+  return {
+    /**
+     * @param {Batch} rows
+     * @param {{ acc: Uint8Array | null, rows: number[], each: boolean }[]} panes
+     */
+    accumulate(rows, panes) {
+      // Rows outside every pane are not read. A row in several panes is read once.
+      const wanted = new Uint8Array(rows.offsetDeltas.length);
+      for (const pane of panes) for (const row of pane.rows) wanted[row] = 1;
+      const inputs = Array.from({ length: wanted.length });
+      const rejections = rejecting(wanted.length, (row) => {
+        if (wanted[row]) inputs[row] = plugin.read(new Row(rows, row));
+      });
+      for (const { row } of rejections) wanted[row] = 0;
+      const accs = [];
+      for (const pane of panes) {
+        let accumulator = pane.acc ? decode(pane.acc) : plugin.begin();
+        for (const row of pane.rows) {
+          if (wanted[row]) accumulator = returned("fold", plugin.fold(accumulator, inputs[row]));
+          if (pane.each) accs.push(encode(accumulator));
+        }
+        if (!pane.each) accs.push(encode(accumulator));
+      }
+      return { accs, rejections };
+    },
+    /** @param {[Uint8Array, Uint8Array][]} pairs */
+    merge: (pairs) =>
+      pairs.map(([left, right]) => encode(returned("merge", plugin.merge(decode(left), decode(right))))),
+    /** @param {any[]} firings */
+    fire(firings) {
+      const output = new Output();
+      firings.forEach((firing, index) => {
+        output.origin = index;
+        const { key, acc, window } = firing;
+        if (!plugin.fire) return output.emit(key, acc);
+        const [start, end, timestamp] = [window.start, window.end, firing.timestamp].map(Number);
+        plugin.fire({ key, start, end, timestamp, reason: firing.reason }, decode(acc), output);
+      });
+      output.flush();
+    },
+  };
+}
+
+/** @param {Required<Aggregator<unknown, unknown>>} plugin */
+function keying(plugin) {
+  return {
+    /** @param {Batch} rows */
+    assign(rows) {
+      const timestamps = Array.from(rows.timestamps);
+      /** @type {(Uint8Array | null)[]} */
+      const keys = timestamps.map(() => null);
+      const rejections = rejecting(keys.length, (index) => {
+        const row = new Row(rows, index);
+        const { key = row.key, timestamp } = plugin.assign(row);
+        if (timestamp !== undefined) timestamps[index] = BigInt(timestamp);
+        keys[index] = key === null ? null : toBytes(key);
+      });
+      const arena = new Arena();
+      /** @type {number[]} */
+      const spans = [];
+      for (const key of keys) arena.append(spans, key);
+      return { spans, timestamps, arena: arena.bytes(), rejections };
+    },
+  };
+}
+
+/** @param {Joiner} plugin */
+function joining(plugin) {
+  /** @type {(rows: Batch, index: number) => Row | null} */
+  const side = (rows, index) => (index === NULL ? null : new Row(rows, index));
+  return {
+    /** @type {(left: Batch, right: Batch, matches: number[]) => Rejection[]} */
+    join: (left, right, matches) =>
+      writing(matches.length / 2, (index, output) =>
+        plugin.join(side(left, matches[2 * index]), side(right, matches[2 * index + 1]), output),
+      ),
+  };
+}
+
+/** @param {Validator} plugin */
+function validation(plugin) {
+  return {
+    /** @type {(topic: string, rows: Batch) => Rejection[]} */
+    validate: (topic, rows) =>
+      rejecting(rows.offsetDeltas.length, (index) => plugin.validate(topic, new Row(rows, index))),
+  };
+}
+
+/**
+ * Calls `handle` for each index and turns exceptions into rejections.
+ * @param {number} length
+ * @param {(index: number) => unknown} handle
+ */
+function rejecting(length, handle) {
+  const rejections = [];
+  for (let row = 0; row < length; row++) {
+    try {
+      handle(row);
+    } catch (error) {
+      rejections.push({ row, reason: reason(error) });
+    }
+  }
+  return rejections;
+}
+
+/**
+ * Like `rejecting`, with an output whose rows derive from the index.
+ * @param {number} length
+ * @param {(index: number, output: Output) => void} handle
+ */
+function writing(length, handle) {
+  const output = new Output();
+  const rejections = rejecting(length, (index) => {
+    output.origin = index;
+    handle(index, output);
+  });
+  output.flush();
+  return rejections;
+}
+
+/**
+ * Logs an uncaught exception before it traps the call, because the host reports the last logged error as the reason.
+ * @param {Record<string, (...values: any[]) => unknown>} functions
+ */
+function reporting(functions) {
+  const entries = Object.entries(functions).map(([name, call]) => [
+    name,
+    (/** @type {unknown[]} */ ...values) => {
+      try {
+        return call(...values);
+      } catch (error) {
+        log("error", error instanceof Error ? `${error}\n${error.stack}`.trim() : String(error));
+        throw error;
+      }
+    },
+  ]);
+  return Object.fromEntries(entries);
+}
+
+/** @param {unknown} error */
+function reason(error) {
+  return error instanceof Error && error.name === "Error" ? error.message : String(error);
+}
+
+/** @type {(name: string, accumulator: unknown) => unknown} */
+function returned(name, accumulator) {
+  if (accumulator === undefined) throw new TypeError(`${name} must return the accumulator`);
+  return accumulator;
+}

@@ -1,0 +1,102 @@
+// The plugin kinds. Each function checks a definition, so that mistakes fail the build.
+
+/** @import { Clock } from "./host.js" */
+/** @import { Output } from "./output.js" */
+/** @import { Row } from "./rows.js" */
+/** @import { Bytes } from "./text.js" */
+
+/**
+ * @typedef {object} Descriptor
+ * @property {string} name
+ * @property {string} [version]
+ * @property {string} [doc]
+ * @property {Record<string, { doc: string, default?: string, required?: boolean }>} [parameters]
+ * @property {() => void} [start] Runs once per instance, after `config` is filled. Throw to refuse the configuration.
+ */
+
+/** @typedef {{ clock: Clock, at: number, key: Uint8Array, tag: string }} Timer */
+
+/**
+ * @typedef {object} Transform
+ * @property {string[]} [stores]
+ * @property {(row: Row, output: Output) => void} transform Throw to reject the row. Its output is dropped, but its
+ *   changes to stores and timers are kept.
+ * @property {(timer: Timer, output: Output) => void} [onTimer]
+ */
+
+/**
+ * @typedef {object} Firing A request to emit one window's result.
+ * @property {Uint8Array} key
+ * @property {number} start
+ * @property {number} end
+ * @property {number} timestamp The greatest event time in the window.
+ * @property {"on-time" | "early" | "late"} reason
+ */
+
+/**
+ * @template Input, Accumulator
+ * @typedef {object} Aggregator
+ * @property {(row: Row) => { key?: Bytes | null, timestamp?: number }} [assign] Replaces a row's key or event time.
+ * @property {(row: Row) => Input} read Throw to reject the row.
+ * @property {() => Accumulator} begin
+ * @property {(accumulator: Accumulator, input: Input) => Accumulator} fold
+ * @property {(left: Accumulator, right: Accumulator) => Accumulator} merge
+ * @property {(firing: Firing, accumulator: Accumulator, output: Output) => void} [fire] The default emits the key and
+ *   the encoded accumulator.
+ * @property {(accumulator: Accumulator) => Bytes} [encode] The default is JSON.
+ * @property {(bytes: Uint8Array) => Accumulator} [decode]
+ */
+
+/**
+ * @typedef {object} Joiner
+ * @property {(left: Row | null, right: Row | null, output: Output) => void} join Throw to reject the match.
+ */
+
+/**
+ * @typedef {object} Validator
+ * @property {(topic: string, row: Row) => void} validate Throw to reject the row.
+ */
+
+/** @typedef {{ world: string, definition: any }} Plugin */
+
+/** @param {Descriptor & Transform} definition */
+export function transform(definition) {
+  return plugin("processor", definition, ["transform"]);
+}
+
+/**
+ * @template Input, Accumulator
+ * @param {Descriptor & Aggregator<Input, Accumulator>} definition
+ */
+export function aggregator(definition) {
+  const world = definition.assign ? "keyed-aggregator" : "window-aggregator";
+  const coding = definition.encode || definition.decode ? ["encode", "decode"] : [];
+  return plugin(world, definition, ["read", "begin", "fold", "merge", ...coding]);
+}
+
+/** @param {Descriptor & Joiner} definition */
+export function joiner(definition) {
+  return plugin("joiner", definition, ["join"]);
+}
+
+/** @param {Descriptor & Validator} definition */
+export function validator(definition) {
+  return plugin("validator", definition, ["validate"]);
+}
+
+/**
+ * @param {string} world
+ * @param {Record<string, any>} definition
+ * @param {string[]} functions
+ * @returns {Plugin}
+ */
+function plugin(world, definition, functions) {
+  if (typeof definition.name !== "string") throw new TypeError("the plugin needs a name");
+  for (const name of functions) {
+    if (typeof definition[name] !== "function") throw new TypeError(`the plugin needs the function ${name}`);
+  }
+  for (const [name, member] of Object.entries(definition)) {
+    if (member?.constructor?.name === "AsyncFunction") throw new TypeError(`the function ${name} cannot be async`);
+  }
+  return { world, definition };
+}
