@@ -159,6 +159,13 @@ const STAGES: &[Stage] = &[
         command: &["tests/acceptance/wasm-refusals.py"],
         environment: &[],
     },
+    // About 5 s. `cargo xtask soak languages` builds and tests the examples in all languages.
+    Stage {
+        name: "plugin-tests",
+        limit_seconds: 300,
+        command: &["tests/acceptance/plugin-tests.py"],
+        environment: &[],
+    },
     Stage {
         name: "poison",
         limit_seconds: 600,

@@ -19,6 +19,7 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
     ("cluster", &["tests/cluster/run"], &["--all", "--kafka-tools"]),
     ("demo", &["tests/acceptance/demo.py"], &[]),
     ("sandbox", &["tests/acceptance/sandbox.py"], &[]),
+    ("languages", &["tests/acceptance/languages.py"], &[]),
     (
         "simulator",
         &["cargo", "run", "--release", "--package", "simulator", "--"],

@@ -64,6 +64,15 @@ pub(crate) enum Payload {
     Module(Bytes),
 }
 
+/// The node compiles a module before it answers. On a busy machine, a Python plugin of 18 MiB takes about a minute.
+fn compile_time(payload: &Payload) -> Duration {
+    const SECONDS_PER_MIB: u64 = 10;
+    match payload {
+        Payload::Module(bytes) => Duration::from_secs(SECONDS_PER_MIB * (bytes.len() as u64 >> 20)),
+        _ => Duration::ZERO,
+    }
+}
+
 /// Sends requests to one node.
 #[derive(Clone)]
 pub(crate) struct HttpClient {
@@ -95,6 +104,7 @@ impl HttpClient {
         path: &str,
         payload: Payload,
     ) -> anyhow::Result<(StatusCode, Value)> {
+        let limit = self.timeout.saturating_add(compile_time(&payload));
         let whole = async {
             let response = self.exchange(method, path, payload, "application/json").await?;
             let status = response.status();
@@ -108,9 +118,9 @@ impl HttpClient {
         };
         let late = || HttpError::Timeout {
             url: self.url.to_string(),
-            limit: self.timeout,
+            limit,
         };
-        tokio::time::timeout(self.timeout, whole).await.map_err(|_| late())?
+        tokio::time::timeout(limit, whole).await.map_err(|_| late())?
     }
 
     /// Opens an event stream. The timeout applies only until the response headers arrive.

@@ -1,13 +1,16 @@
 //! `wasm`: builds, deploys and monitors plugins.
 //!
-//! `build` runs locally. All other commands use a node's HTTP API, where modules and deployments are validated.
+//! `init`, `build` and `test` run locally. All other commands use a node's HTTP API, where modules and deployments are validated.
 
 mod bind;
 mod build;
 mod deploy;
+mod init;
+mod language;
 mod logs;
 mod operation;
 mod show;
+mod test;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -33,7 +36,9 @@ pub(crate) struct WasmArgs {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
+    Init(init::InitArgs),
     Build(build::BuildArgs),
+    Test(test::TestArgs),
     /// Upload a module to the cluster and print its digest.
     Upload {
         /// WebAssembly component to upload.
@@ -163,7 +168,9 @@ impl Named {
 pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()> {
     let api = HttpClient::new(args.api.http, timeout);
     match args.verb {
+        Verb::Init(args) => init::run(&args),
         Verb::Build(args) => build::run(&args),
+        Verb::Test(args) => test::run(&args),
         Verb::Upload { module, output } => {
             let uploaded = deploy::upload(&api, &module).await?;
             if output.is_json() {

@@ -1,0 +1,124 @@
+//! `wasm test COMPONENT FILE…`: runs a plugin against YAML files of rows and expected results, without a node.
+
+mod difference;
+mod document;
+mod file;
+mod records;
+mod runner;
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use plugin::host::MODULE_BYTES_MAX;
+use plugin::logs::KEPT_ENTRIES_MAX;
+use plugin::{Host, Logs, Module};
+
+use self::file::Test;
+use self::runner::Runner;
+use crate::output::{counted, ignore_closed_pipe, print_line};
+
+const FILE_BYTES_MAX: usize = 16 << 20;
+
+const EXAMPLE: &str = "\
+Example of a test file:
+  deployment:
+    config: { text: error }
+  tests:
+    - name: keeps the rows that contain the text
+      steps:
+        - send: [{ key: a, value: an error, time: 1s }, { key: b, value: fine }]
+          expect: [{ key: a, value: an error }]";
+
+/// Test a plugin with records and expected results from YAML files. No node is needed.
+///
+/// The exit code is 1 if a test fails. In the report, `-` marks an expected result that is missing, and `+` marks a
+/// result that was not expected.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLE)]
+pub(crate) struct TestArgs {
+    /// WebAssembly component: a transform, window aggregator, joiner or validator.
+    component: PathBuf,
+    /// Test files.
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+}
+
+pub(super) fn run(args: &TestArgs) -> anyhow::Result<()> {
+    // The files come first, because compiling a component can take many seconds.
+    let mut tests = Vec::new();
+    for path in &args.files {
+        tests.extend(read_tests(path).with_context(|| format!("reading {}", path.display()))?);
+    }
+    let module = load(&args.component).with_context(|| format!("loading {}", args.component.display()))?;
+    let mut failed = 0;
+    for test in &tests {
+        let logs = Arc::new(Logs::new());
+        let mut lines = problems(module.as_ref(), test, &logs);
+        let verdict = if lines.is_empty() { "ok" } else { "FAILED" };
+        if !lines.is_empty() {
+            failed += 1;
+            let entries = logs.entries(0, KEPT_ENTRIES_MAX);
+            lines.extend(
+                entries
+                    .iter()
+                    .map(|entry| format!("log: {}: {}", entry.level, entry.message)),
+            );
+        }
+        let details: String = lines
+            .iter()
+            .map(|line| format!("\n    {}", line.replace('\n', "\n      ")))
+            .collect();
+        // The exit code must cover all tests, even with `| head`.
+        ignore_closed_pipe(print_line(&format!("{verdict} {}{details}", test.name)))?;
+    }
+    ignore_closed_pipe(print_line(&format!("{} passed, {failed} failed", tests.len() - failed)))?;
+    ensure!(failed == 0, "{} failed", counted(failed, "test"));
+    Ok(())
+}
+
+/// Runs a test up to its first failing step. No lines mean that it passed.
+fn problems(module: &dyn Module, test: &Test, logs: &Arc<Logs>) -> Vec<String> {
+    let started = Runner::start(module, &test.deployment, logs).map_err(|error| format!("{error:#}"));
+    let mut runner = match (started, &test.start_error) {
+        (Ok(runner), None) => runner,
+        (Err(error), Some(part)) if error.contains(part) => return Vec::new(),
+        (Err(error), Some(part)) => return vec![format!("- start_error: {part}"), format!("+ start_error: {error}")],
+        (Ok(_), Some(part)) => return vec![format!("- start_error: {part}"), "+ the plugin started".to_owned()],
+        (Err(error), None) => return vec![error],
+    };
+    for (index, step) in test.steps.iter().enumerate() {
+        let lines = match runner.run(step) {
+            Ok(results) => difference::between(step, &results),
+            Err(error) => vec![format!("{error:#}")],
+        };
+        if !lines.is_empty() {
+            return [vec![format!("step {} of {}:", index + 1, test.steps.len())], lines].concat();
+        }
+    }
+    Vec::new()
+}
+
+fn read_tests(path: &Path) -> anyhow::Result<Vec<Test>> {
+    let text = String::from_utf8(read(path, FILE_BYTES_MAX)?).ok();
+    file::parse(&text.context("a test file must be UTF-8 text")?)
+}
+
+fn load(path: &Path) -> anyhow::Result<Arc<dyn Module>> {
+    let component = read(path, MODULE_BYTES_MAX)?;
+    Ok(wasm::Engine::new(None)?.load(&component)?)
+}
+
+fn read(path: &Path, bytes_max: usize) -> anyhow::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(bytes_max as u64 + 1).read_to_end(&mut bytes)?;
+    ensure!(
+        bytes.len() <= bytes_max,
+        "the file is larger than {} MiB",
+        bytes_max >> 20
+    );
+    Ok(bytes)
+}

@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""Checks that the plugin guide works in every language, and that all SDKs pass the same test files.
+
+    languages.py [--only rust,javascript,python,go]
+
+For each language, the script runs the guide's `sh` blocks against a new node. A `text` block must equal the output of
+the block before it. The script then builds the other examples and tests them with plugins/cases.
+"""
+
+import argparse
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+
+from processing import ROOT, Report, harness, wait_for_http
+
+import plugin_projects  # noqa: E402
+from plugin_projects import LANGUAGES, SOURCES, succeed  # noqa: E402
+
+BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / "docs" / "plugin-guide.md").read_text(), re.M | re.S)
+GUIDE_LANGUAGE = "--language python"
+GUIDE_EXAMPLES = ("route-by-text", "sum-field")
+OTHER_KINDS = ("joiner", "validator")
+OTHER_EXAMPLES = ("page-views", "sdk-tour")
+
+
+def excerpts(language):
+    """The guide's code must be part of an example, apart from its indentation."""
+
+    def unindented(text):
+        return re.sub(r"^\s+", "", text, flags=re.M)
+
+    sources = [unindented(plugin_projects.example(language, name).read_text()) for name in GUIDE_EXAMPLES]
+    quoted = [text for kind, text in BLOCKS if kind == language]
+    if not quoted:
+        return ["the guide has no code in this language"]
+    return [f"not in an example: {text}" for text in quoted if not any(unindented(text) in it for it in sources)]
+
+
+def guide(language, directory):
+    (directory / "bin").mkdir()
+    (directory / "bin" / "millstream").symlink_to(harness.binary().resolve())
+    node = harness.Millstream(directory / "node").start()
+    try:
+        wait_for_http(node)
+        environment = plugin_projects.environment(language)
+        environment |= {"MILLSTREAM_URL": node.http, "MILLSTREAM_BOOTSTRAP": node.bootstrap}
+        environment["PATH"] = f"{directory / 'bin'}{os.pathsep}{environment['PATH']}"
+        output = None
+        for kind, text in BLOCKS:
+            if kind == "sh":
+                script = text.replace(GUIDE_LANGUAGE, f"--language {language}")
+                ended = subprocess.run(
+                    ["timeout", str(plugin_projects.COMMAND_SECONDS_MAX), "bash", "-e", "-o", "pipefail", "-c", script],
+                    cwd=directory, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                )  # fmt: skip
+                if ended.returncode != 0:
+                    return [f"{script}exited with {ended.returncode}:\n{ended.stdout}{ended.stderr}"]
+                output = ended.stdout
+            elif kind == "text" and output != text:
+                return [f"the guide shows {text!r}, but the output is {output!r}"]
+        return []
+    finally:
+        node.kill()
+
+
+def kind(language, folder, name):
+    succeed("init", folder, "--language", language, "--kind", name)
+    succeed("test", plugin_projects.build(language, folder), folder / "test.yaml")
+
+
+def example(language, folder, name):
+    """Replaces the source of an existing project, which saves installing the compiler again."""
+    shutil.copyfile(plugin_projects.example(language, name), folder / SOURCES[language][0])
+    succeed("test", plugin_projects.build(language, folder), ROOT / "plugins" / "cases" / f"{name}.yaml")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
+    parser.add_argument("--only", default=",".join(LANGUAGES), help="languages, separated by commas")
+    languages = parser.parse_args().only.split(",")
+    if not set(languages) <= set(LANGUAGES):
+        parser.error(f"the languages are {', '.join(LANGUAGES)}")
+    report = Report()
+
+    def case(name, check, *arguments):
+        begin = time.monotonic()
+        try:
+            problems = check(*arguments) or []
+        except harness.ServerError as error:
+            problems = [str(error)]
+        report.case(f"{name} ({time.monotonic() - begin:.0f} s)", problems, 1)
+
+    for language in languages:
+        with tempfile.TemporaryDirectory(prefix="millstream-languages-") as temporary:
+            directory = pathlib.Path(temporary)
+            case(f"{language}: the guide's code", excerpts, language)
+            case(f"{language}: the guide's commands", guide, language, directory)
+            for name in OTHER_KINDS:
+                case(f"{language}: {name}", kind, language, directory / name, name)
+            for name in OTHER_EXAMPLES:
+                case(f"{language}: {name}", example, language, directory / OTHER_KINDS[0], name)
+    return report.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
