@@ -4,7 +4,7 @@
     bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,validation,log] [--slow-sync MS] [--quick]
              [--json FILE] [--check]
     bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
-    bench.py --only rest,search,windows [--baseline BINARY]
+    bench.py --only rest,search,transforms,windows [--baseline BINARY]
 
 The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
 clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
@@ -45,9 +45,10 @@ import measure  # noqa: E402
 import report  # noqa: E402
 import rest  # noqa: E402
 import search  # noqa: E402
+import transforms  # noqa: E402
 import windows  # noqa: E402
 
-HTTP_SECTIONS = {"rest": rest, "search": search, "windows": windows}
+HTTP_SECTIONS = {"rest": rest, "search": search, "transforms": transforms, "windows": windows}
 SECTIONS = (*cells.SECTIONS, *HTTP_SECTIONS, *cluster_cells.SECTIONS)
 RESIDENT_AFTER_SECONDS = 10
 TOPIC_SECONDS_MAX = 60
@@ -425,7 +426,7 @@ def set_up(options):
         subprocess.run(build, check=True, cwd=harness.ROOT)
     if not harness.binary().exists():
         raise SystemExit(f"there is no {harness.binary()}")
-    if "windows" in options.only and "PLUGINS_FOLDER" not in os.environ:
+    if {"transforms", "windows"} & set(options.only) and "PLUGINS_FOLDER" not in os.environ:
         subprocess.run(["cargo", "xtask", "plugins"], check=True, cwd=harness.ROOT)
     if options.uses_tools:
         subprocess.run([clients.TESTS / "setup", "librdkafka"], check=True)
@@ -461,7 +462,7 @@ def main():
                 measure_cluster(kind, side, options, results)
     seconds = time.monotonic() - begin
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
-    verdicts += [*rest.verdicts(results), *windows.verdicts(results)]
+    verdicts += [*rest.verdicts(results), *transforms.verdicts(results), *windows.verdicts(results)]
     lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only)]
     lines += [line for section in http_sections for line in section.tables(results)]
     lines += [*cluster_report.tables(results, options.only), ""]
