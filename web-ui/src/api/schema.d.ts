@@ -1177,6 +1177,11 @@ export interface components {
              */
             size_bytes: number | null;
         };
+        /**
+         * @description A week begins on Monday.
+         * @enum {string}
+         */
+        CalendarUnit: "day" | "week" | "month";
         /** @description The cluster and its brokers. */
         Cluster: {
             brokers: components["schemas"]["Broker"][];
@@ -1710,6 +1715,16 @@ export interface components {
          */
         HistoryRange: "auto" | "10m" | "1h" | "3h" | "1d" | "7d";
         /**
+         * @description `inner` gives only pairs. `left` also gives left records without a partner, and `outer` those of both sides.
+         * @enum {string}
+         */
+        JoinKind: "inner" | "left" | "outer";
+        /**
+         * @description How the left and the right side are read: as a stream of events, or as a table with one value for each key.
+         * @enum {string}
+         */
+        JoinType: "stream-table" | "stream-stream" | "table-table";
+        /**
          * @description How a group's lag has developed in the last minutes. A group that is not behind is `keeping_up`. `stalled`: it is
          *     behind and reads nothing.
          * @enum {string}
@@ -2096,7 +2111,7 @@ export interface components {
         Processor: {
             /**
              * Format: int64
-             * @description The memory of each task for open windows.
+             * @description The memory of each task for its state.
              */
             cache_bytes: number;
             /** @description The topic that stores the processor's state. */
@@ -2117,38 +2132,88 @@ export interface components {
             };
             /** @description The topic for records that are rejected or that crash the plugin. */
             dead_letter_topic: string;
-            emit: components["schemas"]["Emit"];
+            emit?: components["schemas"]["Emit"];
             /**
              * Format: int64
              * @description The time between two updates of a window, if `emit` is `interval`.
              */
             emit_interval_ms?: number | null;
+            /** @description The outputs 1, 2 and so on. */
+            extra_outputs?: string[];
             from: string;
             /**
              * Format: int64
              * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
              */
             future_rows: number;
+            /**
+             * Format: int64
+             * @description After this long without a record, a task's stream time advances with the clock.
+             */
+            idle_after_ms?: number;
             input: string;
+            join?: components["schemas"]["ProcessorJoin"];
+            kind: components["schemas"]["ProcessorKind"];
             /** @description The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence. */
             last_rejection: string | null;
+            /** @description The topic for records that are too late to have any effect. */
+            late_topic?: string;
             /**
              * Format: int64
              * @description How far a record's event time may be ahead of the node's clock; null for no limit.
              */
             max_future_ms: number | null;
-            /** @description The SHA-256 of its module. */
-            module: string;
+            /** @description The SHA-256 of its module, if it has one. */
+            module?: string;
             name: string;
             output: string;
+            rekey?: components["schemas"]["ProcessorRekey"];
             state: components["schemas"]["ProcessorState"];
+            /** @description The stores that hold the processor's state. */
+            stores: string[];
+            table?: components["schemas"]["ProcessorTable"];
+            /** @description The origin of the event time: `record`, `field:NAME`, `append` or `processing`. */
+            time: string;
             /**
              * Format: int64
              * @description The deployment version. It starts at 1 and increases with each changed deployment.
              */
             version: number;
-            window: components["schemas"]["ProcessorWindow"];
+            window?: components["schemas"]["ProcessorWindow"];
         };
+        /** @description A join of the input, which is the left side, with a second topic. Both need the same number of partitions. */
+        ProcessorJoin: {
+            /**
+             * Format: int64
+             * @description How far a right record may be after its left partner. Required for a stream-stream join.
+             */
+            after_ms?: number;
+            /**
+             * Format: int64
+             * @description How far a right record may be before its left partner. Required for a stream-stream join.
+             */
+            before_ms?: number;
+            /**
+             * Format: int64
+             * @description How long records wait for late partners. Required for a stream-stream join. A stream-table join needs
+             *     `history_ms` with it.
+             */
+            grace_ms?: number;
+            /**
+             * Format: int64
+             * @description In a stream-table join, keep old values for this long, and join each record with the value at its event time.
+             */
+            history_ms?: number;
+            kind: components["schemas"]["JoinKind"];
+            type: components["schemas"]["JoinType"];
+            /** @description The topic of the right side. */
+            with: string;
+        };
+        /**
+         * @description What a processor does. An `aggregate` has `window` and `emit`. A `join`, `table` or `rekey` has the field of that name.
+         * @enum {string}
+         */
+        ProcessorKind: "transform" | "aggregate" | "join" | "table" | "rekey";
         /** @description An entry of a processor's log. */
         ProcessorLogEntry: {
             fields: components["schemas"]["LogField"][];
@@ -2170,11 +2235,19 @@ export interface components {
              */
             time: number;
         };
-        /** @description The specification of a processor. */
+        /** @description Copies each record with a new key, so that the output is partitioned by that key. */
+        ProcessorRekey: {
+            /** @description The JSON field that holds the key. */
+            field: string;
+        };
+        /**
+         * @description The specification of a processor. At most one of `window`, `join`, `table` and `rekey` is set. Without any of them,
+         *     the processor is a transform.
+         */
         ProcessorSpec: {
             /**
              * Format: int64
-             * @description The memory of each task for open windows. The least recently used ones move to disk. If omitted, a new
+             * @description The memory of each task for its state. What does not fit moves to disk. If omitted, a new
              *     processor gets 64 MiB and an existing one keeps its value.
              */
             cache_bytes?: number | null;
@@ -2194,23 +2267,29 @@ export interface components {
             config?: {
                 [key: string]: string;
             } | null;
-            /**
-             * @description `update` emits a result after each record. `final` emits one result when the window closes. `interval`
-             *     emits at most one update for each key and window per `emit_interval_ms`.
-             */
-            emit: components["schemas"]["Emit"];
+            emit?: components["schemas"]["Emit"] | null;
             /**
              * Format: int64
              * @description The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
              */
             emit_interval_ms?: number | null;
+            /** @description More topics that the module can write to, as outputs 1, 2 and so on. Missing ones are created. */
+            extra_outputs?: string[] | null;
             /**
              * @description Start position of a new processor: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
              *     or an RFC 3339 time.
              */
             from: string;
+            /**
+             * Format: int64
+             * @description After this long without a record, a task's stream time advances with the clock, so that its last windows close.
+             */
+            idle_after_ms?: number | null;
             /** @description The input topic. */
             input: string;
+            join?: components["schemas"]["ProcessorJoin"] | null;
+            /** @description The topic for records that are too late to have any effect. Without it, they are counted and dropped. */
+            late_topic?: string | null;
             /**
              * Format: int64
              * @description How far a record's event time may be ahead of the node's clock; null for no limit. A record beyond the limit
@@ -2218,11 +2297,18 @@ export interface components {
              *     60000 and an existing one keeps its value.
              */
             max_future_ms?: number | null;
-            /** @description The SHA-256 of a window aggregator module. */
-            module: string;
+            /** @description The SHA-256 of a module. Required for a transform and with `window`, and optional with `join`. */
+            module?: string | null;
             /** @description The output topic. If missing, it is created with as many partitions as the input topic. */
             output: string;
-            window: components["schemas"]["ProcessorWindow"];
+            rekey?: components["schemas"]["ProcessorRekey"] | null;
+            table?: components["schemas"]["ProcessorTable"] | null;
+            /**
+             * @description The origin of the event time: `record` (the default), `field:NAME` of a JSON value, `append` or `processing`.
+             *     `append` needs `message.timestamp.type=LogAppendTime` on the inputs.
+             */
+            time?: string | null;
+            window?: components["schemas"]["ProcessorWindow"] | null;
         };
         /**
          * @description The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent
@@ -2290,6 +2376,16 @@ export interface components {
             /** Format: int64 */
             version: number;
         };
+        /** @description A table holds the latest value of each key and writes each change. A null value deletes a key. */
+        ProcessorTable: {
+            /** @description Write 1, -1 or 0 for the value of this JSON field when a key joins it, leaves it or stays in it. */
+            count_by?: string;
+            /**
+             * Format: int64
+             * @description Choose the latest value by event time, and accept older records for this long.
+             */
+            history_ms?: number;
+        };
         /** @description A task, which processes one input partition. */
         ProcessorTask: {
             /**
@@ -2314,7 +2410,7 @@ export interface components {
             guest_calls: number;
             /**
              * Format: int64
-             * @description The end offset minus the position.
+             * @description The end offset minus the position. In a join, the sum over both sides.
              */
             lag: number | null;
             /** @description The reason for the most recent rejection; null if there was none. */
@@ -2348,6 +2444,21 @@ export interface components {
              * @description Input records and results sent to the dead-letter topic.
              */
             rejected: number;
+            /**
+             * Format: double
+             * @description While the task reads its changelog: the share of the offsets that it has passed, from 0 to 1.
+             */
+            restore_progress?: number;
+            /**
+             * Format: int64
+             * @description In a join: the last known end offset of the right side.
+             */
+            right_end_offset?: number;
+            /**
+             * Format: int64
+             * @description In a join: the next offset to read from the right side.
+             */
+            right_position?: number;
             state: components["schemas"]["TaskState"];
             /**
              * Format: int64
@@ -2360,7 +2471,7 @@ export interface components {
              */
             traps: number;
         };
-        /** @description The definition of event-time windows. */
+        /** @description The windows of an aggregation. */
         ProcessorWindow: {
             /**
              * Format: int64
@@ -2369,12 +2480,24 @@ export interface components {
             advance_ms?: number | null;
             /**
              * Format: int64
-             * @description The grace period: how long a window accepts records after its end.
+             * @description The longest pause within a session. Required for session windows.
              */
-            grace_ms: number;
-            /** Format: int64 */
-            size_ms: number;
+            gap_ms?: number;
+            /**
+             * Format: int64
+             * @description The grace period: how long a window accepts records after its end. Required unless the window is global.
+             */
+            grace_ms?: number;
+            /**
+             * Format: int64
+             * @description Required for tumbling, hopping and sliding windows.
+             */
+            size_ms?: number;
+            /** @description An IANA name such as `Europe/Berlin`. Required for calendar windows. */
+            time_zone?: string;
             type: components["schemas"]["WindowType"];
+            /** @description Required for calendar windows. */
+            unit?: components["schemas"]["CalendarUnit"];
         };
         /** @description All processors, sorted by name. */
         Processors: {
@@ -2909,10 +3032,11 @@ export interface components {
             start: number;
         };
         /**
-         * @description `tumbling` windows are adjacent. `hopping` windows can overlap.
+         * @description `tumbling` windows are adjacent. `hopping` windows can overlap. `sliding` windows move with each record. A `session`
+         *     ends after a pause. `calendar` windows follow a time zone. The `global` window never closes.
          * @enum {string}
          */
-        WindowType: "tumbling" | "hopping";
+        WindowType: "tumbling" | "hopping" | "sliding" | "session" | "calendar" | "global";
     };
     responses: never;
     parameters: never;

@@ -8,7 +8,7 @@ import { Icon } from "../parts/Icon";
 import { QueryState } from "../parts/Notice";
 import { useZone } from "../parts/zone";
 import { stringifySearch } from "../search";
-import { formatTime, isDate } from "../time";
+import { formatTime, isDate, parseMillis } from "../time";
 import { PayloadBlock } from "./PayloadBlock";
 import { Highlighted } from "./PayloadText";
 import { recordQuery } from "./queries";
@@ -102,6 +102,15 @@ const Contents = memo(function Contents({ id, hit }: MessageProps) {
   );
 });
 
+/** Processors write these headers in milliseconds. */
+const TIME_HEADERS = new Set(["window.start", "window.end"]);
+
+function HeaderTime({ value }: { value: string | null }) {
+  const [zone] = useZone();
+  const millis = parseMillis(value);
+  return millis !== null && isDate(millis) && <span className="quiet"> ({formatTime(millis, zone)})</span>;
+}
+
 function HeaderList({ headers, hit }: { headers: RecordHeader[]; hit: RegExp | null }) {
   return (
     <>
@@ -120,6 +129,7 @@ function HeaderList({ headers, hit }: { headers: RecordHeader[]; hit: RegExp | n
             <dd className="mono">
               {isBase64 && <i className="quiet">base64 </i>}
               {value === null ? <i className="quiet">null</i> : <Highlighted text={value} hit={isBase64 ? null : hit} />}
+              {TIME_HEADERS.has(name) && <HeaderTime value={value} />}
             </dd>
           </Fragment>
         ))}

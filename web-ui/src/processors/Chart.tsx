@@ -5,8 +5,10 @@ import { formatQuantity } from "../format";
 import { Icon } from "../parts/Icon";
 import { useColorScheme } from "../parts/settings";
 import { useZone } from "../parts/zone";
+import { useProcessor } from "./current";
 import { numericFields } from "./fields";
 import { FieldSelect } from "./FieldSelect";
+import { hasWindows, shapeOf } from "./kinds";
 import { keySelector, type ResultsView } from "./results";
 import { axisRange, type Series, seriesOf } from "./series";
 
@@ -63,6 +65,7 @@ export function Chart({ resultKey, view, field, onField, onClose }: ChartProps) 
 /** Unlike the SVG charts, this one draws any number of points and zooms by dragging. */
 function Canvas({ field, points, hasDates }: { field: string; points: Series["points"]; hasDates: boolean }) {
   const [zone] = useZone();
+  const isWindowed = hasWindows(shapeOf(useProcessor()));
   const colorScheme = useColorScheme();
   const container = useRef<HTMLDivElement>(null);
   const [Plot, setLibrary] = useState<typeof uPlot | null>(null);
@@ -95,7 +98,7 @@ function Canvas({ field, points, hasDates }: { field: string; points: Series["po
           { ...axis, space: 80 },
           { ...axis, size: (_, labels) => axisWidth(labels) },
         ],
-        series: [{ label: "Window start" }, { label: field, stroke: accent, width: 2, points: { show: true } }],
+        series: [{ label: isWindowed ? "Window start" : "Time" }, { label: field, stroke: accent, width: 2, points: { show: true } }],
       },
       [[], []],
       element,
@@ -108,11 +111,11 @@ function Canvas({ field, points, hasDates }: { field: string; points: Series["po
       created.destroy();
       setPlot(null);
     };
-  }, [Plot, field, zone, hasDates, colorScheme]);
+  }, [Plot, field, zone, hasDates, colorScheme, isWindowed]);
 
   useEffect(() => plot?.setData(points), [plot, points]);
 
-  return <div ref={container} className="canvas" role="img" aria-label={`${field} by window`} />;
+  return <div ref={container} className="canvas" role="img" aria-label={`${field} by ${isWindowed ? "window" : "time"}`} />;
 }
 
 /** Converts uPlot's US date templates to ISO dates and a 24-hour clock, as in the rest of the UI. */

@@ -6,9 +6,9 @@ import { MessageLink } from "../parts/Links";
 import { Empty, QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { useProcessor } from "./current";
-import { briefReason } from "./describe";
 import { Excerpt } from "./Excerpt";
 import { rejectionsQuery } from "./queries";
+import { Reason } from "./Reason";
 import { Redrive } from "./Redrive";
 import { PendingSummary } from "./Rejections";
 
@@ -62,7 +62,7 @@ export function DeadLettersPage() {
 function reasonCell({ reason, kind, redriven }: DeadLetter) {
   return (
     <>
-      {briefReason(reason)} {kind === "result" && <span className="quiet">(a result)</span>}{" "}
+      <Reason text={reason} /> {kind === "result" && <span className="quiet">(a result)</span>}{" "}
       {redriven && <span className="quiet">(after a redrive)</span>}
     </>
   );

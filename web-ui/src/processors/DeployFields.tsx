@@ -1,44 +1,97 @@
-// The controls of the deploy form.
+// The groups of fields in the deploy form.
 import { useQuery } from "@tanstack/react-query";
-import { type ComponentProps, useId } from "react";
-import { formatDuration } from "../format";
 import { Field } from "../parts/Field";
 import { NameList } from "../parts/Links";
 import { ProblemNotice } from "../parts/Notice";
 import { TimeInput } from "../parts/TimeInput";
-import { topicsQuery } from "../topics/queries";
-import { parseDuration } from "../units";
+import { DurationField, type FormProps, JsonField, SelectField, TextField, TopicField, useInputFields } from "./DeployControls";
+import { applies, emitModes, type FieldName, joinKinds } from "./draft";
+import { kindOf } from "./kinds";
 import { ModuleOptions, ParameterFields } from "./Parameters";
-import { isDeployable, modulesQuery, topicFieldsQuery } from "./queries";
-import { declaredValues, type Draft, type Errors, FIELD_NAMES } from "./spec";
+import { modulesQuery } from "./queries";
+import { serverName } from "./spec";
 
-interface FormProps {
-  form: { draft: Draft; errors: Errors; set: (part: Partial<Draft>) => void };
-}
+const TIME_ZONES = [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])];
+const CREATED = "Created if it does not exist";
 
 export function NewProcessorFields({ form }: FormProps) {
   return (
     <>
       <div className="form">
         <TextField form={form} field="name" label="Processor name" />
+        <SelectField
+          form={form}
+          field="kind"
+          label="Kind"
+          options={{
+            transform: ["transform", "A module filters, changes or routes each record"],
+            aggregate: ["aggregate", "A module combines the records of each key and window"],
+            join: ["join", "Pairs the records of two topics by key"],
+            table: ["table", "Keeps the latest value of each key, and writes each change"],
+            rekey: ["rekey", "Copies each record with a new key"],
+          }}
+        />
         <ModuleSelect form={form} />
       </div>
-      <TopicFields form={form} />
-      <WindowFields form={form} />
+      <div className="form">
+        <TopicField form={form} field="input" label="Input topic" />
+        <StartFields form={form} />
+        <OutputFields form={form} />
+      </div>
+      {form.draft.kind !== "transform" && (
+        <div className="form">
+          <WindowFields form={form} />
+          <JoinFields form={form} />
+          <DurationField form={form} field="history" label="History" placeholder="none" hint="Order the table by event time, and keep this much of its past" />
+          <DurationField form={form} field="grace" label="Grace period" placeholder="0" hint="How long to wait for late records" />
+          <EmitFields form={form} />
+          <JsonField form={form} field="countBy" label="Count by" hint="Write the changes in the number of keys for each value of this JSON field" />
+          <KeyField form={form} />
+        </div>
+      )}
+      <TimeFields form={form} />
     </>
   );
 }
 
-function ModuleSelect({ form: { draft, errors, set } }: FormProps) {
-  const modules = useQuery(modulesQuery).data?.modules.filter(isDeployable) ?? [];
-  const select = (digest: string) => {
-    const module = modules.find(({ sha256 }) => sha256 === digest) ?? draft.module;
-    set({ module, config: declaredValues(module.parameters, draft.config) });
-  };
+/** The fields that an edit sends without showing them. */
+const FIXED: FieldName[] = ["size", "advance", "gap", "grace", "before", "after", "history"];
+
+/** The fields that can change while the state is kept. */
+export function EditableFields({ form }: FormProps) {
+  const faults = FIXED.map((field) => serverName(form.draft, field)).filter((name) => form.errors.has(name));
   return (
-    <Field label="Module" hint={draft.module.doc} error={errors.get(FIELD_NAMES.module)}>
+    <>
+      <p className="quiet">The state is kept. To change the kind, the input or another setting, deploy a new processor.</p>
+      {faults.map((name) => (
+        <ProblemNotice key={name} error={form.errors.get(name)} title={`The processor's ${name} is not accepted`} />
+      ))}
+      <div className="form">
+        <ModuleSelect form={form} isWhole />
+        <KeyField form={form} />
+        <OutputFields form={form} />
+        <UpdateInterval form={form} />
+      </div>
+      <TimeFields form={form} />
+    </>
+  );
+}
+
+function ModuleSelect({ form: { draft, errors, set }, isWhole }: FormProps & { isWhole?: boolean }) {
+  const modules = useQuery(modulesQuery).data?.modules.filter((module) => kindOf(module) === draft.kind) ?? [];
+  if (!applies(draft, "module")) return null;
+  const isOptional = draft.kind === "join";
+  const absence = isOptional ? "Without a module, a result is the JSON array [left, right]" : "No module of this kind is uploaded";
+  return (
+    <Field label="Module" hint={draft.module?.doc ?? absence} error={errors.get("module")} isWhole={isWhole}>
       {(control) => (
-        <select {...control} value={draft.module.sha256} onChange={(event) => select(event.target.value)}>
+        <select
+          {...control}
+          name="module"
+          value={draft.module?.sha256 ?? ""}
+          onChange={(event) => set({ module: modules.find(({ sha256 }) => sha256 === event.target.value) })}
+        >
+          {(isOptional || draft.module === undefined) && <option value="">none</option>}
           <ModuleOptions modules={modules} />
         </select>
       )}
@@ -46,101 +99,141 @@ function ModuleSelect({ form: { draft, errors, set } }: FormProps) {
   );
 }
 
-function TopicFields({ form }: FormProps) {
-  const { draft, set } = form;
-  const topics = useQuery(topicsQuery()).data?.topics.filter(({ internal }) => !internal);
-  const topicList = useId();
-  const FromInput = draft.from === "time" ? TimeInput : "input";
+function StartFields({ form }: FormProps) {
+  const { draft, errors, set } = form;
+  const Input = draft.from === "time" ? TimeInput : "input";
   return (
-    <div className="form">
-      <datalist id={topicList}>
-        {topics?.map(({ name }) => (
-          <option key={name} value={name} />
-        ))}
-      </datalist>
-      <TextField form={form} field="input" label="Input topic" list={topicList} />
+    <>
       <SelectField
-        form={{ ...form, set: (part) => set({ ...part, fromValue: "" }) }}
+        form={form}
         field="from"
         label="Start from"
-        options={{ earliest: "earliest", latest: "latest", offset: "an offset", time: "a time" }}
+        options={{ earliest: ["earliest"], latest: ["latest"], offset: ["an offset"], time: ["a time"] }}
       />
-      {(draft.from === "offset" || draft.from === "time") && (
-        <Field label={draft.from === "offset" ? "Offset" : "Time (UTC)"}>
-          {(control) => (
-            <FromInput {...control} value={draft.fromValue} onChange={(event) => set({ fromValue: event.target.value })} />
-          )}
+      {applies(draft, "fromValue") && (
+        <Field label={draft.from === "offset" ? "Offset" : "Time (UTC)"} error={errors.get("from")}>
+          {(control) => <Input {...control} value={draft.fromValue} onChange={(event) => set({ fromValue: event.target.value })} />}
         </Field>
       )}
-      <TextField form={form} field="output" label="Output topic" list={topicList} hint="Created if it does not exist" />
-    </div>
+    </>
+  );
+}
+
+function OutputFields({ form }: FormProps) {
+  return (
+    <>
+      <TopicField form={form} field="output" label="Output topic" hint={CREATED} />
+      <TextField form={form} field="extraOutputs" label="Extra outputs" placeholder="none" hint="The module's outputs 1, 2 and so on, separated by commas" />
+      <TopicField form={form} field="lateTopic" label="Late topic" placeholder="none" hint="Without it, late records are counted and dropped" />
+    </>
   );
 }
 
 function WindowFields({ form }: FormProps) {
   return (
-    <div className="form">
-      <SelectField form={form} field="windowType" label="Window" options={{ tumbling: "tumbling", hopping: "hopping" }} />
-      <DurationField form={form} field="size" label="Size" hint="For example 30s, 15 min or 1h 30m" />
-      {form.draft.windowType === "hopping" && (
-        <DurationField form={form} field="advance" label="Advance" hint="The time between window starts" />
-      )}
-      <DurationField
-        form={form}
-        field="grace"
-        label="Grace period"
-        placeholder="0"
-        hint="How long a window waits after its end"
-      />
+    <>
       <SelectField
         form={form}
-        field="emit"
-        label="Emit"
-        options={{ update: "every update", interval: "updates by interval", final: "one final result" }}
+        field="windowType"
+        label="Window"
+        options={{
+          tumbling: ["tumbling", "Adjacent windows of one size"],
+          hopping: ["hopping", "Windows of one size that can overlap"],
+          sliding: ["sliding", "Windows that move with each record"],
+          session: ["session", "A window ends after a pause"],
+          calendar: ["calendar", "Days, weeks or months in a time zone"],
+          global: ["global", "A running total for each key"],
+        }}
       />
-      <UpdateInterval form={form} />
-      <FutureLimit form={form} />
-    </div>
-  );
-}
-
-function UpdateInterval({ form }: FormProps) {
-  const hint = "The time between two updates of a window";
-  return form.draft.emit === "interval" && <DurationField form={form} field="emitInterval" label="Update interval" hint={hint} />;
-}
-
-function FutureLimit({ form }: FormProps) {
-  const hint = "Records further ahead of the clock are rejected. Enter “none” for no limit.";
-  return (
-    <DurationField form={form} field="maxFuture" label="Future event time limit" placeholder="grace period + 1 min" hint={hint} />
-  );
-}
-
-/** The fields that can change while the state is kept. */
-export function EditableFields({ form }: FormProps) {
-  const fixed = ["name", "input", "from", "windowType", "size", "advance", "grace", "emit"] as const;
-  const faults = fixed.map((field) => FIELD_NAMES[field]).filter((name) => form.errors.has(name));
-  return (
-    <>
-      <p className="quiet">The state is kept. To change the input, the window or what is emitted, deploy a new processor.</p>
-      {faults.map((name) => (
-        <ProblemNotice key={name} error={form.errors.get(name)} title={`The processor's ${name} is not accepted`} />
-      ))}
-      <div className="form">
-        <div className="whole">
-          <ModuleSelect form={form} />
-        </div>
-        <TextField form={form} field="output" label="Output topic" hint="Created if it does not exist" />
-        <UpdateInterval form={form} />
-        <FutureLimit form={form} />
-      </div>
+      <DurationField form={form} field="size" label="Size" hint="For example 30s, 15 min or 1h 30m" />
+      <DurationField form={form} field="advance" label="Advance" hint="The time between window starts" />
+      <DurationField form={form} field="gap" label="Gap" hint="The longest pause within a session" />
+      <SelectField form={form} field="unit" label="Unit" options={{ day: ["day"], week: ["week", "From Monday"], month: ["month"] }} />
+      <TextField form={form} field="timeZone" label="Time zone" hint="For example Europe/Berlin" suggestions={TIME_ZONES} />
     </>
   );
 }
 
+function EmitFields({ form }: FormProps) {
+  return (
+    <>
+      <SelectField
+        form={form}
+        field="emit"
+        label="Emit"
+        options={{ update: ["every update"], interval: ["updates by interval"], final: ["one final result"] }}
+        allowed={emitModes(form.draft)}
+      />
+      <UpdateInterval form={form} />
+    </>
+  );
+}
+
+function UpdateInterval({ form }: FormProps) {
+  return <DurationField form={form} field="emitInterval" label="Update interval" hint="The time between two updates of a window" />;
+}
+
+function JoinFields({ form }: FormProps) {
+  return (
+    <>
+      <TopicField form={form} field="joinWith" label="Right topic" hint="It needs as many partitions as the input" />
+      <SelectField
+        form={form}
+        field="joinType"
+        label="Join type"
+        options={{
+          "stream-table": ["stream-table", "Each input record looks up the right side's value"],
+          "stream-stream": ["stream-stream", "Pairs records that are close in time"],
+          "table-table": ["table-table", "Pairs the latest values whenever one changes"],
+        }}
+      />
+      <SelectField
+        form={form}
+        field="joinKind"
+        label="Without a partner"
+        options={{ inner: ["no result (inner)"], left: ["keep left records (left)"], outer: ["keep all records (outer)"] }}
+        allowed={joinKinds(form.draft)}
+      />
+      <DurationField form={form} field="before" label="Before" hint="How far a right record may be before its left partner" />
+      <DurationField form={form} field="after" label="After" hint="How far a right record may be after its left partner" />
+    </>
+  );
+}
+
+function KeyField({ form }: FormProps) {
+  return <JsonField form={form} field="rekeyField" label="New key" hint="The JSON field that holds the key" />;
+}
+
+function TimeFields({ form }: FormProps) {
+  return (
+    <div className="form">
+      <SelectField
+        form={form}
+        field="time"
+        label="Time source"
+        options={{
+          record: ["the record's timestamp"],
+          field: ["a JSON field"],
+          append: ["the broker's append time", "The inputs need message.timestamp.type=LogAppendTime"],
+          processing: ["the node's clock"],
+        }}
+      />
+      <JsonField form={form} field="timeField" label="Time field" />
+      <DurationField form={form} field="idleAfter" label="Idle timeout" placeholder="none" hint="After this long without a record, stream time follows the clock" />
+      <DurationField
+        form={form}
+        field="maxFuture"
+        label="Future event time limit"
+        placeholder={applies(form.draft, "grace") ? "grace period + 1 min" : "1 min"}
+        hint="Records further ahead of the clock are rejected. Enter “none” for no limit."
+      />
+    </div>
+  );
+}
+
 export function ModuleParameters({ form: { draft, errors, set } }: FormProps) {
-  const exists = useQuery(topicsQuery()).data?.topics.some(({ name }) => name === draft.input) ?? false;
-  const { data: fields } = useQuery({ ...topicFieldsQuery(draft.input), enabled: exists });
+  const fields = useInputFields(draft);
+  if (draft.module === undefined || draft.module.parameters.length === 0) return null;
   return (
     <div className="form">
       <div className="whole wrap">
@@ -160,59 +253,5 @@ export function ModuleParameters({ form: { draft, errors, set } }: FormProps) {
         onChange={(config) => set({ config })}
       />
     </div>
-  );
-}
-
-interface TextFieldProps extends FormProps, Pick<ComponentProps<"input">, "list" | "placeholder"> {
-  field: "name" | "input" | "output" | "size" | "advance" | "grace" | "maxFuture" | "emitInterval";
-  label: string;
-  hint?: string;
-}
-
-function TextField({ form: { draft, errors, set }, field, label, hint, ...input }: TextFieldProps) {
-  return (
-    <Field label={label} hint={hint} error={errors.get(FIELD_NAMES[field])}>
-      {(control) => (
-        <input
-          {...control}
-          {...input}
-          autoComplete="off"
-          value={draft[field]}
-          onChange={(event) => set({ [field]: event.target.value })}
-        />
-      )}
-    </Field>
-  );
-}
-
-/** Shows how the text is understood, such as `= 90 min` for `1.5h`. */
-function DurationField(properties: TextFieldProps) {
-  const text = properties.form.draft[properties.field];
-  const millis = parseDuration(text);
-  const meaning = millis === null ? text : formatDuration(millis);
-  return <TextField {...properties} hint={meaning === text ? properties.hint : `= ${meaning}`} />;
-}
-
-type SelectName = "from" | "windowType" | "emit";
-
-interface SelectFieldProps<Name extends SelectName> extends FormProps {
-  field: Name;
-  label: string;
-  options: Record<Draft[Name], string>;
-}
-
-function SelectField<Name extends SelectName>({ form: { draft, errors, set }, field, label, options }: SelectFieldProps<Name>) {
-  return (
-    <Field label={label} error={errors.get(FIELD_NAMES[field])}>
-      {(control) => (
-        <select {...control} value={draft[field]} onChange={(event) => set({ [field]: event.target.value })}>
-          {Object.entries<string>(options).map(([value, text]) => (
-            <option key={value} value={value}>
-              {text}
-            </option>
-          ))}
-        </select>
-      )}
-    </Field>
   );
 }

@@ -1,4 +1,4 @@
-// The form that deploys a module as a processor, or edits a deployed processor.
+// The form that deploys a processor, or edits a deployed one.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type FormEvent, useEffect, useRef, useState } from "react";
@@ -7,11 +7,12 @@ import { ProblemError } from "../api/problem";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { ProblemNotice } from "../parts/Notice";
 import { EditableFields, ModuleParameters, NewProcessorFields } from "./DeployFields";
-import { type Module, type Processor, processorStatsQuery, type Spec } from "./queries";
-import { type Draft, draftOf, type Errors, FIELD_NAMES, newDraft, specOf } from "./spec";
+import { changed, type Draft, draftOf, newDraft } from "./draft";
+import { type Module, modulesQuery, type Processor, processorStatsQuery, type Spec } from "./queries";
+import { type Errors, specOf } from "./spec";
 
 interface DeployFormProps {
-  module: Module;
+  module: Module | undefined;
   /** The processor to edit. Absent for a new deployment. */
   current?: Processor;
   onClose: () => void;
@@ -23,6 +24,7 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
   const [errors, setErrors] = useState<Errors>(new Map());
   const element = useRef<HTMLFormElement>(null);
   const existing = useQuery({ ...processorStatsQuery, enabled: isNew });
+  const modules = useQuery(modulesQuery).data?.modules ?? [];
   const queries = useQueryClient();
   const navigate = useNavigate();
   const deploying = useMutation({
@@ -33,7 +35,7 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
       if (isNew) await navigate({ to: "/processors/$processor", params: { processor: name } });
       else element.current?.closest("dialog")?.close();
     },
-    onError: (error) => setErrors(errorsOf(error, draft.module)),
+    onError: (error) => setErrors(errorsOf(error, element.current)),
   });
   // On a phone, the invalid field can be far above the button.
   useEffect(() => {
@@ -44,17 +46,17 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
     const { spec, errors: found } = specOf(draft);
     // The API would replace that processor.
     if (isNew && existing.data?.processors.some(({ processor }) => processor.name === draft.name)) {
-      found.set(FIELD_NAMES.name, "A processor with this name exists");
+      found.set("name", "A processor with this name exists");
     }
     setErrors(found);
     if (found.size === 0) deploying.mutate(spec);
   };
-  const form = { draft, errors, set: (part: Partial<Draft>) => setDraft((before) => ({ ...before, ...part })) };
+  const form = { draft, errors, set: (part: Partial<Draft>) => setDraft((before) => changed(before, part, modules)) };
   return (
     <Dialog title={isNew ? "Deploy a processor" : `Edit ${current.name}`} isLarge onClose={onClose}>
       <form ref={element} className="deploy" onSubmit={submit} noValidate>
         {isNew ? <NewProcessorFields form={form} /> : <EditableFields form={form} />}
-        {draft.module.parameters.length > 0 && <ModuleParameters form={form} />}
+        <ModuleParameters form={form} />
         {deploying.isError && errors.size === 0 && (
           <ProblemNotice error={deploying.error} title="Could not deploy the processor" />
         )}
@@ -68,9 +70,8 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
   );
 }
 
-/** Places the server's error at its field. Empty if the form has no such field. */
-function errorsOf(error: Error, { parameters }: Module): Errors {
-  const names = [...Object.values(FIELD_NAMES), ...parameters.map(({ name }) => `config.${name}`)];
-  const field = names.find((name) => error instanceof ProblemError && error.problem.field === name);
-  return new Map(field === undefined ? [] : [[field, error.message]]);
+/** Places the server's error at its field. Empty if the form does not show that field. */
+function errorsOf(error: Error, form: HTMLFormElement | null): Errors {
+  const field = error instanceof ProblemError ? error.problem.field : undefined;
+  return new Map(field && form?.elements.namedItem(field) ? [[field, error.message]] : []);
 }

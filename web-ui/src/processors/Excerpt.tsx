@@ -3,7 +3,7 @@ import type { Schemas } from "../api/client";
 
 const LENGTH_MAX = 120;
 
-export function Excerpt({ record: { value, truncated } }: { record: Schemas["RowPreview"] }) {
+export function Excerpt({ record: { value, truncated } }: { record: Pick<Schemas["RowPreview"], "value" | "truncated"> }) {
   if (value === null) return <span className="quiet">null</span>;
   return (
     <code className="wrap">

@@ -7,6 +7,7 @@ import { readRecord, recordsUrl } from "../api/records";
 import { ProblemNotice, QueryState } from "../parts/Notice";
 import { type TopicDetail, topicQuery, unavailablePartitions } from "../topics/queries";
 import { UnavailableNotice } from "../topics/UnavailableNotice";
+import type { Shape } from "./kinds";
 import { Results, type ResultsView } from "./results";
 
 const LEADER_POLL_MS = 2000;
@@ -20,6 +21,7 @@ export interface Followed {
 
 interface FollowedResultsProps {
   topic: string;
+  shape: Shape;
   windowsMax: number;
   /** About how many existing records to read, from the ends of the partitions. By default, all. */
   backlogMax?: number;
@@ -42,6 +44,7 @@ export function FollowedResults(properties: FollowedResultsProps) {
 
 function Stream({
   topic,
+  shape,
   windowsMax,
   backlogMax = Number.POSITIVE_INFINITY,
   detail,
@@ -53,7 +56,11 @@ function Stream({
     const tails = logs.map(({ partition, start, end }) => ({ partition, start: Math.max(start, end - depth), end }));
     const isCut = logs.some(({ start, end }) => end - start > depth);
     const position = isCut ? { cursor: cursorAt(tails) } : { from: "earliest" };
-    return { results: new Results(tails, windowsMax), url: recordsUrl({ topic, format: "auto", ...position }), isPartial: isCut };
+    return {
+      results: new Results(tails, windowsMax, undefined, shape),
+      url: recordsUrl({ topic, format: "auto", ...position }),
+      isPartial: isCut,
+    };
   });
   const [state, setState] = useState<StreamState>({ phase: "connecting" });
   const view = useSyncExternalStore(results.subscribe, results.snapshot);

@@ -4,7 +4,7 @@ import { useMemo, useState } from "react";
 import { formatCount } from "../format";
 import { Find } from "../parts/Controls";
 import { Section } from "../parts/Head";
-import { Empty, Loading } from "../parts/Notice";
+import { Empty } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { StreamBadge } from "../parts/StreamBadge";
 import { Time } from "../parts/Time";
@@ -13,8 +13,7 @@ import { type KeyBars, layOut, mostActive, openTest } from "./bars";
 import { useProcessor } from "./current";
 import { numericFields, plottedValue } from "./fields";
 import { FieldSelect } from "./FieldSelect";
-import { type Followed, FollowedResults } from "./FollowedResults";
-import { NoResults } from "./NoResults";
+import type { Followed } from "./FollowedResults";
 import type { Task } from "./queries";
 import { searchSelector } from "./results";
 import type { WindowsSearch } from "./search";
@@ -22,8 +21,6 @@ import { type BarScale, WindowBars } from "./WindowBars";
 
 const route = getRouteApi("/processors/$processor/");
 
-/** Bounds both the records read when the page opens and the windows kept. */
-const LATEST_RESULTS_MAX = 10_000;
 const FIELD_COLUMNS_MAX = 3;
 const DECIMAL = new Intl.NumberFormat("en", {
   maximumFractionDigits: 2,
@@ -31,24 +28,7 @@ const DECIMAL = new Intl.NumberFormat("en", {
   roundingPriority: "morePrecision",
 });
 
-export function LatestWindows({ tasks }: { tasks: Task[] }) {
-  const processor = useProcessor();
-  return (
-    <FollowedResults
-      key={processor.output}
-      topic={processor.output}
-      windowsMax={LATEST_RESULTS_MAX}
-      backlogMax={LATEST_RESULTS_MAX}
-    >
-      {(followed) => {
-        if (followed.view.results.length > 0) return <Windows {...followed} tasks={tasks} />;
-        return followed.view.isCaughtUp ? <NoResults processor={processor} /> : <Loading what="the results" />;
-      }}
-    </FollowedResults>
-  );
-}
-
-function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }) {
+export function LatestWindows({ view, state, isPartial, tasks, stepMs }: Followed & { tasks: Task[]; stepMs: number }) {
   const { name, window, emit } = useProcessor();
   const { filter, chart, field: wanted } = route.useSearch();
   const navigate = route.useNavigate();
@@ -56,7 +36,6 @@ function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }
     void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
   const select = useMemo(() => searchSelector({ filter, sort: "window" }), [filter]);
   const results = select(view);
-  const stepMs = window.advance_ms ?? window.size_ms;
   const { rows, slots } = useMemo(() => layOut(results, stepMs), [results, stepMs]);
   const [kept, keep] = useState<string[]>([]);
   const shown = mostActive(rows, chart, kept);
@@ -64,7 +43,7 @@ function Windows({ view, state, isPartial, tasks }: Followed & { tasks: Task[] }
   const fields = [...new Set(shown.flatMap(({ latest }) => Array.from(numericFields(latest).keys())))];
   const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
   const streamTimes = tasks.map((task) => task.stream_time);
-  const scale = { field, slots, ...extentOf(shown, field), isOpen: openTest(streamTimes, window.grace_ms) };
+  const scale = { field, slots, ...extentOf(shown, field), isOpen: openTest(streamTimes, window?.grace_ms ?? 0) };
   const newest = results.at(-1);
   const selected = (shown.find(({ key }) => key === chart) ?? shown[0])?.key;
   const actions = (

@@ -6,11 +6,13 @@ import { formatBytes } from "../format";
 import { Section } from "../parts/Head";
 import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
+import { isDeployable } from "./kinds";
 import { ModuleUsers } from "./ModuleUsers";
-import { isDeployable, type Module, modulesQuery, uploadModule } from "./queries";
+import { type Module, modulesQuery, uploadModule } from "./queries";
 
 const COLUMNS: Column<Module>[] = [
   { header: "Name", className: "w20", cell: nameCell },
+  { header: "Kind", className: "wide nowrap", cell: ({ world }) => world },
   { header: "Description", className: "full wrap", cell: ({ doc }) => doc },
   { header: "Used by", className: "w20 under", before: "Used by", cell: (module) => <ModuleUsers module={module} /> },
   { header: "Size", className: "num wide nowrap", cell: ({ size }) => formatBytes(size) },

@@ -2,9 +2,10 @@
 import { Link } from "@tanstack/react-router";
 import { Fragment, useId } from "react";
 import { Field } from "../parts/Field";
+import type { Config } from "./draft";
 import { namesField, type Parameter } from "./fields";
 import { type Module, useModule } from "./queries";
-import type { Config, Errors } from "./spec";
+import type { Errors } from "./spec";
 
 /** Two builds of a module can have the same name and version. */
 function labelOf({ name, version, sha256 }: Module): string {
@@ -75,6 +76,7 @@ export function ParameterFields({ parameters, config, errors, fields, onChange }
             {(control) => (
               <input
                 {...control}
+                name={`config.${name}`}
                 autoComplete={secret ? "new-password" : "off"}
                 type={secret ? "password" : "text"}
                 list={namesField(parameter) ? fieldList : undefined}

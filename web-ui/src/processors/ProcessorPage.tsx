@@ -9,6 +9,7 @@ import { CurrentProcessor } from "./current";
 import { DeployForm } from "./DeployForm";
 import { troubleOf } from "./describe";
 import { lagOf, processorQuery, type Status, statusQuery, useModule } from "./queries";
+import { Reason } from "./Reason";
 import { StateBadge } from "./StateBadge";
 
 const route = getRouteApi("/processors/$processor");
@@ -30,6 +31,7 @@ export function ProcessorPage() {
   const { data: processor } = query;
   const { data: status } = useQuery(statusQuery(name));
   const module = useModule(processor?.module);
+  const canEdit = module !== undefined || processor?.module === undefined;
   const queries = useQueryClient();
   const pausing = useMutation({
     mutationFn: (action: "pause" | "resume") =>
@@ -50,7 +52,7 @@ export function ProcessorPage() {
       >
         {processor !== undefined && (
           <>
-            <button type="button" className="button" disabled={module === undefined} onClick={() => setEdit("yes")}>
+            <button type="button" className="button" disabled={!canEdit} onClick={() => setEdit("yes")}>
               Edit
             </button>
             <button
@@ -81,7 +83,7 @@ export function ProcessorPage() {
             ))}
           </nav>
           <Outlet />
-          {edit === "yes" && module !== undefined && (
+          {edit === "yes" && canEdit && (
             <DeployForm module={module} current={processor} onClose={() => setEdit(undefined)} />
           )}
         </CurrentProcessor>
@@ -105,7 +107,10 @@ function TroubleNote({ status }: { status: Status }) {
   if (trouble === null) return null;
   return (
     <Note tone={trouble.tone} role="alert">
-      <b>{trouble.title}:</b> <span className="wrap">{trouble.reason}</span>
+      <b>{trouble.title}:</b>{" "}
+      <span className="wrap">
+        <Reason text={trouble.reason} />
+      </span>
       <p>{trouble.remedy}</p>
     </Note>
   );

@@ -6,15 +6,17 @@ import { formatCount, formatRate, formatSpan } from "../format";
 import { Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
-import { TopicLink } from "../parts/Links";
+import { NameList, TopicLink } from "../parts/Links";
 import { Empty, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
 import { DeployForm } from "./DeployForm";
 import { troubleOf } from "./describe";
+import { isDeployable } from "./kinds";
 import { ModuleDialog } from "./ModuleDialog";
 import { Modules } from "./Modules";
-import { isDeployable, modulesQuery, type ProcessorStats, processorStatsQuery } from "./queries";
+import { modulesQuery, type ProcessorStats, processorStatsQuery } from "./queries";
+import { Reason } from "./Reason";
 import type { ProcessorsSearch } from "./search";
 import { StateBadge } from "./StateBadge";
 
@@ -28,10 +30,10 @@ export function ProcessorsPage() {
   const navigate = route.useNavigate();
   const query = useQuery(processorStatsQuery);
   const { data } = query;
-  const modules = useQuery(modulesQuery).data?.modules ?? [];
-  const deployable = modules.filter(isDeployable);
-  const deploying = deployable.find(({ sha256 }) => sha256 === search.deploy);
-  const opened = modules.find(({ sha256 }) => sha256 === search.module);
+  const modules = useQuery(modulesQuery).data?.modules;
+  const deploying = modules?.filter(isDeployable).find(({ sha256 }) => search.deploy === "new" || search.deploy === sha256);
+  const isDeploying = deploying !== undefined || (search.deploy === "new" && modules !== undefined);
+  const opened = modules?.find(({ sha256 }) => sha256 === search.module);
   const change = (part: ProcessorsSearch) =>
     void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
   return (
@@ -40,18 +42,16 @@ export function ProcessorsPage() {
         {data?.processors.length !== 0 && (
           <Find label="Filter by name" value={search.filter} onChange={(filter) => change({ filter })} />
         )}
-        {deployable.length > 0 && (
-          <button type="button" className="button primary" onClick={() => change({ deploy: deployable[0]?.sha256 })}>
-            Deploy a processor
-          </button>
-        )}
+        <button type="button" className="button primary" onClick={() => change({ deploy: "new" })}>
+          Deploy a processor
+        </button>
       </PageHead>
       <QueryState query={query} what="processors" />
       {data !== undefined && (
         <ProcessorList list={data} filter={search.filter ?? ""} onClear={() => change({ filter: undefined })} />
       )}
       <Modules />
-      {deploying !== undefined && <DeployForm module={deploying} onClose={() => change({ deploy: undefined })} />}
+      {isDeploying && <DeployForm module={deploying} onClose={() => change({ deploy: undefined })} />}
       {opened !== undefined && <ModuleDialog module={opened} onClose={() => change({ module: undefined })} />}
     </>
   );
@@ -68,7 +68,7 @@ function summaryOf(processors: ProcessorStats[]): string {
 function FirstProcessor() {
   const start = {
     title: "Deploy a processor",
-    text: "A processor aggregates a topic by key and time window. Upload a module below and deploy it, or use the command line.",
+    text: "A processor transforms, aggregates or joins topics. Upload a module below and deploy it, or use the command line.",
     command: [
       `millstream wasm deploy my-processor --http ${shellWord(serverUrl("/").replace(/\/$/, ""))}`,
       "--module MODULE.wasm --input TOPIC --output-topic my-results",
@@ -98,7 +98,8 @@ function columnsOf(axis: Schemas["TimeAxis"]): Column<ProcessorStats>[] {
   return [
     { header: "Name", cell: nameCell },
     { header: "State", cell: ({ status }) => <StateBadge state={status.state} /> },
-    { header: "Input", className: "wide", cell: ({ processor }) => <TopicLink topic={processor.input} /> },
+    { header: "Kind", className: "wide extra", cell: ({ processor }) => processor.kind },
+    { header: "Input", className: "wide", cell: inputCell },
     { header: "Output", className: "wide extra", cell: ({ processor }) => <TopicLink topic={processor.output} /> },
     {
       header: `Input, last ${formatSpan(axis.points * axis.step_ms)}`,
@@ -121,6 +122,10 @@ function nameCell({ processor: { name } }: ProcessorStats) {
   );
 }
 
+function inputCell({ processor: { input, join } }: ProcessorStats) {
+  return <NameList names={[...new Set([input, join?.with ?? input])]}>{(topic) => <TopicLink topic={topic} />}</NameList>;
+}
+
 function rejectedCell({ status, rejected_day: rejected }: ProcessorStats) {
   return <span className={status.state === "rejecting" ? "bad" : undefined}>{formatCount(rejected)}</span>;
 }
@@ -130,7 +135,7 @@ function explanationOf({ processor, status }: ProcessorStats) {
   if (trouble === null) return null;
   return (
     <span className="wrap">
-      {trouble.title}: {trouble.reason}. {trouble.remedy}{" "}
+      {trouble.title}: <Reason text={trouble.reason} />. {trouble.remedy}{" "}
       {status.state === "rejecting" && (
         <Link to="/processors/$processor" params={{ processor: processor.name }} search={{ edit: "yes" }}>
           Edit the processor

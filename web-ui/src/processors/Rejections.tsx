@@ -1,4 +1,4 @@
-// The records that entered no window, grouped by reason: dead letters, late records and records without a key.
+// The records that a processor left out, grouped by reason: dead letters, late records and records without a key.
 import { useQuery } from "@tanstack/react-query";
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
@@ -7,14 +7,14 @@ import { MessageLink, TopicLink } from "../parts/Links";
 import { QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { useProcessor } from "./current";
-import { briefReason } from "./describe";
 import { Excerpt } from "./Excerpt";
 import { rejectionsQuery } from "./queries";
+import { Reason } from "./Reason";
 import { Redrive } from "./Redrive";
 
 const OUTCOMES = { rejected: "rejected", late: "late", null_key: "no key" };
 
-interface Reason {
+interface ReasonRow {
   outcome: keyof typeof OUTCOMES;
   reason: string;
   count: number;
@@ -23,10 +23,10 @@ interface Reason {
   source?: Schemas["SourceRow"] | null;
 }
 
-const COLUMNS: Column<Reason>[] = [
+const COLUMNS: Column<ReasonRow>[] = [
   { header: "Count", className: "num fit", cell: ({ count }) => formatCount(count) },
   { header: "Outcome", className: "fit grow", cell: ({ outcome }) => OUTCOMES[outcome] },
-  { header: "Reason", className: "full wrap", cell: ({ reason }) => briefReason(reason) },
+  { header: "Reason", className: "full wrap", cell: ({ reason }) => <Reason text={reason} /> },
   { header: "Example", className: "w30 full", cell: ({ example }) => example && <Excerpt record={example} /> },
   { header: "Source", className: "fit under", cell: ({ example, source }) => example && <MessageLink at={source ?? example} /> },
 ];
@@ -55,7 +55,7 @@ export function Rejections() {
       {data !== undefined && data.scanned < data.pending && (
         <p className="footnote">The counts cover the latest {formatQuantity(data.scanned, "dead letter")}.</p>
       )}
-      {data !== undefined && data.late.count > 0 && window.type === "hopping" && (
+      {data !== undefined && data.late.count > 0 && window?.type === "hopping" && (
         <p className="footnote">A late record counts once for each window that it missed.</p>
       )}
     </Section>
@@ -71,11 +71,11 @@ export function PendingSummary({ rejections: { pending, dead_letter_topic: topic
   );
 }
 
-function reasonsOf({ reasons, late, null_keys: nullKeys }: Schemas["Rejections"]): Reason[] {
-  const skipped = (outcome: Reason["outcome"], { count, reason, examples }: Schemas["SkippedRows"]): Reason[] =>
+function reasonsOf({ reasons, late, null_keys: nullKeys }: Schemas["Rejections"]): ReasonRow[] {
+  const skipped = (outcome: ReasonRow["outcome"], { count, reason, examples }: Schemas["SkippedRows"]): ReasonRow[] =>
     count === 0 ? [] : [{ outcome, reason, count, example: examples[0] }];
   return [
-    ...reasons.map(({ reason, count, example }): Reason => ({
+    ...reasons.map(({ reason, count, example }): ReasonRow => ({
       outcome: "rejected",
       reason,
       count,

@@ -1,4 +1,4 @@
-// The Results tab of a processor: the latest result of each key and window, updated live.
+// The Results tab of a processor: its results, updated live.
 import { getRouteApi } from "@tanstack/react-router";
 import { useMemo, useState } from "react";
 import { formatCount, formatQuantity } from "../format";
@@ -10,6 +10,7 @@ import { StreamBadge } from "../parts/StreamBadge";
 import { Chart } from "./Chart";
 import { useProcessor } from "./current";
 import { type Followed, FollowedResults } from "./FollowedResults";
+import { ROW_NOUNS, shapeOf } from "./kinds";
 import { NoResults } from "./NoResults";
 import { type ResultsView, searchSelector, type WindowResult } from "./results";
 import { ResultsTable } from "./ResultsTable";
@@ -19,18 +20,25 @@ const route = getRouteApi("/processors/$processor/results");
 
 /** Above this number of windows, the oldest are dropped and counted. */
 const WINDOWS_MAX = 400_000;
+/** Results that do not replace each other are read from the end of the topic. */
+const RECORDS_MAX = 10_000;
 const ROWS_PER_PAGE = 100;
 
 export function ResultsPage() {
-  const { output } = useProcessor();
+  const processor = useProcessor();
+  const { output } = processor;
+  const shape = shapeOf(processor);
+  const limits = shape === "records" ? { windowsMax: RECORDS_MAX, backlogMax: RECORDS_MAX } : { windowsMax: WINDOWS_MAX };
   return (
-    <FollowedResults key={output} topic={output} windowsMax={WINDOWS_MAX}>
+    <FollowedResults key={`${output} ${shape}`} topic={output} shape={shape} {...limits}>
       {(followed) => <LiveResults {...followed} />}
     </FollowedResults>
   );
 }
 
-function LiveResults({ view: live, state }: Followed) {
+function LiveResults({ view: live, state, isPartial }: Followed) {
+  const shape = shapeOf(useProcessor());
+  const noun = ROW_NOUNS[shape];
   const search = route.useSearch();
   const navigate = route.useNavigate();
   const [frozen, setFrozen] = useState<ResultsView | null>(null);
@@ -61,12 +69,15 @@ function LiveResults({ view: live, state }: Followed) {
         />
         <Check label="Freeze" checked={frozen !== null} onChange={(isFrozen) => setFrozen(isFrozen ? live : null)} />
         <span className="quiet push">
-          {formatQuantity(found.length, "window")} from {formatQuantity(view.records, "result")}
+          {formatQuantity(found.length, noun)}
+          {shape !== "records" && ` from ${formatQuantity(view.records, "result")}`}
           {frozen === null ? !view.isCaughtUp && ", loading…" : `, ${formatCount(live.records - frozen.records)} new`}
         </span>
         <StreamBadge state={state} />
         {view.others > 0 && <Marked tone="warn">{formatQuantity(view.others, "record")} without a window</Marked>}
-        {view.droppedWindows > 0 && <Marked tone="warn">{formatQuantity(view.droppedWindows, "old window")} not shown</Marked>}
+        {shape === "records"
+          ? (isPartial || view.droppedWindows > 0) && <span className="quiet">Older results are left out.</span>
+          : view.droppedWindows > 0 && <Marked tone="warn">{formatQuantity(view.droppedWindows, `old ${noun}`)} not shown</Marked>}
       </div>
       {search.chart !== undefined && (
         <Chart

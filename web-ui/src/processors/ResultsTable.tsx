@@ -1,8 +1,11 @@
-// One page of window results.
+// One page of results.
 import { formatCount } from "../format";
 import { type Column, type Order, Rows } from "../parts/Rows";
 import { useZone } from "../parts/zone";
 import { formatTime, type Zone } from "../time";
+import { useProcessor } from "./current";
+import { hasInclusiveEnds, hasWindows, shapeOf } from "./kinds";
+import type { Processor } from "./queries";
 import type { ResultsView, WindowResult } from "./results";
 import type { Sort } from "./search";
 
@@ -19,12 +22,13 @@ interface ResultsTableProps {
 
 export function ResultsTable({ rows, view, order, onOrder, onKey }: ResultsTableProps) {
   const [zone] = useZone();
+  const processor = useProcessor();
   const isBusy = view.added.length > HIGHLIGHTS_MAX;
   return (
-    <div className="results">
+    <div className={hasWindows(shapeOf(processor)) ? "results" : "results timed"}>
       <Rows
         label="Results"
-        columns={columnsOf(zone, isBusy ? Number.POSITIVE_INFINITY : view.caughtUpAt, onKey)}
+        columns={columnsOf(processor, zone, isBusy ? Number.POSITIVE_INFINITY : view.caughtUpAt, onKey)}
         rows={rows}
         // Changing the text of rows costs less than replacing them all.
         rowKey={(row) => (isBusy ? rows.indexOf(row) : row.id)}
@@ -43,7 +47,7 @@ export function ResultsTable({ rows, view, order, onOrder, onKey }: ResultsTable
   );
 }
 
-function columnsOf(zone: Zone, freshAfter: number, onKey: (key: string) => void): Column<WindowResult, Sort>[] {
+function columnsOf(processor: Processor, zone: Zone, freshAfter: number, onKey: (key: string) => void): Column<WindowResult, Sort>[] {
   const keyCell = ({ key }: WindowResult) => (
     <button type="button" className="name result-key" title="Show chart" onClick={() => onKey(key)}>
       {key || "(empty)"}
@@ -58,12 +62,20 @@ function columnsOf(zone: Zone, freshAfter: number, onKey: (key: string) => void)
     ) : (
       (value ?? "null")
     );
+  type ResultColumn = Column<WindowResult, Sort>;
+  const key: ResultColumn = { header: "Key", sort: "key", className: "w15", cell: keyCell };
+  const time: ResultColumn = { header: "Time", sort: "window", className: "w20 mono under", cell: ({ start }) => formatTime(start, zone) };
+  const value: ResultColumn = { header: "Value", sort: "value", className: "full mono wrap", cell: valueCell };
+  const updates: ResultColumn = { header: "Updates", sort: "updates", className: "num fit wide", cell: (row) => formatCount(row.updates) };
+  const shape = shapeOf(processor);
+  if (!hasWindows(shape)) return shape === "keys" ? [key, time, value, updates] : [key, time, value];
+  const endHeader = hasInclusiveEnds(processor) ? "Window end (inclusive)" : "Window end";
   return [
-    { header: "Key", sort: "key", className: "w15", cell: keyCell },
-    { header: "Window start", sort: "window", className: "w20 mono under", cell: ({ start }) => formatTime(start, zone) },
-    { header: "Window end", className: "w20 mono wide extra", cell: ({ end }) => formatTime(end, zone) },
-    { header: "Value", sort: "value", className: "full mono wrap", cell: valueCell },
+    key,
+    { ...time, header: "Window start" },
+    { header: endHeader, className: "w20 mono wide extra", cell: ({ end }) => formatTime(end, zone) },
+    value,
     { header: "Kind", sort: "kind", className: "fit quiet", cell: ({ kind }) => kind },
-    { header: "Updates", sort: "updates", className: "num fit wide", cell: ({ updates }) => formatCount(updates) },
+    updates,
   ];
 }

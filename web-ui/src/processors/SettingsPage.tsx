@@ -1,16 +1,19 @@
 // The Settings tab of a processor: its deployment, and the button that deletes it.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
-import { useState } from "react";
+import { type ReactNode, useState } from "react";
 import { api, responseBody } from "../api/client";
 import { formatBytes, formatDuration } from "../format";
 import { Check } from "../parts/Controls";
 import { Section } from "../parts/Head";
 import { TopicLink } from "../parts/Links";
+import { Time } from "../parts/Time";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
+import { parseMillis } from "../time";
 import { useProcessor } from "./current";
-import { emitText, windowText } from "./describe";
+import { emitText, operationText, timeText } from "./describe";
 import { ConfigFacts, ModuleLink } from "./Parameters";
+import type { Processor } from "./queries";
 
 export function SettingsPage() {
   const processor = useProcessor();
@@ -23,42 +26,65 @@ export function SettingsPage() {
   return (
     <Section title="Deployment" actions={action}>
       <dl className="facts settings">
-        <dt>Input</dt>
-        <dd>
-          <TopicLink topic={processor.input} /> from {processor.from}
-        </dd>
-        <dt>Output</dt>
-        <dd>
-          <TopicLink topic={processor.output} />
-        </dd>
-        <dt>Dead letters</dt>
-        <dd>
-          <TopicLink topic={processor.dead_letter_topic} />
-        </dd>
-        <dt>Changelog</dt>
-        <dd>
-          <TopicLink topic={processor.changelog_topic} />
-        </dd>
-        <dt>Window</dt>
-        <dd>{windowText(processor.window)}</dd>
-        <dt>Emits</dt>
-        <dd>{emitText(processor)}</dd>
-        <dt>Commits</dt>
-        <dd>
-          within {formatDuration(processor.commit_interval_ms)}, or after {formatBytes(processor.commit_bytes)} of changes
-        </dd>
-        <dt>Memory for windows</dt>
-        <dd>{formatBytes(processor.cache_bytes)} per task</dd>
-        <dt>Future event time limit</dt>
-        <dd>{processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms)}</dd>
-        <dt>Module</dt>
-        <dd>
-          <ModuleLink digest={processor.module} />
-        </dd>
+        <TopicFacts processor={processor} />
+        <OperationFacts processor={processor} />
         <ConfigFacts config={processor.config} />
       </dl>
       {isDeleting && <DeleteProcessor name={processor.name} onClose={() => setDeleting(false)} />}
     </Section>
+  );
+}
+
+/** An entry of a `dl`, left out if it has no value. */
+function Fact({ name, children }: { name: string; children: ReactNode }) {
+  if (!children) return null;
+  return (
+    <>
+      <dt>{name}</dt>
+      <dd>{children}</dd>
+    </>
+  );
+}
+
+function TopicFacts({ processor }: { processor: Processor }) {
+  const link = (topic: string | undefined) => topic && <TopicLink topic={topic} />;
+  const startTime = parseMillis(/^time:(.*)/.exec(processor.from)?.[1]);
+  return (
+    <>
+      <Fact name="Input">
+        {link(processor.input)} from {startTime === null ? processor.from.replace(":", " ") : <Time millis={startTime} />}
+      </Fact>
+      <Fact name="Right side">{link(processor.join?.with)}</Fact>
+      <Fact name="Output">{link(processor.output)}</Fact>
+      {processor.extra_outputs?.map((topic, index) => (
+        <Fact key={topic} name={`Output ${index + 1}`}>
+          {link(topic)}
+        </Fact>
+      ))}
+      <Fact name="Late records">{link(processor.late_topic)}</Fact>
+      <Fact name="Dead letters">{link(processor.dead_letter_topic)}</Fact>
+      <Fact name="Changelog">{link(processor.changelog_topic)}</Fact>
+    </>
+  );
+}
+
+function OperationFacts({ processor }: { processor: Processor }) {
+  const { kind, module, stores, idle_after_ms: idle, max_future_ms: maxFuture } = processor;
+  return (
+    <>
+      <Fact name="Kind">{kind}</Fact>
+      <Fact name={kind === "aggregate" ? "Window" : "Operation"}>{kind !== "transform" && operationText(processor)}</Fact>
+      <Fact name="Emits">{emitText(processor)}</Fact>
+      <Fact name="Event time">{timeText(processor)}</Fact>
+      <Fact name="Idle after">{idle && formatDuration(idle)}</Fact>
+      <Fact name="Future event time limit">{maxFuture === null ? "none" : formatDuration(maxFuture)}</Fact>
+      <Fact name="Commits">
+        within {formatDuration(processor.commit_interval_ms)}, or after {formatBytes(processor.commit_bytes)} of changes
+      </Fact>
+      <Fact name="Stores">{stores.join(", ")}</Fact>
+      <Fact name="Memory for state">{stores.length > 0 && `${formatBytes(processor.cache_bytes)} per task`}</Fact>
+      <Fact name="Module">{module && <ModuleLink digest={module} />}</Fact>
+    </>
   );
 }
 

@@ -1,12 +1,12 @@
-// The Status tab of a processor: its flow, latest windows, rejected records and tasks.
+// The Status tab of a processor: its flow, latest results, rejected records and tasks.
 import { useQuery } from "@tanstack/react-query";
 import type { CSSProperties } from "react";
 import { formatCount, formatQuantity, formatRate } from "../format";
-import { TopicLink } from "../parts/Links";
+import { NameList, TopicLink } from "../parts/Links";
 import { QueryState } from "../parts/Notice";
 import { useProcessor } from "./current";
-import { emitText, windowText } from "./describe";
-import { LatestWindows } from "./LatestWindows";
+import { emitText, operationText } from "./describe";
+import { LatestResults } from "./LatestResults";
 import { processorStatsQuery, statusQuery, type Task, useModule } from "./queries";
 import { Rejections } from "./Rejections";
 import { Tasks } from "./Tasks";
@@ -23,7 +23,7 @@ export function StatusPage() {
       {status !== undefined && (
         <>
           <Flow tasks={status.tasks} />
-          <LatestWindows tasks={status.tasks} />
+          <LatestResults tasks={status.tasks} />
           <Rejections />
           <Tasks status={status} />
         </>
@@ -34,8 +34,8 @@ export function StatusPage() {
 
 function Flow({ tasks }: { tasks: Task[] }) {
   const processor = useProcessor();
-  const { name, input, output, module, window } = processor;
-  const moduleName = useModule(module)?.name;
+  const { name, input, output, module, kind, join, extra_outputs: extraOutputs = [], late_topic: lateTopic } = processor;
+  const moduleName = useModule(module)?.name ?? kind;
   const stats = useQuery(processorStatsQuery).data?.processors.find((it) => it.processor.name === name);
   const [rateIn, rateOut] = [stats?.rate_in ?? null, stats?.rate_out ?? null];
   const rateMax = Math.max(rateIn ?? 0, rateOut ?? 0);
@@ -45,11 +45,12 @@ function Flow({ tasks }: { tasks: Task[] }) {
       <div>
         <TopicLink topic={input} className="name" />
         <p>{formatQuantity(tasks.length, "partition")}</p>
+        <OtherTopics label="Right side" topics={join === undefined ? [] : [join.with]} />
       </div>
       <Pipe rate={rateIn} rateMax={rateMax} unit="records/s" />
       <div className="mill">
         <b className="wrap">{moduleName}</b>
-        <p>{windowText(window)}</p>
+        <p>{operationText(processor)}</p>
         <p>
           {total("processed")} processed, {total("rejected")} rejected, {total("late")} late
         </p>
@@ -58,8 +59,19 @@ function Flow({ tasks }: { tasks: Task[] }) {
       <div>
         <TopicLink topic={output} className="name" />
         <p>{emitText(processor)}</p>
+        <OtherTopics label="Extra outputs" topics={extraOutputs} />
+        <OtherTopics label="Late records" topics={lateTopic === undefined ? [] : [lateTopic]} />
       </div>
     </div>
+  );
+}
+
+function OtherTopics({ label, topics }: { label: string; topics: string[] }) {
+  if (topics.length === 0) return null;
+  return (
+    <p>
+      {label}: <NameList names={topics}>{(topic) => <TopicLink topic={topic} />}</NameList>
+    </p>
   );
 }
 

@@ -3,15 +3,19 @@ import { memo } from "react";
 import { formatCount } from "../format";
 import { Section } from "../parts/Head";
 import { Empty } from "../parts/Notice";
+import { Level } from "../parts/Quantities";
 import { Time } from "../parts/Time";
-import { briefReason } from "./describe";
+import { useProcessor } from "./current";
 import type { Status, Task } from "./queries";
+import { Reason } from "./Reason";
 import { StateBadge } from "./StateBadge";
 
 const NUMBERS = [
   { field: "broker", header: "Broker", className: "num wide" },
   { field: "position", header: "Position", className: "num wide" },
   { field: "end_offset", header: "End", className: "num wide" },
+  { field: "right_position", header: "Right position", className: "num wide" },
+  { field: "right_end_offset", header: "Right end", className: "num wide" },
   { field: "lag", header: "Lag", className: "num under" },
   { field: "processed", header: "Processed", className: "num under" },
   { field: "late", header: "Late", className: "num under" },
@@ -21,8 +25,12 @@ const NUMBERS = [
   { field: "guest_calls", header: "Calls", className: "num wide" },
   { field: "traps", header: "Traps", className: "num wide" },
 ] as const;
+const NUMBERS_WITHOUT_JOIN = NUMBERS.filter(({ field }) => !field.startsWith("right_"));
+
+type NumberColumns = readonly (typeof NUMBERS)[number][];
 
 export function Tasks({ status }: { status: Status }) {
+  const numbers: NumberColumns = useProcessor().kind === "join" ? NUMBERS : NUMBERS_WITHOUT_JOIN;
   const summary = (
     <>
       {status.future_rows > 0 && (
@@ -30,7 +38,11 @@ export function Tasks({ status }: { status: Status }) {
           Records too far in the future: <span data-future-rows>{formatCount(status.future_rows)}</span>.{" "}
         </>
       )}
-      {status.state !== "rejecting" && status.last_rejection !== null && `Last rejection: ${briefReason(status.last_rejection)}`}
+      {status.state !== "rejecting" && status.last_rejection !== null && (
+        <>
+          Last rejection: <Reason text={status.last_rejection} />
+        </>
+      )}
     </>
   );
   if (status.tasks.length === 0) return <Empty>No tasks are running.</Empty>;
@@ -45,7 +57,7 @@ export function Tasks({ status }: { status: Status }) {
               </th>
               <th scope="col">State</th>
               <th scope="col">Stream time</th>
-              {NUMBERS.map(({ header }) => (
+              {numbers.map(({ header }) => (
                 <th key={header} scope="col" className="num">
                   {header}
                 </th>
@@ -54,7 +66,7 @@ export function Tasks({ status }: { status: Status }) {
           </thead>
           <tbody>
             {status.tasks.map((task) => (
-              <TaskRow key={task.partition} task={task} />
+              <TaskRow key={task.partition} task={task} numbers={numbers} />
             ))}
           </tbody>
         </table>
@@ -64,8 +76,8 @@ export function Tasks({ status }: { status: Status }) {
 }
 
 /** Memoized because the status is polled every second and can have thousands of tasks. */
-const TaskRow = memo(function TaskRow({ task }: { task: Task }) {
-  const reason = task.state === "rejecting" ? briefReason(task.last_rejection) : task.reason;
+const TaskRow = memo(function TaskRow({ task, numbers }: { task: Task; numbers: NumberColumns }) {
+  const reason = task.state === "rejecting" ? task.last_rejection : task.reason;
   return (
     <tr data-task={task.partition} data-position={task.position}>
       <td className="num fit" data-before="Partition">
@@ -73,12 +85,21 @@ const TaskRow = memo(function TaskRow({ task }: { task: Task }) {
       </td>
       <td className={reason ? "full" : undefined}>
         <StateBadge state={task.state} />
-        {reason && <div className="task-reason wrap">{reason}</div>}
+        {task.restore_progress !== undefined && (
+          <div className="restore nowrap">
+            <Level share={task.restore_progress} /> {Math.floor(task.restore_progress * 100)}% of the changelog
+          </div>
+        )}
+        {reason && (
+          <div className="task-reason wrap">
+            <Reason text={reason} />
+          </div>
+        )}
       </td>
       <td className="wide">{task.stream_time === null ? "–" : <Time millis={task.stream_time} />}</td>
-      {NUMBERS.map(({ field, header, className }) => (
+      {numbers.map(({ field, header, className }) => (
         <td key={field} className={className} data-before={header}>
-          {formatCount(task[field])}
+          {formatCount(task[field] ?? null)}
         </td>
       ))}
     </tr>

@@ -1,4 +1,4 @@
-// Shows and binds the serdes and the partitioner that the HTTP API applies to a topic.
+// Shows and binds a topic's validator, serdes and partitioner.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type FormEvent, Fragment, useState } from "react";
@@ -7,14 +7,16 @@ import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { Section } from "../parts/Head";
 import { ProblemNotice, QueryState } from "../parts/Notice";
+import { declaredValues } from "./draft";
 import type { Parameter } from "./fields";
 import { ConfigFacts, ModuleLink, ModuleOptions, ParameterFields } from "./Parameters";
 import { type Module, modulesQuery, topicPluginsQuery } from "./queries";
-import { declaredValues, type Errors, missingParameters, withoutEmpty } from "./spec";
+import { type Errors, missingParameters, withoutEmpty } from "./spec";
 
 type Binding = Schemas["TopicPlugins"];
 
 const ROLES = [
+  { role: "validator", label: "Validator", world: "validator" },
   { role: "key_serde", label: "Key serde", world: "serde" },
   { role: "value_serde", label: "Value serde", world: "serde" },
   { role: "partitioner", label: "Partitioner", world: "partitioner" },
@@ -31,11 +33,8 @@ export function TopicPlugins({ topic }: { topic: string }) {
       Bind plugins
     </button>
   );
-  const summary =
-    binding &&
-    (isEmpty(binding) ? "No serde or partitioner is bound." : "They apply to the HTTP API and this UI, not to Kafka clients.");
   return (
-    <Section title="Plugins" summary={summary} actions={action}>
+    <Section title="Plugins" summary={binding && summaryOf(binding)} actions={action}>
       <QueryState query={query} what="the plugins" />
       {binding !== undefined && !isEmpty(binding) && (
         <dl className="facts settings">
@@ -51,6 +50,14 @@ export function TopicPlugins({ topic }: { topic: string }) {
       {isEditing && binding !== undefined && <BindDialog topic={topic} current={binding} onClose={() => setEditing(false)} />}
     </Section>
   );
+}
+
+function summaryOf(binding: Binding): string {
+  const validator = binding.validator ? "The validator checks the records of all producers." : "Records are not validated.";
+  const others = isEmpty({ ...binding, validator: null })
+    ? "No serde or partitioner is bound."
+    : "Serdes and the partitioner apply to the HTTP API and this UI, not to Kafka clients.";
+  return `${validator} ${others}`;
 }
 
 function BindDialog({ topic, current, onClose }: { topic: string; current: Binding; onClose: () => void }) {
@@ -78,8 +85,8 @@ function BindDialog({ topic, current, onClose }: { topic: string; current: Bindi
     <Dialog title="Bind plugins" onClose={onClose}>
       <form onSubmit={submit}>
         <p>
-          Plugins apply to the HTTP API and this UI. Kafka clients and stored messages are not affected. Upload modules on the{" "}
-          <Link to="/processors">Processors</Link> page.
+          A validator checks the new records of all producers, including Kafka clients and processors. The other plugins apply only
+          to the HTTP API and this UI. Stored messages are not affected. Upload modules on the <Link to="/processors">Processors</Link> page.
         </p>
         <QueryState query={uploaded} what="modules" />
         <div className="form">

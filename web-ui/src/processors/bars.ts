@@ -19,13 +19,13 @@ export interface KeyBars {
   bars: Bar[];
 }
 
-/** `results` must be sorted by window. `stepMs` is the interval between window starts. */
+/** `results` must be sorted by window. `stepMs` is the mean interval between window starts. */
 export function layOut(results: WindowResult[], stepMs: number): { rows: KeyBars[]; slots: number } {
   const newest = BigInt(results.at(-1)?.start ?? 0);
   const rows = new Map<string, KeyBars>();
   let slots = SLOTS_MIN;
   for (const result of results.toReversed()) {
-    const age = Math.floor(Number(newest - BigInt(result.start)) / stepMs);
+    const age = Math.round(Number(newest - BigInt(result.start)) / stepMs);
     if (age >= SLOTS_MAX) break;
     slots = Math.max(slots, age + 1);
     const row = rows.get(result.key);

@@ -1,20 +1,57 @@
-// Describes a processor's window and faults in words.
+// Describes what a processor does, and its faults, in words.
+import type { Schemas } from "../api/client";
 import { formatDuration } from "../format";
+import { formatTime, isDate, type Zone } from "../time";
 import type { Processor, Status } from "./queries";
 
-export function emitText({ emit, emit_interval_ms: interval }: Processor): string {
-  if (emit === "interval") return `at most one update per window every ${formatDuration(interval ?? 0)}`;
-  return emit === "update" ? "an update after each record" : "one final result per window";
+export function emitText({ emit, emit_interval_ms: interval, window }: Processor): string | undefined {
+  const subject = window?.type === "global" ? "key" : "window";
+  if (emit === "interval") return `at most one update per ${subject} every ${formatDuration(interval ?? 0)}`;
+  return emit && (emit === "update" ? "an update after each record" : "one final result per window");
 }
 
-export function windowText({ type, size_ms: size, advance_ms: advance, grace_ms: grace }: Processor["window"]): string {
-  const every = advance === undefined || advance === null ? "" : ` every ${formatDuration(advance)}`;
-  return `${formatDuration(size)} ${type} windows${every}${grace > 0 ? `, ${formatDuration(grace)} grace` : ""}`;
+export function operationText({ window, join, table, rekey }: Processor): string {
+  const grace = (window ?? join)?.grace_ms;
+  const history = (join ?? table)?.history_ms;
+  const parts = [
+    window && windowText(window),
+    join && joinText(join),
+    table && (table.count_by === undefined ? "the latest value of each key" : `changes in the number of keys by “${table.count_by}”`),
+    rekey && `the field “${rekey.field}” becomes the key`,
+    history !== undefined && `${formatDuration(history)} of history`,
+    grace && `${formatDuration(grace)} grace`,
+  ];
+  return parts.filter(Boolean).join(", ") || "transforms each record";
+}
+
+function windowText({ type, size_ms: size, advance_ms: advance, gap_ms: gap, unit, time_zone: zone }: Schemas["ProcessorWindow"]) {
+  if (type === "global") return "a running total for each key";
+  if (type === "session") return `sessions with a gap of ${formatDuration(gap ?? 0)}`;
+  if (type === "calendar") return `calendar ${unit}s in ${zone}`;
+  return `${formatDuration(size ?? 0)} ${type} windows${advance ? ` every ${formatDuration(advance)}` : ""}`;
+}
+
+function joinText({ type, kind, before_ms: before = 0, after_ms: after = 0 }: Schemas["ProcessorJoin"]): string {
+  const range = type === "stream-stream" ? ` from ${formatDuration(before)} before to ${formatDuration(after)} after` : "";
+  return `${kind} ${type} join${range}`;
+}
+
+export function timeText({ time }: Processor): string {
+  if (time.startsWith("field:")) return `the field “${time.slice("field:".length)}”`;
+  if (time === "append") return "the broker's append time";
+  return time === "processing" ? "the node's clock" : "the record's timestamp";
 }
 
 /** Leaves out the backtrace of a trap. The dead letter has the whole reason. */
 export function briefReason(reason: string | null | undefined): string {
   return reason?.replace(/(?<=\S)\s+error while executing at wasm backtrace:.*/s, "") ?? "";
+}
+
+/** Replaces the event and stream times that the server writes as milliseconds. */
+export function withDates(reason: string, zone: Zone): string {
+  return reason.replace(/(?<=\b(?:event|stream) time )\d+\b/g, (digits) =>
+    isDate(Number(digits)) ? formatTime(Number(digits), zone) : digits,
+  );
 }
 
 export interface Trouble {

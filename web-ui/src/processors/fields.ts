@@ -26,10 +26,15 @@ export function sampleFields(values: string[]): Map<string, string> {
   return fields;
 }
 
-/** An input value with a number in each field that the parameters name, or just a number if they name none. */
-export function exampleValue(parameters: Parameter[], config: Record<string, string>): Record<string, number> | number {
+/** An input value with the `others` and a number in each field that the parameters name. Without fields, just a number. */
+export function exampleValue(
+  parameters: Parameter[],
+  config: Record<string, string>,
+  others: Record<string, number> = {},
+): Record<string, number> | number {
   const names = parameters.filter(namesField).flatMap((parameter) => config[parameter.name] ?? parameter.default ?? []);
-  return names.length === 0 ? 1 : Object.fromEntries(names.map((name) => [name, 1]));
+  const value = { ...Object.fromEntries(names.map((name) => [name, 1])), ...others };
+  return Object.keys(value).length === 0 ? 1 : value;
 }
 
 const NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;

@@ -52,6 +52,8 @@ function parseStatus(text: string): Status {
   for (const [index, task] of status.tasks.entries()) {
     assertExact(task.position);
     assertExact(task.end_offset);
+    assertExact(task.right_position);
+    assertExact(task.right_end_offset);
     if (task.stream_time === null || Number.isSafeInteger(task.stream_time)) continue;
     // JSON.parse rounded the stream time, so read it again from the text.
     taskTexts ??= elements(members(text).get("tasks") ?? "[]");
@@ -96,11 +98,6 @@ export const modulesQuery = queryOptions({
 
 export function useModule(digest: string | undefined): Module | undefined {
   return useQuery(modulesQuery).data?.modules.find(({ sha256 }) => sha256 === digest);
-}
-
-/** Whether the module can run as a windowed processor. */
-export function isDeployable({ world }: Module): boolean {
-  return world.endsWith("aggregator");
 }
 
 export function topicPluginsQuery(topic: string) {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { RecordRow } from "../api/records";
+import type { Shape } from "./kinds";
 import { Results, searchSelector } from "./results";
 import type { ResultsSearch } from "./search";
 
@@ -21,9 +22,9 @@ function result(key: string, start: number, value: string | null, kind = "update
   };
 }
 
-function results(ends: { partition: number; start: number; end: number }[] = []) {
+function results(ends: { partition: number; start: number; end: number }[] = [], shape?: Shape) {
   let show = () => {};
-  const store = new Results(ends, WINDOWS_MAX, (wanted) => (show = wanted));
+  const store = new Results(ends, WINDOWS_MAX, (wanted) => (show = wanted), shape);
   const view = () => {
     show();
     return store.snapshot();
@@ -106,4 +107,20 @@ describe("results", () => {
     expect(keys({ sort: "recent", descending: "yes" })).toEqual(["b", "a", "A"]);
     expect(keys({ filter: "a", descending: "yes" })).toEqual(["a", "A"]);
   });
+});
+
+it.each<[Shape, (string | null)[]]>([
+  ["windows", ["3", null, "2"]],
+  ["sessions", ["3", "2"]],
+  ["keys", ["3"]],
+  ["records", ["3", null, "2", "1"]],
+])("results of the shape %s replace each other and leave %j", (shape, values) => {
+  const { store, view } = results([], shape);
+  const select = searchSelector({});
+  for (const row of [result("a", 0, "1"), result("a", 10, "2"), result("a", 0, null), result("b", 0, "3")]) {
+    store.take(shape === "keys" || shape === "records" ? { ...row, headers: [] } : row);
+    select(view());
+  }
+  expect(select(view()).map(({ value }) => value)).toEqual(values);
+  expect([view().results.length, view().others]).toEqual([values.length, 0]);
 });

@@ -1,10 +1,12 @@
-// Collects the latest result of each window from a processor's output topic.
+// Collects the latest result of each window or key from a processor's output topic.
 //
-// The record's key is the result's key, and its headers hold the window. The last record of a key and window wins. Each
-// view lists its changes from the one before, so that a live page never sorts all windows again.
+// The record's key is the result's key, and its headers hold the window. The last record of a key and window wins. A
+// result without a window takes its timestamp as start and end. Each view lists its changes from the one before, so that a
+// live page never sorts all windows again.
 import type { OffsetRange } from "../api/cursor";
 import type { RecordRow } from "../api/records";
 import { compareMillis, type Millis, parseMillis } from "../time";
+import { hasWindows, type Shape } from "./kinds";
 import type { ResultsSearch, Sort } from "./search";
 import { applyChanges, type Changes, type Compare } from "./sorted";
 
@@ -68,6 +70,7 @@ export class Results {
   /** The end offsets of the partitions that have not caught up yet. */
   private readonly open: Map<number, number>;
   private readonly windowsMax: number;
+  private readonly shape: Shape;
   private readonly schedule: (show: () => void) => void;
 
   /** The view is caught up once `ranges` are read. Above `windowsMax` windows, the oldest are dropped and counted. */
@@ -75,17 +78,19 @@ export class Results {
     ranges: OffsetRange[],
     windowsMax: number,
     schedule: (show: () => void) => void = (show) => setTimeout(show, SHOW_EVERY_MS),
+    shape: Shape = "windows",
   ) {
     this.open = new Map(ranges.filter(({ start, end }) => end > start).map(({ partition, end }) => [partition, end]));
     this.windowsMax = windowsMax;
     this.schedule = schedule;
+    this.shape = shape;
     if (this.open.size === 0) this.caughtUp();
   }
 
   take(row: RecordRow): void {
     this.records += 1;
-    const start = parseMillis(header(row, "window.start"));
-    const end = parseMillis(header(row, "window.end"));
+    const bound = (name: string) => (hasWindows(this.shape) ? parseMillis(header(row, name)) : row.timestamp);
+    const [start, end] = [bound("window.start"), bound("window.end")];
     if (start === null || end === null) this.others += 1;
     else this.put(row, start, end);
     const wanted = this.open.get(row.partition);
@@ -112,7 +117,8 @@ export class Results {
   snapshot = (): ResultsView => this.view;
 
   private put(row: RecordRow, start: Millis, end: Millis): void {
-    const id = `${start} ${end} ${row.key.kind} ${row.key.text}`;
+    const scope = hasWindows(this.shape) ? `${start} ${end}` : "";
+    const id = this.shape === "records" ? `${row.partition} ${row.offset}` : `${scope} ${row.key.kind} ${row.key.text}`;
     const before = this.pending.get(id) ?? this.shown.get(id);
     this.pending.set(id, {
       id,
@@ -124,6 +130,10 @@ export class Results {
       updates: (before?.updates ?? 0) + 1,
       arrival: this.records,
     });
+  }
+
+  private isTombstone({ value, kind }: WindowResult): boolean {
+    return value === null && (this.shape === "keys" || (this.shape === "sessions" && kind === "update"));
   }
 
   private caughtUp(): void {
@@ -143,8 +153,13 @@ export class Results {
   private show(): void {
     const received = [...this.pending.values()];
     const removed = received.flatMap(({ id }) => this.shown.get(id) ?? []);
-    for (const result of received) this.shown.set(result.id, result);
-    const results = applyChanges(this.view.results, { added: received, removed }, byWindow);
+    for (const result of received) {
+      if (this.isTombstone(result)) {
+        this.shown.delete(result.id);
+        this.pending.delete(result.id);
+      } else this.shown.set(result.id, result);
+    }
+    const results = applyChanges(this.view.results, { added: [...this.pending.values()], removed }, byWindow);
     const dropped = results.splice(0, Math.max(0, results.length - this.windowsMax));
     for (const result of dropped) {
       this.shown.delete(result.id);

@@ -5,7 +5,7 @@ type Raw = Record<string, unknown>;
 
 export interface ProcessorsSearch {
   filter?: string;
-  /** The digest of the module whose deploy form is open. */
+  /** The digest of the module whose deploy form is open, or `new` for the form without a chosen module. */
   deploy?: string;
   /** The digest of the module whose details are open. */
   module?: string;

@@ -1,8 +1,9 @@
 import { expect, it } from "vitest";
-import type { Module, Processor } from "./queries";
-import { type Draft, draftOf, newDraft, specOf } from "./spec";
+import { changed, type Draft, draftOf, newDraft } from "./draft";
+import type { Module, Processor, Spec } from "./queries";
+import { specOf } from "./spec";
 
-const module = { sha256: "abc", parameters: [{ name: "aggregate", required: true }] } as Module;
+const module = { sha256: "abc", world: "window-aggregator", parameters: [{ name: "aggregate", required: true }] } as Module;
 const draft: Draft = { ...newDraft(module), name: "p", input: "in", output: "out", size: "1h 30m", config: { aggregate: "sum" } };
 
 it.each<[Partial<Draft>, string]>([
@@ -15,6 +16,15 @@ it.each<[Partial<Draft>, string]>([
   [{ emit: "interval" }, "emit_interval_ms"],
   [{ emit: "interval", emitInterval: "0" }, "emit_interval_ms"],
   [{ config: { aggregate: "" } }, "config.aggregate"],
+  [{ windowType: "session" }, "window.gap_ms"],
+  [{ windowType: "calendar", timeZone: "" }, "window.time_zone"],
+  [{ kind: "transform", module: undefined }, "module"],
+  [{ kind: "join" }, "join.with"],
+  [{ kind: "join", joinWith: "right", grace: "1" }, "join.grace_ms"],
+  [{ kind: "table", history: "1" }, "table.history_ms"],
+  [{ kind: "rekey" }, "rekey.field"],
+  [{ time: "field" }, "time"],
+  [{ idleAfter: "0" }, "idle_after_ms"],
 ])("%j is an error at %s", (part, field) => {
   expect([...specOf({ ...draft, ...part }).errors.keys()]).toEqual([field]);
 });
@@ -23,5 +33,36 @@ it.each([null, 0, 61_001])("saving an unchanged form with the future limit %s ch
   const window = { type: "hopping", size_ms: 5_400_000, advance_ms: 1001, grace_ms: 86_400_000 };
   const emit = { emit: "interval", emit_interval_ms: 1500 };
   const spec = { ...specOf(draft).spec, from: "time:1700000000123", window, max_future_ms: limit, ...emit };
-  expect(specOf(draftOf(module, { ...spec, name: "p" } as Processor))).toEqual({ spec, errors: new Map() });
+  expect(specOf(draftOf(module, { ...spec, name: "p", kind: "aggregate" } as Processor))).toEqual({ spec, errors: new Map() });
+});
+
+const aggregate = { module: "abc", emit: "update", config: { aggregate: "sum" } } as const;
+
+it.each<[Processor["kind"], Partial<Spec>]>([
+  ["transform", { module: "abc", config: { aggregate: "sum" }, extra_outputs: ["a", "b"], time: "field:at:utc" }],
+  ["aggregate", { ...aggregate, window: { type: "sliding", size_ms: 5, grace_ms: 0 }, late_topic: "late", idle_after_ms: 7 }],
+  ["aggregate", { ...aggregate, window: { type: "session", gap_ms: 0, grace_ms: 9 }, time: "processing" }],
+  ["aggregate", { ...aggregate, window: { type: "calendar", unit: "month", time_zone: "Asia/Tokyo", grace_ms: 1 } }],
+  ["aggregate", { ...aggregate, window: { type: "global" } }],
+  ["join", { join: { type: "stream-table", with: "r", kind: "left", history_ms: 9, grace_ms: 5 } }],
+  ["join", { join: { type: "stream-stream", with: "r", kind: "outer", before_ms: 0, after_ms: 2, grace_ms: 3 } }],
+  ["join", { join: { type: "table-table", with: "r", kind: "outer" } }],
+  ["table", { table: { history_ms: 0, count_by: "city" }, time: "append" }],
+  ["rekey", { rekey: { field: " id" } }],
+])("saving an unchanged %s changes nothing: %j", (kind, part) => {
+  const spec = { input: "in", output: "out", from: "offset:5", time: "record", max_future_ms: 5, config: {}, ...part };
+  const filled = draftOf(spec.module ? module : undefined, { ...spec, name: "p", kind } as Processor);
+  expect(specOf(filled)).toEqual({ spec, errors: new Map() });
+});
+
+it("fields of another kind are not sent", () => {
+  const filled = { ...draft, extraOutputs: "a", lateTopic: "late", grace: "nonsense", rekeyField: "id" };
+  const { spec, errors } = specOf(changed(filled, { kind: "rekey" }, [module]));
+  const common = { input: "in", output: "out", from: "earliest", time: "record", max_future_ms: 60_000, config: {} };
+  expect([spec, errors.size]).toEqual([{ ...common, rekey: { field: "id" } }, 0]);
+});
+
+it("a choice that another one rules out is replaced", () => {
+  expect(changed({ ...draft, emit: "final" }, { windowType: "global" }, []).emit).toBe("update");
+  expect(changed({ ...draft, joinType: "table-table", joinKind: "outer" }, { joinType: "stream-table" }, []).joinKind).toBe("inner");
 });

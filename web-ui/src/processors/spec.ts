@@ -1,9 +1,9 @@
-// The deploy form's state and its conversion to a request. The server validates the request again.
-import { formatDuration } from "../format";
-import { fieldOfTime, parseMillis, timeOfField } from "../time";
+// Converts the deploy form to a request. The server validates the request again.
+import { timeOfField } from "../time";
 import { parseDuration } from "../units";
+import { applies, type Config, type Draft, type FieldName, type TextName } from "./draft";
 import type { Parameter } from "./fields";
-import type { Module, Processor, Spec } from "./queries";
+import type { Spec } from "./queries";
 
 /**
  * The default future limit is the grace plus this, as on the server. The form always sends the limit, because an edited
@@ -11,119 +11,143 @@ import type { Module, Processor, Spec } from "./queries";
  */
 const CLOCK_SKEW_MS = 60_000;
 
-export type Config = Record<string, string>;
 /** Error messages, keyed by the field names that the server's problem documents use. */
 export type Errors = Map<string, string>;
 
-export interface Draft {
-  module: Module;
-  name: string;
-  input: string;
-  from: "earliest" | "latest" | "offset" | "time";
-  /** The start offset, or the start time in UTC. */
-  fromValue: string;
-  output: string;
-  windowType: "tumbling" | "hopping";
-  /** Durations as typed, such as `1h 30m`. */
-  size: string;
-  advance: string;
-  grace: string;
-  /** Empty means the default, and `none` means no limit. */
-  maxFuture: string;
-  emit: Processor["emit"];
-  emitInterval: string;
-  config: Config;
-}
-
-/** The server's name for each control of the form. */
-export const FIELD_NAMES = {
+const FIELD_NAMES: Record<Exclude<FieldName, "grace" | "history">, string> = {
+  kind: "kind",
   module: "module",
   name: "name",
   input: "input",
   from: "from",
+  fromValue: "from",
   output: "output",
+  extraOutputs: "extra_outputs",
+  lateTopic: "late_topic",
   windowType: "window.type",
   size: "window.size_ms",
   advance: "window.advance_ms",
-  grace: "window.grace_ms",
-  maxFuture: "max_future_ms",
+  gap: "window.gap_ms",
+  unit: "window.unit",
+  timeZone: "window.time_zone",
   emit: "emit",
   emitInterval: "emit_interval_ms",
-} as const;
+  joinType: "join.type",
+  joinKind: "join.kind",
+  joinWith: "join.with",
+  before: "join.before_ms",
+  after: "join.after_ms",
+  countBy: "table.count_by",
+  rekeyField: "rekey.field",
+  time: "time",
+  timeField: "time",
+  idleAfter: "idle_after_ms",
+  maxFuture: "max_future_ms",
+};
 
-export function newDraft(module: Module): Draft {
-  return {
-    module,
-    name: "",
-    input: "",
-    from: "earliest",
-    fromValue: "",
-    output: "",
-    windowType: "tumbling",
-    size: "",
-    advance: "",
-    grace: "",
-    maxFuture: "",
-    emit: "update",
-    emitInterval: "",
-    config: {},
-  };
-}
-
-/** Fills the form from a deployed processor. The API does not return secrets, so they must be entered again. */
-export function draftOf(module: Module, { name, input, output, window, emit, config, ...processor }: Processor): Draft {
-  const [from, value] = processor.from.split(":") as [Draft["from"], string?];
-  return {
-    module,
-    name,
-    input,
-    from,
-    fromValue: from === "time" ? fieldOfTime(parseMillis(value) ?? 0, "utc") : (value ?? ""),
-    output,
-    windowType: window.type,
-    size: formatDuration(window.size_ms),
-    advance: window.advance_ms ? formatDuration(window.advance_ms) : "",
-    grace: window.grace_ms ? formatDuration(window.grace_ms) : "",
-    maxFuture: processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms),
-    emit,
-    emitInterval: processor.emit_interval_ms ? formatDuration(processor.emit_interval_ms) : "",
-    config,
-  };
+/** The server's name for a control of the form. */
+export function serverName({ kind }: Draft, field: FieldName): string {
+  if (field === "grace" || field === "history") return `${kind === "aggregate" ? "window" : kind}.${field}_ms`;
+  return FIELD_NAMES[field];
 }
 
 /** The request for a draft. It is valid only if there are no errors. */
 export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
-  const { module, input, output, emit, windowType: type } = draft;
-  const errors = missingParameters(module.parameters, draft.config);
-  const duration = (field: "size" | "advance" | "grace" | "maxFuture" | "emitInterval", fallback: number | null = null) => {
-    const millis = draft[field].trim() === "" ? fallback : parseDuration(draft[field]);
-    if (millis === null) errors.set(FIELD_NAMES[field], "Enter a duration with a unit, such as 30s or 1h 30m");
-    return millis ?? Number.NaN;
-  };
-  if (draft.name === "") errors.set(FIELD_NAMES.name, "Enter a name");
-  if (input === "") errors.set(FIELD_NAMES.input, "Enter an input topic");
-  if (output === "") errors.set(FIELD_NAMES.output, "Enter an output topic");
-  const size = duration("size");
-  if (size === 0) errors.set(FIELD_NAMES.size, "Must be at least 1 ms");
-  const advance = type === "hopping" ? duration("advance") : undefined;
-  if (advance !== undefined && (advance === 0 || advance > size))
-    errors.set(FIELD_NAMES.advance, "Must be between 1 ms and the window size");
-  const grace = duration("grace", 0);
-  const emitInterval = emit === "interval" ? duration("emitInterval") : undefined;
-  if (emitInterval === 0) errors.set(FIELD_NAMES.emitInterval, "Must be at least 1 ms");
-  const position = draft.from === "time" ? (timeOfField(draft.fromValue, "utc") ?? "") : draft.fromValue;
-  const spec = {
-    module: module.sha256,
-    input,
-    from: draft.from === "offset" || draft.from === "time" ? `${draft.from}:${position}` : draft.from,
-    output,
-    window: { type, size_ms: size, advance_ms: advance, grace_ms: grace },
-    max_future_ms: draft.maxFuture.trim().toLowerCase() === "none" ? null : duration("maxFuture", grace + CLOCK_SKEW_MS),
-    emit,
-    emit_interval_ms: emitInterval,
+  const { kind, module, from } = draft;
+  const read = new Reader(draft);
+  read.text("name", "Enter a name");
+  if (module === undefined && (kind === "transform" || kind === "aggregate")) read.fail("module", "Upload a module of this kind first");
+  const grace = applies(draft, "grace") ? (read.optionalDuration("grace") ?? 0) : undefined;
+  const position = from === "time" ? (timeOfField(draft.fromValue, "utc") ?? "") : draft.fromValue;
+  const hasNoLimit = draft.maxFuture.trim().toLowerCase() === "none";
+  const spec: Spec = {
+    module: module?.sha256,
+    input: read.text("input", "Enter an input topic") ?? "",
+    from: applies(draft, "fromValue") ? `${from}:${position}` : from,
+    output: read.text("output", "Enter an output topic") ?? "",
+    extra_outputs: read.text("extraOutputs")?.match(/[^\s,]+/g) ?? undefined,
+    late_topic: read.text("lateTopic"),
+    ...operationOf(draft, read, grace),
+    time: draft.time === "field" ? `field:${read.text("timeField", "Enter a field") ?? ""}` : draft.time,
+    idle_after_ms: read.optionalDuration("idleAfter", 1),
+    max_future_ms: hasNoLimit ? null : (read.optionalDuration("maxFuture") ?? (grace ?? 0) + CLOCK_SKEW_MS),
     config: withoutEmpty(draft.config),
   };
-  return { spec, errors };
+  return { spec, errors: read.errors };
+}
+
+function operationOf(draft: Draft, read: Reader, grace: number | undefined): Partial<Spec> {
+  switch (draft.kind) {
+    case "transform":
+      return {};
+    case "aggregate":
+      return { window: windowOf(draft, read, grace), emit: draft.emit, emit_interval_ms: read.duration("emitInterval", 1) };
+    case "join":
+      return {
+        join: {
+          type: draft.joinType,
+          kind: draft.joinKind,
+          with: read.text("joinWith", "Enter the topic of the right side") ?? "",
+          before_ms: read.duration("before"),
+          after_ms: read.duration("after"),
+          history_ms: read.optionalDuration("history"),
+          grace_ms: grace,
+        },
+      };
+    case "table":
+      return { table: { history_ms: read.optionalDuration("history"), count_by: read.text("countBy") } };
+    case "rekey":
+      return { rekey: { field: read.text("rekeyField", "Enter a field") ?? "" } };
+  }
+}
+
+function windowOf(draft: Draft, read: Reader, grace: number | undefined): Spec["window"] {
+  const [size, advance] = [read.duration("size", 1), read.duration("advance")];
+  if (advance !== undefined && (advance === 0 || advance > (size ?? advance)))
+    read.fail("advance", "Must be between 1 ms and the window size");
+  return {
+    type: draft.windowType,
+    size_ms: size,
+    advance_ms: advance,
+    gap_ms: read.duration("gap"),
+    unit: applies(draft, "unit") ? draft.unit : undefined,
+    time_zone: read.text("timeZone", "Enter a time zone"),
+    grace_ms: grace,
+  };
+}
+
+/** Reads the text fields and collects their errors. A field that does not apply reads as undefined. */
+class Reader {
+  readonly errors: Errors;
+  private readonly draft: Draft;
+
+  constructor(draft: Draft) {
+    this.draft = draft;
+    this.errors = missingParameters(draft.module?.parameters ?? [], draft.config);
+  }
+
+  fail(field: FieldName, message: string): void {
+    this.errors.set(serverName(this.draft, field), message);
+  }
+
+  /** The field is required if there is a message for when it is `missing`. */
+  text(field: TextName, missing?: string): string | undefined {
+    if (!applies(this.draft, field)) return undefined;
+    if (this.draft[field] === "" && missing !== undefined) this.fail(field, missing);
+    return this.draft[field] || undefined;
+  }
+
+  duration(field: TextName, min = 0): number | undefined {
+    if (!applies(this.draft, field)) return undefined;
+    const millis = parseDuration(this.draft[field]);
+    if (millis === null) this.fail(field, "Enter a duration with a unit, such as 30s or 1h 30m");
+    else if (millis < min) this.fail(field, `Must be at least ${min} ms`);
+    return millis ?? undefined;
+  }
+
+  optionalDuration(field: TextName, min = 0): number | undefined {
+    return this.draft[field].trim() === "" ? undefined : this.duration(field, min);
+  }
 }
 
 export function missingParameters(parameters: Parameter[], config: Config): Errors {
@@ -135,9 +159,4 @@ export function missingParameters(parameters: Parameter[], config: Config): Erro
 
 export function withoutEmpty(config: Config): Config {
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== ""));
-}
-
-/** The values to keep when the user selects another module. */
-export function declaredValues(parameters: Parameter[], config: Config): Config {
-  return Object.fromEntries(Object.entries(config).filter(([key]) => parameters.some(({ name }) => name === key)));
 }

@@ -1,8 +1,9 @@
-// Names the serdes and the partitioner that the HTTP API applies to a topic.
+// Names the plugins that are bound to a topic.
 import { useQuery } from "@tanstack/react-query";
 import { topicPluginsQuery } from "../processors/queries";
 
 const ROLES = [
+  ["validator", "Validator"],
   ["key_serde", "Key serde"],
   ["value_serde", "Value serde"],
   ["partitioner", "Partitioner"],

@@ -1,0 +1,8 @@
+// The reason for a rejection or a fault, with its times in the selected zone.
+import { useZone } from "../parts/zone";
+import { briefReason, withDates } from "./describe";
+
+export function Reason({ text }: { text: string | null | undefined }) {
+  const [zone] = useZone();
+  return withDates(briefReason(text), zone);
+}

@@ -1,0 +1,186 @@
+// The state of the deploy form, and which of its fields apply to each kind of processor.
+import type { Schemas } from "../api/client";
+import { formatDuration } from "../format";
+import { fieldOfTime, parseMillis } from "../time";
+import type { Parameter } from "./fields";
+import { type Kind, kindOf } from "./kinds";
+import type { Module, Processor } from "./queries";
+
+export type Config = Record<string, string>;
+
+/** The text fields, all empty. Durations are kept as typed, such as `1h 30m`. */
+const TEXTS = {
+  name: "",
+  input: "",
+  /** The start offset, or the start time in UTC. */
+  fromValue: "",
+  output: "",
+  /** Topic names, separated by commas or spaces. */
+  extraOutputs: "",
+  lateTopic: "",
+  size: "",
+  advance: "",
+  gap: "",
+  timeZone: "",
+  grace: "",
+  emitInterval: "",
+  joinWith: "",
+  before: "",
+  after: "",
+  history: "",
+  countBy: "",
+  rekeyField: "",
+  timeField: "",
+  idleAfter: "",
+  /** Empty means the default, and `none` means no limit. */
+  maxFuture: "",
+};
+
+export type TextName = keyof typeof TEXTS;
+
+export interface Choices {
+  kind: Kind;
+  from: "earliest" | "latest" | "offset" | "time";
+  windowType: Schemas["WindowType"];
+  unit: Schemas["CalendarUnit"];
+  emit: Schemas["Emit"];
+  joinType: Schemas["JoinType"];
+  joinKind: Schemas["JoinKind"];
+  time: "record" | "field" | "append" | "processing";
+}
+
+export type FieldName = TextName | keyof Choices | "module";
+
+/** A field that does not apply keeps its value, but is neither shown nor sent. */
+export interface Draft extends Record<TextName, string>, Choices {
+  module: Module | undefined;
+  config: Config;
+}
+
+export function newDraft(module: Module | undefined): Draft {
+  return {
+    ...TEXTS,
+    kind: (module && kindOf(module)) ?? "table",
+    module,
+    from: "earliest",
+    windowType: "tumbling",
+    unit: "day",
+    timeZone: "UTC",
+    emit: "update",
+    joinType: "stream-table",
+    joinKind: "inner",
+    time: "record",
+    config: {},
+  };
+}
+
+/** Fills the form from a deployed processor. The API does not return secrets, so they must be entered again. */
+export function draftOf(module: Module | undefined, processor: Processor): Draft {
+  const { kind, name, input, output, config, window, join, table } = processor;
+  const [from, fromValue] = splitTag<Draft["from"]>(processor.from);
+  const [time, timeField] = splitTag<Draft["time"]>(processor.time);
+  const empty = newDraft(module);
+  return {
+    module,
+    kind,
+    name,
+    input,
+    from,
+    fromValue: from === "time" ? fieldOfTime(parseMillis(fromValue) ?? 0, "utc") : fromValue,
+    output,
+    extraOutputs: processor.extra_outputs?.join(", ") ?? "",
+    lateTopic: processor.late_topic ?? "",
+    windowType: window?.type ?? empty.windowType,
+    size: durationText(window?.size_ms),
+    advance: durationText(window?.advance_ms),
+    gap: durationText(window?.gap_ms),
+    unit: window?.unit ?? empty.unit,
+    timeZone: window?.time_zone ?? empty.timeZone,
+    grace: durationText((window ?? join)?.grace_ms),
+    emit: processor.emit ?? empty.emit,
+    emitInterval: durationText(processor.emit_interval_ms),
+    joinType: join?.type ?? empty.joinType,
+    joinKind: join?.kind ?? empty.joinKind,
+    joinWith: join?.with ?? "",
+    before: durationText(join?.before_ms),
+    after: durationText(join?.after_ms),
+    history: durationText((join ?? table)?.history_ms),
+    countBy: table?.count_by ?? "",
+    rekeyField: processor.rekey?.field ?? "",
+    time,
+    timeField,
+    idleAfter: durationText(processor.idle_after_ms),
+    maxFuture: processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms),
+    config,
+  };
+}
+
+/** Splits `field:a:b` into `field` and `a:b`. */
+function splitTag<Tag extends string>(text: string): [Tag, string] {
+  const [tag, ...rest] = text.split(":");
+  return [tag as Tag, rest.join(":")];
+}
+
+function durationText(millis: number | null | undefined): string {
+  return millis === null || millis === undefined ? "" : formatDuration(millis);
+}
+
+const hasWindow = (draft: Draft, ...types: Draft["windowType"][]) => draft.kind === "aggregate" && types.includes(draft.windowType);
+const hasJoin = (draft: Draft, ...types: Draft["joinType"][]) => draft.kind === "join" && types.includes(draft.joinType);
+
+const CONDITIONS: Partial<Record<FieldName, (draft: Draft) => boolean>> = {
+  module: ({ kind }) => kind !== "table" && kind !== "rekey",
+  fromValue: ({ from }) => from === "offset" || from === "time",
+  extraOutputs: ({ module }) => module !== undefined,
+  lateTopic: ({ kind }) => kind !== "transform" && kind !== "rekey",
+  windowType: ({ kind }) => kind === "aggregate",
+  size: (draft) => hasWindow(draft, "tumbling", "hopping", "sliding"),
+  advance: (draft) => hasWindow(draft, "hopping"),
+  gap: (draft) => hasWindow(draft, "session"),
+  unit: (draft) => hasWindow(draft, "calendar"),
+  timeZone: (draft) => hasWindow(draft, "calendar"),
+  grace: (draft) => (draft.kind === "aggregate" ? draft.windowType !== "global" : hasJoin(draft, "stream-table", "stream-stream")),
+  emit: ({ kind }) => kind === "aggregate",
+  emitInterval: ({ kind, emit }) => kind === "aggregate" && emit === "interval",
+  joinType: ({ kind }) => kind === "join",
+  joinKind: ({ kind }) => kind === "join",
+  joinWith: ({ kind }) => kind === "join",
+  before: (draft) => hasJoin(draft, "stream-stream"),
+  after: (draft) => hasJoin(draft, "stream-stream"),
+  history: (draft) => draft.kind === "table" || hasJoin(draft, "stream-table"),
+  countBy: ({ kind }) => kind === "table",
+  rekeyField: ({ kind }) => kind === "rekey",
+  timeField: ({ time }) => time === "field",
+  idleAfter: ({ time }) => time !== "processing",
+};
+
+export function applies(draft: Draft, field: FieldName): boolean {
+  return CONDITIONS[field]?.(draft) ?? true;
+}
+
+export function emitModes({ windowType }: Draft): Draft["emit"][] {
+  if (windowType === "global") return ["update", "interval"];
+  return windowType === "sliding" || windowType === "session" ? ["update", "final"] : ["update", "interval", "final"];
+}
+
+export function joinKinds({ joinType }: Draft): Draft["joinKind"][] {
+  return joinType === "stream-table" ? ["inner", "left"] : ["inner", "left", "outer"];
+}
+
+/** Applies a change, and replaces the choices that it rules out. `modules` are the uploaded ones. */
+export function changed(before: Draft, part: Partial<Draft>, modules: Module[]): Draft {
+  const draft = { ...before, ...part };
+  if (draft.kind !== before.kind) {
+    draft.module = draft.kind === "join" ? undefined : modules.find((module) => kindOf(module) === draft.kind);
+  }
+  if (draft.module !== before.module) draft.config = declaredValues(draft.module?.parameters ?? [], draft.config);
+  if (draft.from !== before.from) draft.fromValue = "";
+  if (!emitModes(draft).includes(draft.emit)) draft.emit = "update";
+  if (!joinKinds(draft).includes(draft.joinKind)) draft.joinKind = "inner";
+  return draft;
+}
+
+/** The values to keep when the user selects another module. */
+export function declaredValues(parameters: Parameter[], config: Config): Config {
+  return Object.fromEntries(Object.entries(config).filter(([key]) => parameters.some(({ name }) => name === key)));
+}
