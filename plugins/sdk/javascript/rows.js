@@ -17,8 +17,11 @@ import { toBytes, toText } from "./text.js";
  * @property {Uint8Array} arena
  */
 
-/** The span length that represents null, and the row index that represents no row. */
-export const NULL = 0xffffffff;
+/**
+ * The span length that represents null, and the row index that represents no row. It is 0xffffffff in the WIT, but
+ * componentize-qjs converts every u32 as a signed number.
+ */
+export const NULL = -1;
 
 export class Row {
   #batch;
