@@ -1,9 +1,9 @@
-// The processor list and the uploaded modules.
+// The processors as a list or a graph, and the uploaded modules.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { type Schemas, serverUrl } from "../api/client";
 import { formatCount, formatRate, formatSpan } from "../format";
-import { Find } from "../parts/Controls";
+import { Choice, Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
 import { NameList, TopicLink } from "../parts/Links";
@@ -19,11 +19,16 @@ import { modulesQuery, type ProcessorStats, processorStatsQuery } from "./querie
 import { Reason } from "./Reason";
 import type { ProcessorsSearch } from "./search";
 import { StateBadge } from "./StateBadge";
+import { Topology } from "./Topology";
 
 const route = getRouteApi("/processors");
 
 /** The worst first. */
 const STATES = ["failed", "rejecting", "running", "paused"] as const;
+const VIEWS = [
+  [undefined, "List"],
+  ["topology", "Topology"],
+] as const;
 
 export function ProcessorsPage() {
   const search = route.useSearch();
@@ -40,7 +45,10 @@ export function ProcessorsPage() {
     <>
       <PageHead title="Processors" summary={data && summaryOf(data.processors)}>
         {data?.processors.length !== 0 && (
-          <Find label="Filter by name" value={search.filter} onChange={(filter) => change({ filter })} />
+          <>
+            <Choice label="View" value={search.view} options={VIEWS} onChange={(view) => change({ view })} />
+            <Find label="Filter by name" value={search.filter} onChange={(filter) => change({ filter })} />
+          </>
         )}
         <button type="button" className="button primary" onClick={() => change({ deploy: "new" })}>
           Deploy a processor
@@ -48,7 +56,7 @@ export function ProcessorsPage() {
       </PageHead>
       <QueryState query={query} what="processors" />
       {data !== undefined && (
-        <ProcessorList list={data} filter={search.filter ?? ""} onClear={() => change({ filter: undefined })} />
+        <ProcessorList list={data} search={search} onClear={() => change({ filter: undefined })} />
       )}
       <Modules />
       {isDeploying && <DeployForm module={deploying} onClose={() => change({ deploy: undefined })} />}
@@ -78,10 +86,17 @@ function FirstProcessor() {
   return <Starts starts={[start]} />;
 }
 
-function ProcessorList({ list, filter, onClear }: { list: Schemas["ProcessorStatsList"]; filter: string; onClear: () => void }) {
+interface ProcessorListProps {
+  list: Schemas["ProcessorStatsList"];
+  search: ProcessorsSearch;
+  onClear: () => void;
+}
+
+function ProcessorList({ list, search: { filter = "", view }, onClear }: ProcessorListProps) {
   if (list.processors.length === 0) return <FirstProcessor />;
   const found = list.processors.filter(({ processor }) => processor.name.toLowerCase().includes(filter.toLowerCase()));
   if (found.length === 0) return <Empty onClear={onClear}>No processors match.</Empty>;
+  if (view === "topology") return <Topology processors={list.processors} wanted={found} />;
   return (
     <Rows
       label="Processors"

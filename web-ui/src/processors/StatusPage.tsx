@@ -1,5 +1,6 @@
 // The Status tab of a processor: its flow, latest results, rejected records and tasks.
 import { useQuery } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import type { CSSProperties } from "react";
 import { formatCount, formatQuantity, formatRate } from "../format";
 import { NameList, TopicLink } from "../parts/Links";
@@ -53,6 +54,11 @@ function Flow({ tasks }: { tasks: Task[] }) {
         <p>{operationText(processor)}</p>
         <p>
           {total("processed")} processed, {total("rejected")} rejected, {total("late")} late
+        </p>
+        <p>
+          <Link to="/processors" search={{ view: "topology", filter: name }}>
+            Show in the topology
+          </Link>
         </p>
       </div>
       <Pipe rate={rateOut} rateMax={rateMax} unit="results/s" />

@@ -5,6 +5,7 @@ type Raw = Record<string, unknown>;
 
 export interface ProcessorsSearch {
   filter?: string;
+  view?: "topology";
   /** The digest of the module whose deploy form is open, or `new` for the form without a chosen module. */
   deploy?: string;
   /** The digest of the module whose details are open. */
@@ -12,7 +13,12 @@ export interface ProcessorsSearch {
 }
 
 export function processorsSearch(raw: Raw): ProcessorsSearch {
-  return { filter: textOf(raw, "filter"), deploy: textOf(raw, "deploy"), module: textOf(raw, "module") };
+  return {
+    filter: textOf(raw, "filter"),
+    view: oneOf(raw, "view", ["topology"]),
+    deploy: textOf(raw, "deploy"),
+    module: textOf(raw, "module"),
+  };
 }
 
 export function processorSearch(raw: Raw): { edit?: "yes" } {

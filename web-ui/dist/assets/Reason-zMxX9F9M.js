@@ -1,1 +1,0 @@
-import{hn as e}from"./shared-gzuPW1ez.js";import{o as t,t as n}from"./describe-BQBGLkaW.js";function r({text:r}){let[i]=e();return t(n(r),i)}export{r as t};
