@@ -93,6 +93,8 @@ pub(crate) fn shorten_to(text: &mut String, limit: usize) {
     if text.len() > limit {
         let end = text.floor_char_boundary(limit);
         text.truncate(end);
+        // Logs and dead letters keep these texts, and count only their length.
+        text.shrink_to_fit();
     }
 }
 
@@ -110,6 +112,7 @@ mod tests {
     fn a_long_reason_is_cut_at_a_characters_edge() {
         let trap = Trap::new(TrapKind::Fault, "ä".repeat(REASON_BYTES_MAX));
         assert_eq!(trap.reason.len(), REASON_BYTES_MAX);
+        assert!(trap.reason.capacity() < 2 * REASON_BYTES_MAX);
         let odd = Trap::new(TrapKind::Fault, format!("x{}", "ä".repeat(REASON_BYTES_MAX)));
         assert_eq!(odd.reason.len(), REASON_BYTES_MAX - 1);
     }

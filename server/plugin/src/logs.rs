@@ -96,6 +96,7 @@ impl Logs {
     ) {
         shorten_to(&mut message, TEXT_BYTES_MAX);
         fields.truncate(FIELDS_MAX);
+        fields.shrink_to_fit();
         for text in fields.iter_mut().flat_map(|(name, value)| [name, value]) {
             shorten_to(text, TEXT_BYTES_MAX);
         }
