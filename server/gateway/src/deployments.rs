@@ -5,6 +5,8 @@
 
 mod lock;
 mod log;
+mod shadow;
+mod start;
 mod topics;
 
 use std::time::Duration;
@@ -24,6 +26,8 @@ use crate::gateway::{Gateway, Shared};
 use crate::problem::Problem;
 use log::{Entry, InternalTopic};
 
+pub(crate) use shadow::Shadow;
+pub(crate) use start::await_start;
 pub(crate) use topics::{delete_changelog, prepare_topics};
 
 /// How long a read waits for the leader of an internal topic before it uses what this node has.

@@ -23,6 +23,7 @@ mod guard;
 mod hosts;
 mod idempotency;
 mod log_bounds;
+mod matching;
 mod metrics;
 mod monitor;
 mod openapi;

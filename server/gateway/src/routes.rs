@@ -23,6 +23,7 @@ mod produce;
 mod record;
 mod rejections;
 mod replicas;
+mod reprocessing;
 mod rest_proxy;
 mod search;
 mod stats;
@@ -47,6 +48,7 @@ use crate::gateway::Gateway;
 use crate::guard;
 use crate::openapi;
 use crate::problem::Problem;
+use reprocessing::{comparison, replay, rollback, shadow};
 
 pub(crate) use export::ExportFormat;
 pub(crate) use processor_status::{TaskState, lag};
@@ -93,6 +95,11 @@ fn table(forwarded: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> 
         routes!(processors::describe, processors::deploy, processors::delete),
         routes!(processors::pause),
         routes!(processors::resume),
+        routes!(replay::replay),
+        routes!(rollback::roll_back),
+        routes!(shadow::describe, shadow::deploy, shadow::delete),
+        routes!(shadow::promote),
+        routes!(comparison::compare),
         routes!(processor_status::status),
         routes!(processor_logs::logs),
         routes!(rejections::list),

@@ -176,6 +176,21 @@ pub struct Deployment {
     #[serde(default)]
     pub config: BTreeMap<String, String>,
     pub paused: bool,
+    /// What a rollback returns to.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub previous: Option<PreviousVersion>,
+    /// The processor repeats the work of another one for comparison, and its outputs are deleted with it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub is_shadow: bool,
+}
+
+/// The module and configuration of a processor before their last change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PreviousVersion {
+    pub version: u64,
+    #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
+    pub module: Option<Digest>,
+    pub config: BTreeMap<String, String>,
 }
 
 impl Deployment {
@@ -383,6 +398,8 @@ mod tests {
             max_future_ms: None,
             config: BTreeMap::from([("value_field".to_owned(), "delay".to_owned())]),
             paused: false,
+            previous: None,
+            is_shadow: false,
         }
     }
 

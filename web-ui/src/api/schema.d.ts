@@ -426,7 +426,8 @@ export interface paths {
         post?: never;
         /**
          * Delete a processor
-         * @description Also deletes its changelog topic unless `keep_state` is set. The output and dead-letter topics are kept.
+         * @description Also deletes its changelog topic unless `keep_state` is set. The output and dead-letter topics are kept. A shadow
+         *     is deleted with its processor, and always with all its topics.
          */
         delete: operations["delete_processor"];
         options?: never;
@@ -514,6 +515,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/processors/{name}/replay": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Replay a processor's input
+         * @description Discards the state and starts the next version at `from`, also if the processor was paused. Earlier results stay in
+         *     their topics. After an error, repeat the request.
+         */
+        post: operations["replay_processor"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/processors/{name}/resume": {
         parameters: {
             query?: never;
@@ -528,6 +550,94 @@ export interface paths {
          * @description Also restarts tasks that have stopped.
          */
         post: operations["resume_processor"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/processors/{name}/rollback": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Roll a processor back
+         * @description The next version has the module and configuration from before their last change. State and position are kept. Only
+         *     one step back is possible, so a repeated request does not undo the rollback.
+         */
+        post: operations["roll_back_processor"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/processors/{name}/shadow": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Describe a processor's shadow */
+        get: operations["describe_shadow"];
+        /**
+         * Start a shadow of a processor
+         * @description The shadow is the processor `{name}-shadow`. It reads the same input with an empty state and writes to topics of its
+         *     own. A running shadow with the same specification goes on. Any other is deleted with its results.
+         */
+        put: operations["deploy_shadow"];
+        post?: never;
+        /**
+         * Delete a processor's shadow
+         * @description Also deletes the shadow's state, results and dead letters.
+         */
+        delete: operations["delete_shadow"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/processors/{name}/shadow/comparison": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Compare a shadow's results with its processor's
+         * @description Results are matched by output, key, window, timestamp and occurrence.
+         */
+        get: operations["compare_shadow"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/processors/{name}/shadow/promote": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Promote a processor's shadow
+         * @description The processor gets the shadow's module and configuration, and keeps its own state, position and outputs. The shadow
+         *     is deleted.
+         */
+        post: operations["promote_shadow"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1322,6 +1432,29 @@ export interface components {
          * @enum {string}
          */
         CompactionState: "idle" | "due" | "cleaning" | "failed" | "uncleanable" | "disabled";
+        /** @description How a shadow's results differ from its processor's. */
+        Comparison: {
+            /** @description Results that both have, with different values or headers. */
+            changed: number;
+            /** @description Whether both have processed the whole input and all their results were read. */
+            complete: boolean;
+            /** @description The first 10 differences of each kind, by timestamp. */
+            examples: components["schemas"]["ResultDifference"][];
+            /** @description Results that only the shadow has. */
+            extra: number;
+            /** @description Why the comparison is not complete. Results can then be `missing` or `extra` although the modules agree. */
+            incomplete_because: components["schemas"]["ComparisonGap"][];
+            /** @description Results that only the processor has. */
+            missing: number;
+            /** @description Results that both have, with equal values and headers. */
+            same: number;
+        };
+        /**
+         * @description `limit_reached`: a side has more than `limit` results or 32 MiB. `results_deleted`: an output no longer starts at
+         *     offset 0. The others: that side has not committed the end of the input.
+         * @enum {string}
+         */
+        ComparisonGap: "processor_behind" | "shadow_behind" | "limit_reached" | "results_deleted";
         /** @description A configuration key and its effective value. */
         Config: {
             /** @description The valid values, or the valid entries of a list. */
@@ -2074,6 +2207,16 @@ export interface components {
             offsets: components["schemas"]["ConsumerOffset"][];
             records: components["schemas"]["PolledRecord"][];
         };
+        /** @description The module and configuration of a processor before their last change. */
+        PreviousProcessor: {
+            /** @description The configuration, without secret parameters. */
+            config: {
+                [key: string]: string;
+            };
+            module: string | null;
+            /** Format: int64 */
+            version: number;
+        };
         /** @description An error response (RFC 9457). */
         Problem: {
             /** @description A stable error code for programs, such as `unknown_topic_or_partition`. */
@@ -2167,7 +2310,10 @@ export interface components {
             module?: string;
             name: string;
             output: string;
+            previous?: components["schemas"]["PreviousProcessor"] | null;
             rekey?: components["schemas"]["ProcessorRekey"];
+            /** @description The processor whose shadow this one is. */
+            shadow_of?: string | null;
             state: components["schemas"]["ProcessorState"];
             /** @description The stores that hold the processor's state. */
             stores: string[];
@@ -2664,6 +2810,13 @@ export interface components {
             /** @description How many of them were grouped: the newest 10,000, and at most 32 MiB. */
             scanned: number;
         };
+        /** @description Where a replay starts and where it writes. */
+        Replay: {
+            /** @description The start position in every partition: `earliest`, `latest`, `offset:N` or `time:T`, as in a deployment. */
+            from: string;
+            /** @description The output topic from now on. It is created if it is missing. Defaults to the current one. */
+            output?: string | null;
+        };
         /** @description One replica. Its lag and size are null if its broker does not report them. */
         ReplicaStatus: {
             /** Format: int32 */
@@ -2712,6 +2865,20 @@ export interface components {
             to: "earliest" | "latest" | "time" | "offset" | "shift" | "plan";
             /** @description Reset this topic, also if the group has no offsets in it. Defaults to all partitions with a committed offset. */
             topic?: string | null;
+        };
+        /** @description A result that is changed, missing or extra. */
+        ResultDifference: {
+            /** @enum {string} */
+            kind: "changed" | "missing" | "extra";
+            processor: components["schemas"]["RowPreview"] | null;
+            shadow: components["schemas"]["RowPreview"] | null;
+            /** Format: int64 */
+            window_end: number | null;
+            /**
+             * Format: int64
+             * @description The start of the result's window, if it has one.
+             */
+            window_start: number | null;
         };
         /** @description A record with the first KiB of its key and value as text. Invalid UTF-8 is replaced. */
         RowPreview: {
@@ -2765,6 +2932,17 @@ export interface components {
             reached_timestamp?: number | null;
             /** Format: int64 */
             records_read: number;
+        };
+        /** @description How a shadow differs from its processor. An absent field has the processor's value. */
+        ShadowSpec: {
+            /** @description The module's whole configuration. */
+            config?: {
+                [key: string]: string;
+            } | null;
+            /** @description The start position: `earliest`, `latest`, `offset:N` or `time:T`, as in a deployment. */
+            from?: string | null;
+            /** @description The SHA-256 of an uploaded module. */
+            module?: string | null;
         };
         /** @description Input records that are counted but do not become dead letters. */
         SkippedRows: {
@@ -4235,6 +4413,42 @@ export interface operations {
             };
         };
     };
+    replay_processor: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Replay"];
+            };
+        };
+        responses: {
+            /** @description The replay has started */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Processor"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     resume_processor: {
         parameters: {
             query?: never;
@@ -4253,6 +4467,235 @@ export interface operations {
         };
         responses: {
             /** @description The processor was resumed */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Processor"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    roll_back_processor: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The processor was rolled back */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Processor"];
+                };
+            };
+            /** @description There is no previous version, or its module was deleted */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_shadow: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The shadow */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Processor"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deploy_shadow: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ShadowSpec"];
+            };
+        };
+        responses: {
+            /** @description The shadow was replaced or is unchanged */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Processor"];
+                };
+            };
+            /** @description The shadow was created */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Processor"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_shadow: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The shadow was deleted */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    compare_shadow: {
+        parameters: {
+            query?: {
+                /** @description Compare only results with this timestamp or a later one, in milliseconds since 1970. */
+                since?: number;
+                /** @description Compare only results with an earlier timestamp. */
+                until?: number;
+                /** @description The most results to read from each side. Defaults to 100,000. */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The counts with examples */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Comparison"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    promote_shadow: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The processor was upgraded */
             200: {
                 headers: {
                     [name: string]: unknown;

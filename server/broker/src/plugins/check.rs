@@ -222,6 +222,8 @@ mod tests {
             state: plugin::deployment::StateSettings::default(),
             max_future_ms: None,
             paused: false,
+            previous: None,
+            is_shadow: false,
         }
     }
 

@@ -49,6 +49,8 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         state: StateSettings::default(),
         max_future_ms: None,
         paused: false,
+        previous: None,
+        is_shadow: false,
     }
 }
 

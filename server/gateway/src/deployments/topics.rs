@@ -211,7 +211,7 @@ async fn ensure_partitions(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
     }
 }
 
-async fn find(writer: &Writer<'_>, name: &TopicName) -> Result<Option<Topic>, Problem> {
+pub(super) async fn find(writer: &Writer<'_>, name: &TopicName) -> Result<Option<Topic>, Problem> {
     match writer.gateway.client.describe_topic(writer.context, name).await {
         Ok(topic) => Ok(Some(topic)),
         Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => Ok(None),
@@ -219,7 +219,7 @@ async fn find(writer: &Writer<'_>, name: &TopicName) -> Result<Option<Topic>, Pr
     }
 }
 
-async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Problem> {
+pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Problem> {
     match writer.gateway.client.create_topic(writer.context, topic, false).await {
         Err(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error.into()),
         _ => Ok(()),
@@ -241,7 +241,7 @@ pub(crate) async fn delete_changelog(writer: &Writer<'_>, name: &ProcessorName) 
 
 /// Turns off time-based retention. Results and dead letters carry event timestamps, which may be old enough to expire
 /// at once. The user chooses the retention.
-fn unlimited_retention() -> BTreeMap<String, String> {
+pub(super) fn unlimited_retention() -> BTreeMap<String, String> {
     [("retention.ms".to_owned(), "-1".to_owned())].into()
 }
 

@@ -141,6 +141,8 @@ impl ProcessorSpec<'_> {
             state: self.state(StateSettings::default())?,
             config: config(self.config)?,
             paused: false,
+            previous: None,
+            is_shadow: false,
         };
         check_outputs(&deployment)?;
         Ok(deployment)

@@ -4,11 +4,13 @@
 //! response was lost can be retried.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use client::CallContext;
+use plugin::deployment::PreviousVersion;
 use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec, WindowSpec};
 use plugin::running::Deployed;
 use plugin::{Deployment, ProcessorName};
@@ -21,7 +23,7 @@ use super::processor_spec::{Emit, ProcessorSpec};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
 use crate::dead_letters::redrive::dismiss_inherited;
-use crate::deployments::{Writer, blocking, delete_changelog, prepare_topics};
+use crate::deployments::{Shadow, Writer, blocking, delete_changelog, prepare_topics};
 use crate::fields::{check_parameters, shown_config};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -98,6 +100,22 @@ pub(crate) struct Processor {
     dead_letter_topic: String,
     /// The topic that stores the processor's state.
     changelog_topic: String,
+    /// What a rollback returns to. Absent if none is possible.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous: Option<PreviousProcessor>,
+    /// The processor whose shadow this one is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shadow_of: Option<String>,
+}
+
+/// The module and configuration of a processor before their last change.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PreviousProcessor {
+    version: u64,
+    #[schema(required)]
+    module: Option<String>,
+    /// The configuration, without secret parameters.
+    config: BTreeMap<String, String>,
 }
 
 /// What a processor does. An `aggregate` has `window` and `emit`. A `join`, `table` or `rekey` has the field of that name.
@@ -175,6 +193,12 @@ impl Processor {
             config: shown_config(&deployment.config, module),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
+            previous: deployment.previous.as_ref().map(|previous| PreviousProcessor {
+                version: previous.version,
+                module: previous.module.map(|digest| digest.to_string()),
+                config: shown_config(&previous.config, previous.module.map(|it| gateway.plugins.module(&it))),
+            }),
+            shadow_of: Shadow::primary_of(name, deployment).map(str::to_owned),
         }
     }
 }
@@ -212,6 +236,7 @@ pub(crate) async fn deploy(
     let current = gateway.plugins.processor(&name);
     // A client that does not know these fields must be able to repeat its request without changing the processor.
     if let Some(current) = &current {
+        check_not_shadow(current)?;
         wanted.state = spec.state(current.deployment.state)?;
         if !spec.sets_max_future() {
             wanted.max_future_ms = current.deployment.max_future_ms;
@@ -221,9 +246,8 @@ pub(crate) async fn deploy(
         Some(current) => (StatusCode::OK, after(wanted, &current.deployment)),
         None => (StatusCode::CREATED, wanted),
     };
-    if current.is_none() && gateway.plugins.processors().len() >= PROCESSORS_MAX {
-        let detail = format!("the limit of {PROCESSORS_MAX} processors is reached; delete one first");
-        return Err(Problem::new(StatusCode::CONFLICT, "too_many_processors", detail));
+    if current.is_none() {
+        check_room(&gateway)?;
     }
     let is_first = current.is_none();
     let is_new = current.is_none_or(|current| *current.deployment != deployment);
@@ -241,8 +265,15 @@ pub(crate) async fn deploy(
 }
 
 /// The successor of `current`. The version increases only if something changed.
-fn after(wanted: Deployment, current: &Deployment) -> Deployment {
+pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
+    let is_upgrade = wanted.module != current.module || wanted.config != current.config;
+    let replaced = is_upgrade.then(|| PreviousVersion {
+        version: current.version,
+        module: current.module,
+        config: current.config.clone(),
+    });
     let mut next = Deployment {
+        previous: replaced.or_else(|| current.previous.clone()),
         version: current.version,
         paused: current.paused,
         ..wanted
@@ -266,7 +297,15 @@ fn check_topics(name: &ProcessorName, wanted: &Deployment) -> Result<(), Problem
     Ok(())
 }
 
-async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Result<(), Problem> {
+pub(super) fn check_room(gateway: &Gateway) -> Result<(), Problem> {
+    if gateway.plugins.processors().len() < PROCESSORS_MAX {
+        return Ok(());
+    }
+    let detail = format!("the limit of {PROCESSORS_MAX} processors is reached; delete one first");
+    Err(Problem::new(StatusCode::CONFLICT, "too_many_processors", detail))
+}
+
+pub(super) async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Result<(), Problem> {
     let find = |digest| {
         gateway.plugins.module(&digest).ok_or_else(|| {
             let detail = format!("`module`: module {digest} does not exist");
@@ -336,7 +375,8 @@ pub(crate) async fn describe(
 
 /// Delete a processor
 ///
-/// Also deletes its changelog topic unless `keep_state` is set. The output and dead-letter topics are kept.
+/// Also deletes its changelog topic unless `keep_state` is set. The output and dead-letter topics are kept. A shadow
+/// is deleted with its processor, and always with all its topics.
 #[utoipa::path(
     delete,
     path = "/api/v1/processors/{name}",
@@ -355,7 +395,14 @@ pub(crate) async fn delete(
     Parameters(how): Parameters<DeleteParameters>,
 ) -> Result<StatusCode, Problem> {
     let mut writer = Writer::begin(&gateway, &context).await?;
-    find(&gateway, &name)?;
+    let deployment = find(&gateway, &name)?.deployment;
+    if deployment.is_shadow {
+        Shadow { name, deployment }.remove(&mut writer).await?;
+        return Ok(StatusCode::NO_CONTENT);
+    }
+    if let Some(shadow) = Shadow::of(&gateway, &name) {
+        shadow.remove(&mut writer).await?;
+    }
     writer.write_processor(&name, None).await?;
     if !how.keep_state {
         writer.confirm_turn().await?;
@@ -419,9 +466,7 @@ async fn set_paused(
     body: &SmallBody,
     paused: bool,
 ) -> Result<Json<Processor>, Problem> {
-    if !body.bytes.is_empty() {
-        body.parse::<Nothing>()?;
-    }
+    expect_nothing(body)?;
     let mut writer = Writer::begin(gateway, context).await?;
     let current = find(gateway, name)?.deployment;
     let deployment = Deployment {
@@ -437,6 +482,30 @@ async fn set_paused(
 
 pub(super) fn find(gateway: &Gateway, name: &ProcessorName) -> Result<Deployed, Problem> {
     gateway.plugins.processor(name).ok_or_else(|| unknown(name))
+}
+
+/// Finds a processor that is not a shadow.
+pub(super) fn find_primary(gateway: &Gateway, name: &ProcessorName) -> Result<Arc<Deployment>, Problem> {
+    let deployed = find(gateway, name)?;
+    check_not_shadow(&deployed)?;
+    Ok(deployed.deployment)
+}
+
+/// A shadow's outputs are deleted with it, so no request may point it at other topics.
+fn check_not_shadow(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Problem> {
+    let Some(primary) = Shadow::primary_of(name, deployment) else {
+        return Ok(());
+    };
+    let detail = format!("processor {name} is a shadow; change it through processor {primary}");
+    Err(Problem::new(StatusCode::CONFLICT, "is_shadow", detail))
+}
+
+/// Accepts an empty body or `{}`.
+pub(super) fn expect_nothing(body: &SmallBody) -> Result<(), Problem> {
+    if !body.bytes.is_empty() {
+        body.parse::<Nothing>()?;
+    }
+    Ok(())
 }
 
 pub(super) fn unknown(name: &ProcessorName) -> Problem {

@@ -327,7 +327,7 @@ impl DeadLetter {
 }
 
 impl RowPreview {
-    fn new(partition: &TopicPartition, record: &Record) -> Self {
+    pub(super) fn new(partition: &TopicPartition, record: &Record) -> Self {
         RowPreview {
             topic: partition.topic.to_string(),
             partition: partition.partition.get(),

@@ -9,6 +9,7 @@ mod init;
 mod language;
 mod logs;
 mod operation;
+mod reprocess;
 mod show;
 mod test;
 
@@ -85,6 +86,8 @@ pub(crate) enum Verb {
         name: Processor,
     },
     Logs(logs::LogsArgs),
+    #[command(flatten)]
+    Reprocess(reprocess::Verb),
     Bind(bind::BindArgs),
     Unbind(bind::UnbindArgs),
     /// Delete a processor and its state, or an unused module. Records already written to topics are kept.
@@ -203,6 +206,7 @@ pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()>
         Verb::Pause { name } => switch(&api, &name, "pause", "paused").await,
         Verb::Resume { name } => switch(&api, &name, "resume", "resumed").await,
         Verb::Logs(args) => logs::run(&api, args).await,
+        Verb::Reprocess(verb) => reprocess::run(&api, verb).await,
         Verb::Bind(args) => bind::bind(&api, args).await,
         Verb::Unbind(args) => bind::unbind(&api, args).await,
         Verb::Delete {

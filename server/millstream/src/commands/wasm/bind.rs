@@ -1,19 +1,13 @@
 //! `wasm bind` and `wasm unbind`: the validator, serdes and partitioner of a topic.
 
-use std::path::Path;
-
-use anyhow::Context;
 use clap::{ArgGroup, Args};
 use hyper::Method;
 use model::TopicName;
-use plugin::host::Digest;
 use serde_json::{Value, json};
 
-use super::deploy::upload;
-use super::show::{module_line, text};
+use super::deploy::find_or_upload;
 use crate::cli::OutputArgs;
 use crate::commands::config::{key_value, topic_name};
-use crate::commands::digest;
 use crate::commands::http::{HttpClient, Payload};
 use crate::output::{print_json, tell};
 
@@ -67,7 +61,7 @@ pub(super) async fn bind(api: &HttpClient, args: BindArgs) -> anyhow::Result<()>
     ];
     for (role, module) in roles {
         if let Some(module) = module {
-            body[role] = module_digest(api, &module).await?.into();
+            body[role] = find_or_upload(api, &module).await?.into();
         }
     }
     let (_, bound) = api.send(Method::PUT, &path(&args.topic), Payload::Json(body)).await?;
@@ -87,19 +81,4 @@ pub(super) async fn unbind(api: &HttpClient, args: UnbindArgs) -> anyhow::Result
 /// Topic names need no URL escaping.
 fn path(topic: &TopicName) -> String {
     format!("/api/v1/topics/{topic}/plugins")
-}
-
-/// Resolves a digest, a digest prefix or a file. A file is uploaded.
-pub(super) async fn module_digest(api: &HttpClient, module: &str) -> anyhow::Result<String> {
-    if let Ok(digest) = module.parse::<Digest>() {
-        return Ok(digest.to_string());
-    }
-    if digest::is_prefix(module) && !Path::new(module).is_file() {
-        let found = digest::find(api, module).await?;
-        let found = found.with_context(|| format!("no file or uploaded module matches {module}"))?;
-        return Ok(found.to_string());
-    }
-    let uploaded = upload(api, Path::new(module)).await?;
-    tell(&format!("{module}: {}", module_line(&uploaded)));
-    Ok(text(&uploaded, "sha256").to_owned())
 }

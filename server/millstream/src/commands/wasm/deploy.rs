@@ -122,7 +122,7 @@ fn max_future(text: &str) -> Result<MaxFuture, String> {
     Ok(MaxFuture(Some(millis)))
 }
 
-fn begin(text: &str) -> Result<From, String> {
+pub(super) fn begin(text: &str) -> Result<From, String> {
     if let Ok(from) = From::from_str(text) {
         return Ok(from);
     }
@@ -156,7 +156,7 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     if status != StatusCode::CREATED {
         tell(&format!(
             "note: an existing processor continues from its current position. To reprocess the input, run \
-             `millstream wasm delete {}` and deploy it again. Earlier results stay in the output topic.",
+             `millstream wasm replay {}`. Earlier results stay in the output topic.",
             args.name.0
         ));
     }

@@ -16,7 +16,7 @@ pub(super) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
 }
 
 /// A field of any type as a table cell.
-fn cell(value: &Value, name: &str) -> String {
+pub(super) fn cell(value: &Value, name: &str) -> String {
     match &value[name] {
         Value::Null => "-".to_owned(),
         // Modules supply some of these texts. They must not break the table or control the terminal.

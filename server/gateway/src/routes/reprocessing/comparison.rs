@@ -1,0 +1,250 @@
+//! `GET /api/v1/processors/{name}/shadow/comparison`: compares the results of a processor and its shadow.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use axum::Json;
+use axum::extract::State;
+use client::CallContext;
+use client::admin::OffsetSpec;
+use model::Timestamp;
+use plugin::{Deployment, ProcessorName};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::shadow;
+use crate::dead_letters::Scan;
+use crate::deployments::blocking;
+use crate::gateway::Gateway;
+use crate::log_bounds::{bounds, offsets, partitions_of};
+use crate::matching::{OutputRecord, Pair, pair};
+use crate::problem::{Document, Problem};
+use crate::routes::lag;
+use crate::routes::parameters::{Caller, NamedProcessor, Parameters};
+use crate::routes::processors::find_primary;
+use crate::routes::rejections::RowPreview;
+
+/// The most results that are read from each side, and their size.
+const RESULTS_MAX: usize = 100_000;
+const RESULT_BYTES_MAX: usize = 32 << 20;
+/// The most examples of each kind of difference.
+const EXAMPLES_MAX: usize = 10;
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ComparisonParameters {
+    /// Compare only results with this timestamp or a later one, in milliseconds since 1970.
+    #[param(minimum = 0)]
+    since: Option<i64>,
+    /// Compare only results with an earlier timestamp.
+    #[param(minimum = 0)]
+    until: Option<i64>,
+    /// The most results to read from each side. Defaults to 100,000.
+    #[param(minimum = 1, maximum = 100_000)]
+    limit: Option<usize>,
+}
+
+/// How a shadow's results differ from its processor's.
+#[derive(Default, Serialize, ToSchema)]
+pub(crate) struct Comparison {
+    /// Results that both have, with equal values and headers.
+    same: usize,
+    /// Results that both have, with different values or headers.
+    changed: usize,
+    /// Results that only the processor has.
+    missing: usize,
+    /// Results that only the shadow has.
+    extra: usize,
+    /// Whether both have processed the whole input and all their results were read.
+    complete: bool,
+    /// Why the comparison is not complete. Results can then be `missing` or `extra` although the modules agree.
+    #[schema(value_type = Vec<ComparisonGap>)]
+    incomplete_because: BTreeSet<ComparisonGap>,
+    /// The first 10 differences of each kind, by timestamp.
+    examples: Vec<ResultDifference>,
+}
+
+/// `limit_reached`: a side has more than `limit` results or 32 MiB. `results_deleted`: an output no longer starts at
+/// offset 0. The others: that side has not committed the end of the input.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ComparisonGap {
+    ProcessorBehind,
+    ShadowBehind,
+    LimitReached,
+    ResultsDeleted,
+}
+
+/// A result that is changed, missing or extra.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ResultDifference {
+    #[schema(inline)]
+    kind: DifferenceKind,
+    /// The start of the result's window, if it has one.
+    #[schema(required)]
+    window_start: Option<i64>,
+    #[schema(required)]
+    window_end: Option<i64>,
+    #[schema(required)]
+    processor: Option<RowPreview>,
+    #[schema(required)]
+    shadow: Option<RowPreview>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum DifferenceKind {
+    Changed,
+    Missing,
+    Extra,
+}
+
+/// Reads the two sides and notes what it cannot cover.
+struct Reader<'a> {
+    gateway: &'a Gateway,
+    context: &'a CallContext,
+    times: Range<i64>,
+    limit: usize,
+    gaps: BTreeSet<ComparisonGap>,
+}
+
+/// Compare a shadow's results with its processor's
+///
+/// Results are matched by output, key, window, timestamp and occurrence.
+#[utoipa::path(
+    get,
+    path = "/api/v1/processors/{name}/shadow/comparison",
+    tag = "processors",
+    operation_id = "compare_shadow",
+    params(("name" = String, Path, description = "The processor's name"), ComparisonParameters),
+    responses(
+        (status = 200, description = "The counts with examples", body = Comparison),
+        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn compare(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedProcessor(name): NamedProcessor,
+    Parameters(wanted): Parameters<ComparisonParameters>,
+) -> Result<Json<Comparison>, Problem> {
+    let mut reader = Reader::new(&gateway, &context, &wanted)?;
+    let (primary, shadow) = (find_primary(&gateway, &name)?, shadow::find(&gateway, &name)?);
+    let _permit = gateway.reads.acquire().await;
+    // A task writes its results before it commits, so those of the positions seen here are in the outputs.
+    let positions = [&name, &shadow.name].map(|name| positions(&gateway, name));
+    let old = reader.results(&primary).await?;
+    let new = reader.results(&shadow.deployment).await?;
+    // The input's end comes last. If both had reached it, neither has written since.
+    let input = gateway.client.describe_topic(&context, &primary.input).await?;
+    let ends = offsets(&gateway.client, &context, &partitions_of(&input), OffsetSpec::Latest).await?;
+    let ends: Vec<_> = ends.into_values().map(Some).collect();
+    let behind = [ComparisonGap::ProcessorBehind, ComparisonGap::ShadowBehind];
+    let behind = behind.into_iter().zip(positions).filter(|(_, it)| *it != ends);
+    reader.gaps.extend(behind.map(|(gap, _)| gap));
+
+    let mut comparison = Comparison {
+        complete: reader.gaps.is_empty(),
+        incomplete_because: reader.gaps,
+        ..Comparison::default()
+    };
+    let count = move || {
+        pair(&old, &new, |pair| comparison.add(&pair));
+        Json(comparison)
+    };
+    blocking(count).await
+}
+
+/// The committed position of each task, or `None` for a task that lags on any input.
+fn positions(gateway: &Gateway, name: &ProcessorName) -> Vec<Option<i64>> {
+    let tasks = gateway.plugins.status(name).map(|it| it.tasks).unwrap_or_default();
+    let positions = tasks.iter().map(|task| task.position.filter(|_| lag(task) == Some(0)));
+    positions.map(|position| position.map(model::Offset::get)).collect()
+}
+
+impl<'a> Reader<'a> {
+    fn new(gateway: &'a Gateway, context: &'a CallContext, wanted: &ComparisonParameters) -> Result<Self, Problem> {
+        let limit = wanted.limit.unwrap_or(RESULTS_MAX);
+        if !(1..=RESULTS_MAX).contains(&limit) {
+            return Err(Problem::field("limit", format!("must be between 1 and {RESULTS_MAX}")));
+        }
+        for (field, time) in [("since", wanted.since), ("until", wanted.until)] {
+            if time.is_some_and(i64::is_negative) {
+                return Err(Problem::field(field, "must not be negative"));
+            }
+        }
+        Ok(Reader {
+            gateway,
+            context,
+            times: wanted.since.unwrap_or(i64::MIN)..wanted.until.unwrap_or(i64::MAX),
+            limit,
+            gaps: BTreeSet::new(),
+        })
+    }
+
+    /// Results outside the time range count towards the limits, so that those bound the work.
+    async fn results(&mut self, deployment: &Deployment) -> Result<Vec<OutputRecord>, Problem> {
+        let (client, context) = (&self.gateway.client, self.context);
+        let (mut results, mut count, mut size_bytes) = (Vec::new(), 0, 0);
+        for (output, topic) in deployment.outputs().enumerate() {
+            let partitions = partitions_of(&client.describe_topic(context, topic).await?);
+            let ranges = bounds(client, context, &partitions).await?;
+            let starts = match Timestamp::from_wire(self.times.start.max(-1)) {
+                Some(since) => Some(offsets(client, context, &partitions, OffsetSpec::Time(since)).await?),
+                None => None,
+            };
+            for (partition, range) in &ranges {
+                let start = match &starts {
+                    Some(starts) => starts.get(partition).copied().unwrap_or(range.end),
+                    None => range.start,
+                };
+                if range.start > 0 && start <= range.start {
+                    self.gaps.insert(ComparisonGap::ResultsDeleted);
+                }
+                let mut scan = Scan::new(client, context, partition, start.max(range.start)..range.end);
+                while let Some(record) = scan.next().await? {
+                    count += 1;
+                    if count > self.limit || size_bytes + scan.size_bytes > RESULT_BYTES_MAX {
+                        self.gaps.insert(ComparisonGap::LimitReached);
+                        return Ok(results);
+                    }
+                    if self.times.contains(&record.timestamp.millis()) {
+                        let partition = partition.clone();
+                        results.push(OutputRecord {
+                            output,
+                            partition,
+                            record,
+                        });
+                    }
+                }
+                size_bytes += scan.size_bytes;
+            }
+        }
+        Ok(results)
+    }
+}
+
+impl Comparison {
+    fn add(&mut self, pair: &Pair<'_>) {
+        let (count, kind, old, new) = match *pair {
+            Pair::Same => return self.same += 1,
+            Pair::Changed(old, new) => (&mut self.changed, DifferenceKind::Changed, Some(old), Some(new)),
+            Pair::Missing(old) => (&mut self.missing, DifferenceKind::Missing, Some(old), None),
+            Pair::Extra(new) => (&mut self.extra, DifferenceKind::Extra, None, Some(new)),
+        };
+        *count += 1;
+        if *count <= EXAMPLES_MAX {
+            let window = old.or(new).map(OutputRecord::window).unwrap_or_default();
+            let [window_start, window_end] = window.map(|text| std::str::from_utf8(text?).ok()?.parse().ok());
+            let preview = |it: &OutputRecord| RowPreview::new(&it.partition, &it.record);
+            self.examples.push(ResultDifference {
+                kind,
+                window_start,
+                window_end,
+                processor: old.map(preview),
+                shadow: new.map(preview),
+            });
+        }
+    }
+}
