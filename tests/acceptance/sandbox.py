@@ -30,6 +30,7 @@ RATIO_MAX = 2
 # The allocator keeps some freed memory, and each case leaves the metadata of its topics.
 GROWTH_MIB_MAX = 48
 MEMORY_WAIT_SECONDS = 20
+EVIDENCE_WAIT_SECONDS = 20
 PRODUCE_PAUSE_SECONDS = 0.001
 TRIGGER_PAUSE_SECONDS = 0.1
 WINDOW = {"type": "tumbling", "size_ms": deployments.DAY, "grace_ms": 0}
@@ -116,6 +117,15 @@ class Soak:
             time.sleep(TRIGGER_PAUSE_SECONDS)
         return refusal, peak
 
+    def evidence(self, fault):
+        """Returns the status and the log. The status shows a fault only once the task has committed."""
+        deadline = time.monotonic() + EVIDENCE_WAIT_SECONDS
+        while True:
+            found = str((status(self.api, fault.name), self.api.get(f"/api/v1/processors/{fault.name}/logs")))
+            if re.search(fault.evidence, found) or time.monotonic() > deadline:
+                return found
+            time.sleep(TRIGGER_PAUSE_SECONDS)
+
     def run(self, fault):
         """Returns the figures and what went wrong."""
         if "start" not in fault.config:
@@ -124,10 +134,9 @@ class Soak:
             measured = pool.submit(self.produce, self.seconds)
             refusal, peak = self.provoke(fault, measured.done)
         healthy = wait_processed(self.api, "healthy", "healthy-in")["tasks"][0]
-        path = f"/api/v1/processors/{fault.name}"
-        evidence = refusal or str((status(self.api, fault.name), self.api.get(f"{path}/logs")))
+        evidence = refusal or self.evidence(fault)
         if not refusal:
-            self.api.call("DELETE", path)
+            self.api.call("DELETE", f"/api/v1/processors/{fault.name}")
         before, self.quiet = self.quiet, self.produce(self.seconds / 2)
         deadline = time.monotonic() + MEMORY_WAIT_SECONDS
         while (after := self.memory_mib()) > self.baseline_mib + GROWTH_MIB_MAX and time.monotonic() < deadline:
