@@ -181,3 +181,34 @@ def a_redrive_waits_for_the_unreplicated_copies_of_a_dead_broker(cluster, admin)
     follower.thaw()
     until_equal(2, source.offset, "the end of the input")
     equal(0, third.api(*request)["sent"], "the number of further copies")
+
+
+@scenario
+def a_join_reads_across_brokers_and_any_broker_shows_its_state(cluster, admin):
+    first, second, third = cluster.form(controllers=1, brokers=3)[:3]
+    admin.create("orders", [2, 3], configs=KEEP)
+    admin.create("customers", [1, 3], configs=KEEP)
+    join = {"type": "stream-table", "with": "customers", "kind": "left"}
+    first.api("PUT", "processors/enrich", {"input": "orders", "from": "earliest", "output": "output", "join": join})
+
+    def send(topic, value, time):
+        first.api("POST", f"topics/{topic}/records", {"records": [{"key": "k", "value": value, "timestamp": time}]})
+
+    def expect(broker, processed, *nodes):
+        def tasks():
+            return [(it["broker"], it["state"], it["processed"]) for it in first.api("GET", "processors/enrich/status")["tasks"]]
+
+        until_equal([(broker, "running", processed)], tasks, "the task")
+        for node in nodes:
+            until_equal(200, lambda: node.request("GET", "processors/enrich/state")[0], f"the state's status on {node}")
+            equal(["Ada"], [it["value"] for it in node.api("GET", "processors/enrich/state?key=k")["entries"]], "the table")
+
+    send("customers", "Ada", 1)
+    send("orders", 1, 2)
+    expect(2, 2, first, second, third)
+    second.kill()
+    expect(3, 2, first, third)
+    send("orders", 2, 3)
+    expect(3, 3)
+    page = first.api("GET", "topics/output/records?from=earliest&value_format=json")
+    equal([[1, "Ada"], [2, "Ada"]], [it["value"] for it in page["records"]], "results")

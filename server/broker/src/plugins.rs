@@ -17,6 +17,7 @@ mod modules;
 mod reporter;
 mod reports;
 mod running;
+mod trials;
 
 use std::path::PathBuf;
 use std::sync::Arc;

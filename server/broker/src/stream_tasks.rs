@@ -20,6 +20,7 @@ mod commit;
 mod dead_letters;
 mod inputs;
 mod local_store;
+mod queries;
 mod restore;
 mod rows;
 mod run;

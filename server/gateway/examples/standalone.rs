@@ -52,6 +52,25 @@ impl RunningPlugins for NoPlugins {
         Err(plugin::operation::FieldError::new("name", "this gateway runs no processors").into())
     }
 
+    fn trial(
+        &self,
+        name: &ProcessorName,
+        deployment: &Deployment,
+        _: &[plugin::Batch],
+    ) -> Result<plugin::trial::TrialReport, DeploymentError> {
+        self.check(name, deployment)
+            .map(|()| plugin::trial::TrialReport::default())
+    }
+
+    fn query(
+        &self,
+        _: &ProcessorName,
+        _: model::PartitionIndex,
+        _: plugin::state::StateQuery,
+    ) -> plugin::running::Queried {
+        Box::pin(async { Err(plugin::state::QueryError::Unavailable("no task runs here".to_owned())) })
+    }
+
     fn processors(&self) -> Vec<Deployed> {
         Vec::new()
     }

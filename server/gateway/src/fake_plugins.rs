@@ -220,6 +220,20 @@ impl RunningPlugins for FakePlugins {
         self.refusal.lock().unwrap().clone().map_or(Ok(()), Err)
     }
 
+    fn trial(
+        &self,
+        name: &ProcessorName,
+        deployment: &Deployment,
+        _: &[plugin::Batch],
+    ) -> Result<plugin::trial::TrialReport, DeploymentError> {
+        self.check(name, deployment)
+            .map(|()| plugin::trial::TrialReport::default())
+    }
+
+    fn query(&self, _: &ProcessorName, _: PartitionIndex, _: plugin::state::StateQuery) -> plugin::running::Queried {
+        Box::pin(async { Err(plugin::state::QueryError::Unavailable("no task runs here".to_owned())) })
+    }
+
     fn processors(&self) -> Vec<Deployed> {
         let processors = self.state().processors.into_iter();
         processors

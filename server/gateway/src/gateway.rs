@@ -123,6 +123,8 @@ pub(crate) struct Shared {
     pub(crate) host: Arc<dyn Host>,
     /// Serializes this node's changes to modules and deployments.
     pub(crate) changes: Arc<Mutex<()>>,
+    /// Lets one test of a processor run at a time.
+    pub(crate) trials: Arc<Mutex<()>>,
     /// Serializes this node's redrives.
     pub(crate) redrives: Arc<Mutex<()>>,
     pub(crate) monitor: Monitor,
@@ -171,6 +173,7 @@ impl Shared {
             plugins: parts.plugins,
             host: parts.host,
             changes: Arc::default(),
+            trials: Arc::default(),
             redrives: Arc::default(),
             metrics: Metrics::new(&parts.build),
             figures: parts.figures,

@@ -15,7 +15,7 @@ const TAGS: &[(&str, &str)] = &[
     ("records", "Produce, consume and delete records"),
     ("groups", "Consumer groups"),
     ("modules", "WebAssembly modules and topic plugins"),
-    ("processors", "Deploy, monitor and pause windowed processors"),
+    ("processors", "Deploy, test, monitor and pause stream processors"),
     ("stats", "Rates, sizes, lag and faults, with seven days of history"),
     ("operations", "Health checks, metrics and API documentation"),
 ];

@@ -17,7 +17,9 @@ mod positions;
 mod processor_logs;
 mod processor_operation;
 mod processor_spec;
+mod processor_state;
 mod processor_status;
+mod processor_trial;
 mod processors;
 mod produce;
 mod record;
@@ -101,6 +103,8 @@ fn table(forwarded: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> 
         routes!(shadow::promote),
         routes!(comparison::compare),
         routes!(processor_status::status),
+        routes!(processor_state::read),
+        routes!(processor_trial::test),
         routes!(processor_logs::logs),
         routes!(rejections::list),
         routes!(rejections::redrive),

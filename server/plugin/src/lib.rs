@@ -29,6 +29,7 @@ pub mod serde;
 pub mod state;
 mod string_encoded;
 pub mod transform;
+pub mod trial;
 pub mod validator;
 pub mod window_aggregator;
 

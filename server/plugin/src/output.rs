@@ -365,7 +365,10 @@ mod tests {
         ] {
             let mut output = output();
             assert!(
-                matches!(output.emit(&columns), Err(ColumnsError::Range { .. })),
+                matches!(
+                    output.emit(&columns),
+                    Err(ColumnsError::Range { .. } | ColumnsError::Output { .. })
+                ),
                 "{columns:?}"
             );
             assert!(output.rows().is_empty());

@@ -10,12 +10,15 @@ use std::sync::Arc;
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
+use crate::batch::Batch;
 use crate::dead_letter::RedriveProgress;
 use crate::deployment::{Deployment, ProcessorName, TopicPlugins};
 use crate::host::{Digest, Module, ModuleError, ModuleInfo};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
 use crate::operation::FieldError;
+use crate::state::{QueryError, StatePage, StateQuery};
+use crate::trial::TrialReport;
 
 /// A named deployment and the time of its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -168,6 +171,9 @@ impl fmt::Display for ModuleUser {
 /// See [`RunningPlugins::next_change`].
 pub type NextChange = Pin<Box<dyn Future<Output = ()> + Send>>;
 
+/// See [`RunningPlugins::query`].
+pub type Queried = Pin<Box<dyn Future<Output = Result<StatePage, QueryError>> + Send>>;
+
 /// The plugins of this node.
 pub trait RunningPlugins: Send + Sync {
     /// How far this node has followed the topics of modules and deployments.
@@ -202,6 +208,20 @@ pub trait RunningPlugins: Send + Sync {
     /// # Errors
     /// If the processor cannot run under this name.
     fn check(&self, name: &ProcessorName, deployment: &Deployment) -> Result<(), DeploymentError>;
+
+    /// Runs a deployment on a batch of each input, without writing anything. Blocks for some seconds at most.
+    ///
+    /// # Errors
+    /// If the processor cannot run.
+    fn trial(
+        &self,
+        name: &ProcessorName,
+        deployment: &Deployment,
+        rows: &[Batch],
+    ) -> Result<TrialReport, DeploymentError>;
+
+    /// Reads the state of a task that runs on this node.
+    fn query(&self, name: &ProcessorName, partition: PartitionIndex, query: StateQuery) -> Queried;
 
     /// All processors, sorted by name.
     fn processors(&self) -> Vec<Deployed>;

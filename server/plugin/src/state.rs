@@ -106,6 +106,14 @@ impl StateQuery {
     }
 }
 
+/// Why a task does not answer a query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum QueryError {
+    Invalid(String),
+    /// The task is not running here, or its store or module has failed.
+    Unavailable(String),
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct StatePage {
     pub entries: Vec<StateEntry>,

@@ -350,7 +350,7 @@ impl Task {
             return;
         }
         let before = self.counters();
-        let mut step = Step::new(effects, &self.options().limits);
+        let mut step = Step::new(effects, &self.options().limits, self.calls().guest_calls);
         let outcome = work(self.operator.as_mut(), &mut step);
         // A failed store may have interrupted a change.
         if !matches!(outcome, Err(Halt::Store(_))) {

@@ -26,6 +26,7 @@ pub struct Trial {
     elapsed: Duration,
     held: Delivery,
     held_bytes: usize,
+    is_overdue: Box<dyn Fn() -> bool>,
 }
 
 impl Trial {
@@ -43,7 +44,13 @@ impl Trial {
             elapsed: Duration::ZERO,
             held: Delivery::default(),
             held_bytes: 0,
+            is_overdue: Box::new(|| false),
         })
+    }
+
+    /// Sets a condition that is checked between steps and ends the trial.
+    pub fn give_up_when(&mut self, is_overdue: impl Fn() -> bool + 'static) {
+        self.is_overdue = Box::new(is_overdue);
     }
 
     /// Processes rows of one input. Their offsets must be above those of its earlier rows.
@@ -136,6 +143,9 @@ impl Trial {
             effects.into_iter().try_for_each(|effect| self.execute(effect))?;
             if is_done {
                 return Ok(());
+            }
+            if (self.is_overdue)() {
+                return Err(TrialError("the test takes too long".to_owned()));
             }
         }
         Err(TrialError(

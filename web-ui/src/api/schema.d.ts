@@ -644,6 +644,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/processors/{name}/state": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Read a processor's state
+         * @description Returns the open windows, the table or the stored records of one task, as they are now. That can be ahead of the last
+         *     commit. Any broker answers. The task must be running or paused.
+         */
+        get: operations["read_processor_state"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/processors/{name}/status": {
         parameters: {
             query?: never;
@@ -658,6 +679,28 @@ export interface paths {
         get: operations["processor_status"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/processors/{name}/test": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Test a processor
+         * @description Runs the specification on records of one input partition, with an empty state. Nothing is written or created, and the
+         *     processor need not exist. The sample begins at `from`. With `latest`, it is the last records. A table on the right
+         *     side of a join is read from its beginning. A node runs one test at a time, for about 10 seconds at most.
+         */
+        post: operations["test_processor"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2522,6 +2565,16 @@ export interface components {
             /** Format: int64 */
             version: number;
         };
+        /** @description A page of one task's store. */
+        ProcessorStore: {
+            /** @description Continues with the next page. Null after the last one. */
+            cursor: string | null;
+            /** @description Sorted by key and time. Tumbling, hopping and calendar windows are sorted by window first. */
+            entries: components["schemas"]["StoreEntry"][];
+            /** Format: int32 */
+            partition: number;
+            store: string;
+        };
         /** @description A table holds the latest value of each key and writes each change. A null value deletes a key. */
         ProcessorTable: {
             /** @description Write 1, -1 or 0 for the value of this JSON field when a key joins it, leaves it or stays in it. */
@@ -2616,6 +2669,25 @@ export interface components {
              * @description Module calls that trapped (crashed or exceeded a limit) since the task started.
              */
             traps: number;
+        };
+        /** @description What a processor would do with a sample of its input. */
+        ProcessorTest: {
+            /** @description Why the processor could not go on, or null. */
+            error: string | null;
+            /** @description The records that were too late to have any effect. */
+            late: components["schemas"]["TestRecord"][];
+            logs: components["schemas"]["TestLogLine"][];
+            /** @description The number of records in the sample. */
+            records: number;
+            /** @description What would go to the dead-letter topic. */
+            rejections: components["schemas"]["TestRecord"][];
+            results: components["schemas"]["TestRecord"][];
+            /** @description The number of records that had no key or no value, or were late for any of their windows. */
+            skipped: number;
+            /** @description The first 100 entries of each store, after the last record. Windows that are still open are here. */
+            state: components["schemas"]["ProcessorStore"][];
+            /** @description Whether a list above was cut at 1000 records or 4 MiB, or a table was too large to be read whole. */
+            truncated: boolean;
         };
         /** @description The windows of an aggregation. */
         ProcessorWindow: {
@@ -2963,6 +3035,22 @@ export interface components {
             partition: number;
             topic: string;
         };
+        /** @description A key with its value. The value of a window is the result that it would emit now. */
+        StoreEntry: {
+            key: string | null;
+            key_format: components["schemas"]["Format"] | null;
+            /**
+             * Format: int64
+             * @description The event time, in milliseconds since the Unix epoch. The stores of a transform have none.
+             */
+            timestamp?: number;
+            value: unknown;
+            value_format: components["schemas"]["Format"] | null;
+            /** Format: int64 */
+            window_end?: number;
+            /** Format: int64 */
+            window_start?: number;
+        };
         /** @description What an event or a fault is about. */
         Subject: {
             /** @enum {string} */
@@ -2977,6 +3065,25 @@ export interface components {
          * @enum {string}
          */
         TaskState: "restoring" | "running" | "paused" | "backing_off" | "stopped" | "rejecting";
+        /** @description A message that the module has logged. */
+        TestLogLine: {
+            level: components["schemas"]["LogLevel"];
+            message: string;
+        };
+        /** @description A result, or a record that was rejected or late. */
+        TestRecord: components["schemas"]["StoreEntry"] & {
+            /** @description The topic of the record that led to this one. */
+            input: string;
+            /**
+             * Format: int64
+             * @description The offset of that record. Null if a timer did.
+             */
+            offset: number | null;
+            /** @description Why the record was rejected or late. */
+            reason?: string;
+            /** @description The topic that would receive the record. Null for a late record without a late topic. */
+            topic: string | null;
+        };
         /** @description The times of a history's points. The last point contains the latest sample. */
         TimeAxis: {
             /** Format: int64 */
@@ -4715,6 +4822,55 @@ export interface operations {
             };
         };
     };
+    read_processor_state: {
+        parameters: {
+            query?: {
+                /** @description The task. By default, the partition that Kafka producers choose for `key`, or 0. */
+                partition?: number;
+                /** @description One of the processor's `stores`. By default, the first. */
+                store?: string;
+                /** @description Only the entries of this key. */
+                key?: string;
+                /** @description Only keys from this one on, in byte order. */
+                start?: string;
+                /** @description Only keys before this one. */
+                end?: string;
+                /** @description The format of `key`, `start` and `end`: `text` (the default) or `base64`. */
+                key_format?: components["schemas"]["Format"];
+                /** @description The most entries of the page (default 100). */
+                limit?: number;
+                /** @description The `cursor` of the previous page. */
+                cursor?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of the store */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProcessorStore"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     processor_status: {
         parameters: {
             query?: never;
@@ -4734,6 +4890,56 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ProcessorStatus"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    test_processor: {
+        parameters: {
+            query?: {
+                /** @description The partition to take the records from (default 0). */
+                partition?: number;
+                /** @description The most records to take from each stream (default 100). */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The processor's name */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ProcessorSpec"];
+            };
+        };
+        responses: {
+            /** @description The outcome */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProcessorTest"];
+                };
+            };
+            /** @description The specification is invalid; see `field` */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description The request failed */

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use model::TopicName;
 use model::spelling;
-use plugin::Parameter;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
 use plugin::host::ModuleInfo;
 use plugin::operation::FieldError;
 use plugin::running::{Deployed, DeploymentError};
+use plugin::{ModuleError, Parameter};
 use streams::TaskOptions;
 
 /// The name prefix of internal topics.
@@ -48,6 +48,14 @@ pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, FieldError
     options.commit_after_bytes = usize::try_from(state.commit_bytes).unwrap_or(usize::MAX);
     options.cache_bytes = usize::try_from(state.cache_bytes).unwrap_or(usize::MAX);
     Ok(options)
+}
+
+/// A module that does not start has usually refused its configuration.
+pub(super) fn start_refusal(error: ModuleError) -> DeploymentError {
+    match error {
+        ModuleError::Start(reason) => field("config", format!("rejected by the module: {reason}")),
+        other => other.into(),
+    }
 }
 
 fn field(field: &'static str, reason: impl Into<String>) -> DeploymentError {

@@ -8,10 +8,10 @@ use model::{PartitionIndex, TopicName};
 use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::descriptor::Task;
-use plugin::running::{Deployed, DeploymentError, Followed, ModuleUser, NextChange, ProcessorStatus};
-use plugin::{
-    Digest, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleError, ModuleInfo, RunningPlugins,
-};
+use plugin::running::{Deployed, DeploymentError, Followed, ModuleUser, NextChange, ProcessorStatus, Queried};
+use plugin::state::StateQuery;
+use plugin::trial::TrialReport;
+use plugin::{Batch, Digest, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleInfo, RunningPlugins};
 
 use streams::Plugin;
 use streams::changelog::ChangelogKey;
@@ -121,13 +121,23 @@ impl RunningPlugins for NodePlugins {
         check::check(name, deployment, module.as_deref().map(Module::info), &others)?;
         // Start an instance to validate the configuration. Its log output is discarded.
         let settings = instance_settings(name, deployment, PartitionIndex::new(0), Arc::default(), Arc::default());
-        match Plugin::start(&check::options(deployment)?.definition, module.as_deref(), settings) {
-            Err(ModuleError::Start(reason)) => Err(DeploymentError::Field {
-                field: "config",
-                reason: format!("rejected by the module: {reason}"),
-            }),
-            made => Ok(made.map(drop)?),
-        }
+        let started = Plugin::start(&check::options(deployment)?.definition, module.as_deref(), settings);
+        started.map(drop).map_err(check::start_refusal)
+    }
+
+    fn trial(
+        &self,
+        name: &ProcessorName,
+        deployment: &Deployment,
+        rows: &[Batch],
+    ) -> Result<TrialReport, DeploymentError> {
+        let module = deployment.module.map(|digest| self.modules.load(&digest)).transpose()?;
+        check::check(name, deployment, module.as_deref().map(Module::info), &[])?;
+        super::trials::run(name, deployment, module.as_deref(), rows, self.broker.clock().now())
+    }
+
+    fn query(&self, name: &ProcessorName, partition: PartitionIndex, query: StateQuery) -> Queried {
+        Box::pin(self.board.query(name, partition, query))
     }
 
     fn processors(&self) -> Vec<Deployed> {

@@ -7,8 +7,11 @@ use model::{BrokerId, Offset, PartitionIndex};
 use plugin::ProcessorName;
 use plugin::report::{ReportKey, TaskAssignment, TaskReport};
 use plugin::running::{TaskPhase, TaskStatus};
+use plugin::state::{QueryError, StatePage, StateQuery};
 use streams::{Refusal, Refused, Rejections, Task};
 use tokio::sync::watch;
+
+use super::queries::Queries;
 
 /// The status entry of one task.
 pub(super) struct TaskEntry {
@@ -17,6 +20,7 @@ pub(super) struct TaskEntry {
     assignment: Mutex<Option<TaskAssignment>>,
     /// Results that became dead letters since the task started.
     results: Mutex<Rejections>,
+    pub(super) queries: Queries,
     /// Counts phase changes. Shared with the board.
     changes: watch::Sender<u64>,
 }
@@ -146,6 +150,21 @@ impl TaskBoard {
         tasks.map(|place| place.status()).collect()
     }
 
+    /// Reads the state of a task.
+    pub(crate) fn query(
+        &self,
+        name: &ProcessorName,
+        partition: PartitionIndex,
+        query: StateQuery,
+    ) -> impl Future<Output = Result<StatePage, QueryError>> + use<> {
+        let task = self.lock().get(name).and_then(|tasks| tasks.get(&partition).cloned());
+        async move {
+            let task =
+                task.ok_or_else(|| QueryError::Unavailable("the task is moving to another broker".to_owned()))?;
+            task.queries.ask(task.status().phase, query).await
+        }
+    }
+
     /// What other brokers need to know of the tasks.
     pub(crate) fn reports(&self) -> BTreeMap<ReportKey, TaskReport> {
         let mut reports = BTreeMap::new();
@@ -180,6 +199,7 @@ impl TaskBoard {
             status: Mutex::new(TaskStatus::new(partition, self.broker, phase)),
             assignment: Mutex::default(),
             results: Mutex::default(),
+            queries: Queries::default(),
             changes: self.changes.clone(),
         });
         self.lock()

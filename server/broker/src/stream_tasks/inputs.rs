@@ -11,6 +11,7 @@ use plugin::logs::Level;
 use streams::Task;
 use tracing::warn;
 
+use super::queries::Query;
 use super::rows::{Step, Steps};
 use super::run::{Halt, Job};
 use super::step_size::StepSize;
@@ -38,6 +39,7 @@ pub(super) enum Read {
     Rows(Vec<Step>),
     /// All inputs were at their end when the wait was over.
     Idle,
+    Query(Query),
     /// A command has arrived.
     Interrupted,
 }
@@ -75,7 +77,9 @@ impl Job {
             return Ok(Read::Interrupted);
         }
         tokio::select! {
+            biased;
             read = self.fill(&mut inputs.0, deadline, size) => read,
+            query = self.place.queries.next() => Ok(Read::Query(query)),
             changed = commands.changed() => changed.map(|()| Read::Interrupted).map_err(|_| Halt::Asked(None)),
         }
     }

@@ -182,7 +182,7 @@ impl Job {
     async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
         self.refused = 0;
         self.place.show(&task, self.refused);
-        self.wait_while_paused(task.position()).await?;
+        let task = self.wait_while_paused(task).await?;
         let mut size = StepSize::new(task.options().definition.folds_per_row());
         let task = self.advance(task, Call::Claim, &mut size).await?;
         self.place.set_phase(TaskPhase::Running);
@@ -196,7 +196,7 @@ impl Job {
                 task = self.flush(task, &mut size).await?;
                 // A paused task holds no records.
                 inputs = Inputs::at(&task);
-                self.wait_while_paused(task.position()).await?;
+                task = self.wait_while_paused(task).await?;
                 task = self.advance(task, Call::Resume, &mut size).await?;
                 continue;
             }
@@ -207,7 +207,12 @@ impl Job {
                     inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
                 }
                 Read::Idle => task = self.advance(task, Call::Idle, &mut size).await?,
+                Read::Query(query) => task = self.answer(task, query).await?,
                 Read::Interrupted => {}
+            }
+            // With a backlog, a read never waits. Steps and queries then take turns.
+            if let Some(query) = self.place.queries.waiting() {
+                task = self.answer(task, query).await?;
             }
         }
     }
@@ -355,23 +360,27 @@ impl Job {
         self.commands.has_changed().is_ok() && *self.commands.borrow() == Command::Run
     }
 
-    async fn wait_while_paused(&mut self, position: Offset) -> Result<(), Halt> {
+    async fn wait_while_paused(&mut self, mut task: Task) -> Result<Task, Halt> {
         self.check_commands()?;
         if *self.commands.borrow_and_update() != Command::Pause {
-            return Ok(());
+            return Ok(task);
         }
+        let position = task.position();
         info!(plugin = %self.name, partition = %self.partition(), offset = %position, "task paused");
         self.log(Level::Info, format!("paused at offset {position}"), Vec::new());
         self.place.set_phase(TaskPhase::Paused);
         while *self.commands.borrow_and_update() == Command::Pause {
             self.refresh_ends().await;
             // The loop condition handles both a timeout and a new command.
-            let _ = tokio::time::timeout(PAUSED_LOOK_INTERVAL, self.commands.changed()).await;
+            tokio::select! {
+                _ = tokio::time::timeout(PAUSED_LOOK_INTERVAL, self.commands.changed()) => {}
+                query = self.place.queries.next() => task = self.answer(task, query).await?,
+            }
             self.check_commands()?;
         }
         self.log(Level::Info, "resumed".to_owned(), Vec::new());
         self.place.set_phase(TaskPhase::Running);
-        Ok(())
+        Ok(task)
     }
 
     async fn pause_for(&mut self, wait: Duration) -> Result<(), Halt> {

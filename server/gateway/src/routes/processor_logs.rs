@@ -92,6 +92,18 @@ pub(crate) enum LogLevel {
     Error,
 }
 
+impl From<plugin::logs::Level> for LogLevel {
+    fn from(level: plugin::logs::Level) -> Self {
+        match level {
+            plugin::logs::Level::Trace => LogLevel::Trace,
+            plugin::logs::Level::Debug => LogLevel::Debug,
+            plugin::logs::Level::Info => LogLevel::Info,
+            plugin::logs::Level::Warn => LogLevel::Warn,
+            plugin::logs::Level::Error => LogLevel::Error,
+        }
+    }
+}
+
 /// A structured field of a log entry.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LogField {
@@ -106,13 +118,7 @@ impl ProcessorLogEntry {
             sequence: entry.sequence,
             time: entry.time.millis(),
             partition: entry.partition.get(),
-            level: match entry.level {
-                plugin::logs::Level::Trace => LogLevel::Trace,
-                plugin::logs::Level::Debug => LogLevel::Debug,
-                plugin::logs::Level::Info => LogLevel::Info,
-                plugin::logs::Level::Warn => LogLevel::Warn,
-                plugin::logs::Level::Error => LogLevel::Error,
-            },
+            level: entry.level.into(),
             message: entry.message,
             fields: fields.map(|(name, value)| LogField { name, value }).collect(),
         }

@@ -128,9 +128,15 @@ struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
-    fn of(object: &'static str, written: &'a RawValue) -> Result<Self, Problem> {
+    fn of(object: &'static str, known: &[&str], written: &'a RawValue) -> Result<Self, Problem> {
         let unread = serde_json::from_str(written.get()).map_err(|_| Problem::field(object, "must be an object"));
         let mut unread: BTreeMap<String, &RawValue> = unread?;
+        if let Some(name) = unread.keys().find(|name| !known.contains(&name.as_str())) {
+            return Err(Problem::field(
+                object,
+                format!("unknown field `{name}`, expected one of {}", known.join(", ")),
+            ));
+        }
         unread.retain(|_, value| value.get() != "null");
         Ok(Members { object, unread })
     }
@@ -154,8 +160,8 @@ impl<'a> Members<'a> {
     fn finish<T>(self, read: T) -> Result<T, Problem> {
         match self.unread.keys().next() {
             Some(name) => Err(Problem::field(
-                self.object,
-                format!("unknown field `{name}` for this kind of {}", self.object),
+                &self.path(name),
+                format!("not allowed for this type of {}", self.object),
             )),
             None => Ok(read),
         }
@@ -167,7 +173,19 @@ impl<'a> Members<'a> {
 }
 
 pub(super) fn window(written: &RawValue) -> Result<WindowSpec, Problem> {
-    let mut members = Members::of("window", written)?;
+    let mut members = Members::of(
+        "window",
+        &[
+            "type",
+            "size_ms",
+            "advance_ms",
+            "gap_ms",
+            "unit",
+            "time_zone",
+            "grace_ms",
+        ],
+        written,
+    )?;
     let window = match members.required("type")? {
         WindowType::Tumbling => {
             let size_ms = members.at_least("size_ms", 1)?;
@@ -220,7 +238,19 @@ pub(super) fn window(written: &RawValue) -> Result<WindowSpec, Problem> {
 }
 
 pub(super) fn join(written: &RawValue) -> Result<JoinSpec, Problem> {
-    let mut members = Members::of("join", written)?;
+    let mut members = Members::of(
+        "join",
+        &[
+            "type",
+            "with",
+            "kind",
+            "before_ms",
+            "after_ms",
+            "grace_ms",
+            "history_ms",
+        ],
+        written,
+    )?;
     let (sides, with): (_, String) = (members.required("type")?, members.required("with")?);
     let (with, kind) = (parsed("join.with", TopicName::new(&with))?, members.required("kind")?);
     let join = match sides {
@@ -243,7 +273,7 @@ pub(super) fn join(written: &RawValue) -> Result<JoinSpec, Problem> {
 }
 
 pub(super) fn table(written: &RawValue) -> Result<TableSpec, Problem> {
-    let mut members = Members::of("table", written)?;
+    let mut members = Members::of("table", &["history_ms", "count_by"], written)?;
     let table = TableSpec {
         history_ms: members.optional("history_ms")?,
         count_by: members.optional("count_by")?,
@@ -252,7 +282,7 @@ pub(super) fn table(written: &RawValue) -> Result<TableSpec, Problem> {
 }
 
 pub(super) fn rekey(written: &RawValue) -> Result<RekeySpec, Problem> {
-    let mut members = Members::of("rekey", written)?;
+    let mut members = Members::of("rekey", &["field"], written)?;
     let field = members.required("field")?;
     members.finish(RekeySpec { field })
 }

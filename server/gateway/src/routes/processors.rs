@@ -306,6 +306,13 @@ pub(super) fn check_room(gateway: &Gateway) -> Result<(), Problem> {
 }
 
 pub(super) async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Result<(), Problem> {
+    check_module(gateway, deployment)?;
+    let (plugins, name, deployment) = (gateway.plugins.clone(), name.clone(), deployment.clone());
+    Ok(blocking(move || plugins.check(&name, &deployment)).await??)
+}
+
+/// Checks that the module exists, fits the kind of processor and has its required parameters.
+pub(super) fn check_module(gateway: &Gateway, deployment: &Deployment) -> Result<(), Problem> {
     let find = |digest| {
         gateway.plugins.module(&digest).ok_or_else(|| {
             let detail = format!("`module`: module {digest} does not exist");
@@ -328,8 +335,7 @@ pub(super) async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &
     if let Some(module) = &module {
         check_parameters(&deployment.config, &module.descriptor)?;
     }
-    let (plugins, name, deployment) = (gateway.plugins.clone(), name.clone(), deployment.clone());
-    Ok(blocking(move || plugins.check(&name, &deployment)).await??)
+    Ok(())
 }
 
 /// List processors

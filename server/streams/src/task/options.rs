@@ -42,6 +42,9 @@ pub struct Limits {
     pub step_bytes: usize,
     /// Results after which a step yields.
     pub step_results: usize,
+    /// Plugin calls after which a step yields. A plugin can keep its timers due for ever, and the task must still commit
+    /// and obey commands.
+    pub step_calls: u64,
     /// Maximum traps per step while isolating bad rows. The task then backs off, or stops if no call succeeded.
     pub traps_per_step: u32,
     /// How often a task backs off without progress before it stops.
@@ -63,6 +66,7 @@ impl Default for Limits {
             result_bytes: 900 << 10,
             step_bytes: 4 << 20,
             step_results: 16_384,
+            step_calls: 1_024,
             traps_per_step: 128,
             retries: 5,
             back_off_min: Duration::from_millis(100),

@@ -16,13 +16,14 @@ pub(super) struct Step<'a> {
     pub any_succeeded: bool,
     /// Whether any row or timer has been handled.
     pub has_progressed: bool,
-    pub timer_calls: usize,
+    /// The task's count of plugin calls when the step began.
+    pub calls_before: u64,
     /// Whether the step ends with a checkpoint even if none is due.
     pub wants_checkpoint: bool,
 }
 
 impl<'a> Step<'a> {
-    pub(super) fn new(effects: &'a mut Vec<Effect>, limits: &Limits) -> Self {
+    pub(super) fn new(effects: &'a mut Vec<Effect>, limits: &Limits, calls_before: u64) -> Self {
         Step {
             effects,
             delivery: Delivery::default(),
@@ -31,7 +32,7 @@ impl<'a> Step<'a> {
             traps_left: limits.traps_per_step,
             any_succeeded: false,
             has_progressed: false,
-            timer_calls: 0,
+            calls_before,
             wants_checkpoint: false,
         }
     }

@@ -207,9 +207,7 @@ impl Operator for Transforming {
         let most = self.core.options.limits.firings_per_call.max(1);
         let (mut limit, mut is_repeated, mut given_up) = (most, false, None::<String>);
         while let Some((clock, now)) = self.due_clock()? {
-            // A plugin can keep its timers due for ever. The task must still commit and obey commands.
-            step.timer_calls += 1;
-            if self.core.is_step_full(step) || (step.has_progressed && step.timer_calls > most) {
+            if self.core.is_step_full(step) {
                 return Err(Halt::Yield);
             }
             self.begin_call(step);

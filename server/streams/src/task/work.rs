@@ -123,7 +123,8 @@ impl Core {
 
     /// Ends a step that has done some work and reached a limit.
     pub(super) fn is_step_full(&self, step: &Step<'_>) -> bool {
-        step.has_progressed && (step.is_full(&self.options.limits) || self.is_cache_full())
+        let (limits, calls) = (&self.options.limits, self.calls.guest_calls - step.calls_before);
+        step.has_progressed && (step.is_full(limits) || calls >= limits.step_calls || self.is_cache_full())
     }
 }
 

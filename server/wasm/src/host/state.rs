@@ -193,3 +193,6 @@ fn keys_of(columns: &state::Columns) -> Result<Vec<&[u8]>> {
         .collect();
     keys.ok_or_else(|| Error::msg("a key must not be null"))
 }
+
+#[cfg(test)]
+mod tests;

@@ -49,6 +49,7 @@ enum Act {
     Put(u8, u8),
     Remove(u8),
     Commit,
+    Write,
     Reopen,
     Scan(u8, u8, usize, usize),
 }
@@ -58,6 +59,7 @@ fn acts() -> impl Strategy<Value = Vec<Act>> {
         4 => (0..12u8, any::<u8>()).prop_map(|(key, value)| Act::Put(key, value)),
         3 => (0..12u8).prop_map(Act::Remove),
         2 => Just(Act::Commit),
+        1 => Just(Act::Write),
         1 => Just(Act::Reopen),
         4 => (0..12u8, 0..14u8, 0..5usize, 0..12usize).prop_map(|(from, to, entries, bytes)| Act::Scan(from, to, entries, bytes)),
     ];
@@ -92,6 +94,11 @@ proptest! {
                     end += 1;
                     on_disk.committed(Offset::new(end)).unwrap();
                 }
+                Act::Write => {
+                    let stored = on_disk.end();
+                    on_disk.write().unwrap();
+                    prop_assert_eq!(on_disk.end(), stored);
+                }
                 Act::Reopen => {
                     end += 1;
                     on_disk.committed(Offset::new(end)).unwrap();
@@ -105,6 +112,7 @@ proptest! {
                     let (from, to) = (pane(&[from]), pane(&[to]));
                     prop_assert_eq!(on_disk.scan(&from, &to, limit).unwrap(), in_memory.scan(&from, &to, limit).unwrap());
                     prop_assert_eq!(on_disk.get(&from).unwrap(), in_memory.get(&from).unwrap());
+                    prop_assert_eq!(on_disk.last(&from, &to).unwrap(), in_memory.last(&from, &to).unwrap());
                     prop_assert_eq!(on_disk.scan(PANES, &to, limit).unwrap(), in_memory.scan(PANES, &to, limit).unwrap());
                 }
             }

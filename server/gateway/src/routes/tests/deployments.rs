@@ -232,11 +232,14 @@ async fn a_processor_gets_the_topics_that_it_needs() {
     for (field, value) in [
         ("name", "delays"),
         ("state", "running"),
+        ("kind", "aggregate"),
+        ("time", "record"),
         ("dead_letter_topic", "delays-dead-letter"),
         ("changelog_topic", "delays-changelog"),
     ] {
         expected[field] = value.into();
     }
+    expected["stores"] = serde_json::json!(["windows"]);
     expected["version"] = 1.into();
     expected["max_future_ms"] = 60_000.into();
     expected["commit_interval_ms"] = 500.into();
@@ -347,7 +350,10 @@ async fn each_field_that_cannot_be_is_named() {
         ("/window", 5.into(), "window"),
         ("/window", serde_json::json!(["tumbling", 5, null, 0]), "window"),
         ("/window", serde_json::json!({"size": 5}), "window"),
-        ("/window/type", "sliding".into(), "window.type"),
+        ("/window/type", "slanted".into(), "window.type"),
+        ("/window/type", "sliding".into(), "window.advance_ms"),
+        ("/window/type", "session".into(), "window.gap_ms"),
+        ("/window/type", "calendar".into(), "window.unit"),
         ("/window/size_ms", 0.into(), "window.size_ms"),
         ("/window/size_ms", 1.5.into(), "window.size_ms"),
         ("/window/size_ms", "5".into(), "window.size_ms"),

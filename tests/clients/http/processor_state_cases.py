@@ -1,0 +1,90 @@
+"""Reading the state of a processor, testing one before it is deployed, and specifications that cannot run."""
+
+import server
+from api import call, case
+from plugin_files import upload, upload_example
+from processors import Processor, counting, send, source, specification
+
+TUMBLING = {"type": "tumbling", "size_ms": 10, "grace_ms": 100}
+
+
+def places(page):
+    return [(it.get("window_start"), it["key"], it["value"]) for it in page["entries"]]
+
+
+@case
+def state_is_read_by_key_by_range_and_page_by_page():
+    events = source()
+    with Processor(events, **counting(upload("window-aggregates"), TUMBLING, "final")) as counts:
+        send(events, ("a", 1, 1), ("b", 1, 2), ("c", 1, 3), ("b", 1, 12), ("b", 1, 13))
+        everything = [(0, "a", 1), (0, "b", 1), (0, "c", 1), (10, "b", 2)]
+        assert places(counts.wait().state()) == everything and counts.described["stores"] == ["windows"]
+        assert places(counts.state("?key=b")) == places(counts.state("?key=Yg%3D%3D&key_format=base64")) == everything[1::2]
+        assert places(counts.state("?start=b&end=c")) == everything[1::2]
+        first = counts.state("?limit=3")
+        second = counts.state(f"?limit=3&cursor={first['cursor']}")
+        assert (places(first) + places(second), second["cursor"]) == (everything, None)
+
+        call("POST", f"{counts.path}/pause", {}, ok=200)
+        server.wait_for(lambda: counts.status()["tasks"][0]["state"] == "paused", "the task is paused")
+        assert places(counts.state()) == everything
+        call("GET", f"{counts.path}/state?store=left").problem(404, "unknown_store")
+        call("GET", f"{counts.path}/state?partition=1").problem(404, "unknown_partition")
+        for query in ("limit=0", "limit=1001", "cursor=AAAA", "cursor=%21", "key=a&start=a", "key=%21&key_format=base64"):
+            call("GET", f"{counts.path}/state?{query}").problem(400, "invalid_request")
+    call("GET", f"{counts.path}/state").problem(404, "unknown_processor")
+
+
+@case
+def a_test_shows_results_state_and_rejections_and_writes_nothing():
+    events, path = source(), "/api/v1/processors/http-untried"
+    send(events, ("a", 1, 1), ("a", "text", 2), (None, 1, 3), ("a", 2, 200), ("a", 4, 5))
+    wanted = specification(events, **counting(upload("window-aggregates"), TUMBLING, "final") | {"config": {"aggregate": "sum"}})
+    tried = call("POST", f"{path}/test", wanted, ok=200).json
+    assert [(it["topic"], it["window_end"], it["value"], it["offset"]) for it in tried["results"]] == [(wanted["output"], 10, 1, 3)]
+    assert [(it["offset"], it["reason"]) for it in tried["rejections"]] == [(1, "the value is no number")]
+    assert ([it["value"] for it in tried["late"]], places(tried["state"][0])) == ([4], [(200, "a", 2)])
+    assert (tried["records"], tried["skipped"], tried["truncated"], tried["error"]) == (5, 2, False, None)
+    call("GET", path).problem(404, "unknown_processor")
+    call("GET", f"/api/v1/topics/{wanted['output']}", ok=404)
+
+    newest = call("POST", f"{path}/test?limit=1", wanted | {"from": "latest"}, ok=200).json
+    assert places(newest["state"][0]) == [(0, "a", 4)]
+    words = specification(events, module=upload_example("split-words"))
+    assert [it["key"] for it in call("POST", f"{path}/test?limit=2", words, ok=200).json["results"]] == ["1", "text"]
+    table = source()
+    send(table, ("a", "known", 0))
+    lookup = specification(events, join={"type": "stream-table", "with": table, "kind": "inner"})
+    assert [it["value"] for it in call("POST", f"{path}/test?limit=1", lookup, ok=200).json["results"]] == [[1, "known"]]
+    call("POST", f"{path}/test?partition=1", wanted).problem(422, "unknown_topic")
+    call("POST", f"{path}/test", wanted | {"config": {"aggregate": "median"}}).problem(422, "invalid_field")
+    call("POST", f"{path}/test?limit=0", wanted).problem(400, "invalid_request")
+
+
+@case
+def a_specification_that_cannot_run_names_its_field():
+    events, wider = source(), source(2)
+    aggregator, transform = upload("window-aggregates"), upload_example("split-words")
+    days = {"type": "calendar", "unit": "day", "time_zone": "Berlin", "grace_ms": 0}
+    for field, fields in (
+        ("module", {}),
+        ("module", {"module": transform, "table": {}}),
+        ("window", {"module": aggregator}),
+        ("join", {"module": upload_example("json-pairs")}),
+        ("window.time_zone", counting(aggregator, days)),
+        ("emit", counting(aggregator, {"type": "global"}, "final")),
+        ("time", {"table": {}, "time": "append"}),
+        ("time", {"table": {}, "time": "field:"}),
+        ("config", {"table": {}, "config": {"a": "b"}}),
+        ("rekey", {"table": {}, "rekey": {"field": "a"}}),
+        ("late_topic", {"module": transform, "late_topic": "http-late"}),
+        ("extra_outputs", {"module": transform, "extra_outputs": [events]}),
+        ("join.with", {"join": {"type": "table-table", "with": wider, "kind": "inner"}}),
+        ("join.with", {"join": {"type": "table-table", "with": "http-absent", "kind": "inner"}}),
+        ("join.grace_ms", {"join": {"type": "table-table", "with": events, "kind": "inner", "grace_ms": 1}}),
+    ):
+        answer = call("PUT", "/api/v1/processors/http-refused", specification(events, **fields), ok=422)
+        assert answer.json["field"] == field, (fields, answer.text)
+    with Processor(events, table={}) as table:
+        changed = table.specification | {"table": None, "rekey": {"field": "a"}}
+        call("PUT", table.path, changed).problem(409, "orphans_state")
