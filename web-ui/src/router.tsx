@@ -7,7 +7,7 @@ import { messagesSearch } from "./messages/search";
 import { OverviewPage } from "./overview/OverviewPage";
 import { rangeSearch } from "./parts/Throughput";
 import { logsSearch } from "./processors/logs";
-import { processorSearch, processorsSearch, resultsSearch, windowsSearch } from "./processors/search";
+import { processorSearch, processorsSearch, resultsSearch, stateSearch, windowsSearch } from "./processors/search";
 import { parseSearch, stringifySearch, zoneOf } from "./search";
 import { BrokenPage, MissingPage } from "./shell/ErrorPages";
 import { Shell } from "./shell/Shell";
@@ -92,6 +92,12 @@ const results = createRoute({
   validateSearch: resultsSearch,
   component: lazyRouteComponent(() => import("./processors/ResultsPage"), "ResultsPage"),
 });
+const state = createRoute({
+  getParentRoute: () => processor,
+  path: "/state",
+  validateSearch: stateSearch,
+  component: lazyRouteComponent(() => import("./processors/StatePage"), "StatePage"),
+});
 const deadLetters = createRoute({
   getParentRoute: () => processor,
   path: "/dead-letters",
@@ -133,7 +139,7 @@ export const router = createRouter({
     topics,
     topic.addChildren([topicIndex, messages, partitions, usage, configs]),
     processors,
-    processor.addChildren([status, logs, results, deadLetters, settings]),
+    processor.addChildren([status, logs, results, state, deadLetters, settings]),
     groups,
     group,
     reset,

@@ -10,6 +10,7 @@ import { EditableFields, ModuleParameters, NewProcessorFields } from "./DeployFi
 import { changed, type Draft, draftOf, newDraft } from "./draft";
 import { type Module, modulesQuery, type Processor, processorStatsQuery, type Spec } from "./queries";
 import { type Errors, specOf } from "./spec";
+import { TestBench } from "./TestBench";
 
 interface DeployFormProps {
   module: Module | undefined;
@@ -51,12 +52,17 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
     setErrors(found);
     if (found.size === 0) deploying.mutate(spec);
   };
+  const showTestErrors = (found: Errors) => {
+    deploying.reset();
+    setErrors(found);
+  };
   const form = { draft, errors, set: (part: Partial<Draft>) => setDraft((before) => changed(before, part, modules)) };
   return (
     <Dialog title={isNew ? "Deploy a processor" : `Edit ${current.name}`} isLarge onClose={onClose}>
       <form ref={element} className="deploy" onSubmit={submit} noValidate>
         {isNew ? <NewProcessorFields form={form} /> : <EditableFields form={form} />}
         <ModuleParameters form={form} />
+        <TestBench draft={draft} onErrors={showTestErrors} errorsOf={(error) => errorsOf(error, element.current)} />
         {deploying.isError && errors.size === 0 && (
           <ProblemNotice error={deploying.error} title="Could not deploy the processor" />
         )}

@@ -17,6 +17,7 @@ const route = getRouteApi("/processors/$processor");
 const TABS = [
   { label: "Status", to: "/processors/$processor" },
   { label: "Results", to: "/processors/$processor/results" },
+  { label: "State", to: "/processors/$processor/state" },
   { label: "Dead letters", to: "/processors/$processor/dead-letters" },
   { label: "Logs", to: "/processors/$processor/logs" },
   { label: "Settings", to: "/processors/$processor/settings" },

@@ -60,3 +60,26 @@ export function resultsSearch(raw: Raw): ResultsSearch {
     page: countOf(raw, "page") || undefined,
   };
 }
+
+export interface StateSearch {
+  store?: string;
+  /** By default, the partition of `key`, or 0. */
+  partition?: number;
+  key?: string;
+  /** Lists the keys from `key` on, instead of only that one. */
+  match?: "from";
+  /** The format of `key`; text if absent. */
+  format?: "base64";
+  cursor?: string;
+}
+
+export function stateSearch(raw: Raw): StateSearch {
+  return {
+    store: textOf(raw, "store"),
+    partition: countOf(raw, "partition"),
+    key: textOf(raw, "key"),
+    match: oneOf(raw, "match", ["from"]),
+    format: oneOf(raw, "format", ["base64"]),
+    cursor: textOf(raw, "cursor"),
+  };
+}
