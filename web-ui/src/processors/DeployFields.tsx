@@ -77,10 +77,16 @@ export function EditableFields({ form }: FormProps) {
   );
 }
 
-function ModuleSelect({ form: { draft, errors, set }, isWhole }: FormProps & { isWhole?: boolean }) {
+interface ModuleSelectProps extends FormProps {
+  isWhole?: boolean;
+  /** Whether even a join needs a module. */
+  isRequired?: boolean;
+}
+
+export function ModuleSelect({ form: { draft, errors, set }, isWhole, isRequired = false }: ModuleSelectProps) {
   const modules = useQuery(modulesQuery).data?.modules.filter((module) => kindOf(module) === draft.kind) ?? [];
   if (!applies(draft, "module")) return null;
-  const isOptional = draft.kind === "join";
+  const isOptional = draft.kind === "join" && !isRequired;
   const absence = isOptional ? "Without a module, a result is the JSON array [left, right]" : "No module of this kind is uploaded";
   return (
     <Field label="Module" hint={draft.module?.doc ?? absence} error={errors.get("module")} isWhole={isWhole}>
@@ -99,7 +105,7 @@ function ModuleSelect({ form: { draft, errors, set }, isWhole }: FormProps & { i
   );
 }
 
-function StartFields({ form }: FormProps) {
+export function StartFields({ form }: FormProps) {
   const { draft, errors, set } = form;
   const Input = draft.from === "time" ? TimeInput : "input";
   return (

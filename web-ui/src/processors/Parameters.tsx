@@ -29,6 +29,16 @@ export function ModuleOptions({ modules }: { modules: Module[] }) {
   ));
 }
 
+export function ModuleFacts({ module, config }: { module: string | null | undefined; config: Config }) {
+  return (
+    <dl className="facts settings">
+      <dt>Module</dt>
+      <dd>{module ? <ModuleLink digest={module} /> : "none"}</dd>
+      <ConfigFacts config={config} />
+    </dl>
+  );
+}
+
 /** Entries of a `dl`. */
 export function ConfigFacts({ config }: { config: Config }) {
   return Object.entries(config).map(([name, value]) => (

@@ -32,7 +32,8 @@ export function ProcessorPage() {
   const { data: processor } = query;
   const { data: status } = useQuery(statusQuery(name));
   const module = useModule(processor?.module);
-  const canEdit = module !== undefined || processor?.module === undefined;
+  const primary = processor?.shadow_of ?? undefined;
+  const canEdit = primary === undefined && (module !== undefined || processor?.module === undefined);
   const queries = useQueryClient();
   const pausing = useMutation({
     mutationFn: (action: "pause" | "resume") =>
@@ -67,6 +68,7 @@ export function ProcessorPage() {
           </>
         )}
       </PageHead>
+      {primary !== undefined && <ShadowNote primary={primary} />}
       {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the processor`} />}
       {status !== undefined && <TroubleNote status={status} />}
       <QueryState query={query} what="the processor">
@@ -100,6 +102,18 @@ function Summary({ status }: { status: Status }) {
       Version {status.version} is <StateBadge state={status.state} />. Lag:&nbsp;
       <span data-lag={lag ?? undefined}>{formatCount(lag)}</span>.
     </>
+  );
+}
+
+function ShadowNote({ primary }: { primary: string }) {
+  return (
+    <Note>
+      This is a shadow. Compare, promote or delete it in the{" "}
+      <Link className="wrap" to="/processors/$processor/settings" params={{ processor: primary }}>
+        settings of {primary}
+      </Link>
+      .
+    </Note>
   );
 }
 

@@ -151,7 +151,7 @@ function explanationOf({ processor, status }: ProcessorStats) {
   return (
     <span className="wrap">
       {trouble.title}: <Reason text={trouble.reason} />. {trouble.remedy}{" "}
-      {status.state === "rejecting" && (
+      {status.state === "rejecting" && processor.shadow_of === undefined && (
         <Link to="/processors/$processor" params={{ processor: processor.name }} search={{ edit: "yes" }}>
           Edit the processor
         </Link>

@@ -1,5 +1,5 @@
-// The Settings tab of a processor: its deployment, and the button that deletes it.
-import { useMutation, useQueryClient } from "@tanstack/react-query";
+// The Settings tab of a processor: its deployment, and the actions that upgrade, replay or delete it.
+import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useState } from "react";
 import { api, responseBody } from "../api/client";
@@ -13,10 +13,25 @@ import { parseMillis } from "../time";
 import { useProcessor } from "./current";
 import { emitText, operationText, timeText } from "./describe";
 import { ConfigFacts, ModuleLink } from "./Parameters";
-import type { Processor } from "./queries";
+import { type Processor, processorStatsQuery } from "./queries";
+import { Replay } from "./Replay";
+import { Rollback } from "./Rollback";
+import { Shadow } from "./Shadow";
 
 export function SettingsPage() {
   const processor = useProcessor();
+  if (processor.shadow_of !== undefined) return <Deployment processor={processor} />;
+  return (
+    <>
+      <Deployment processor={processor} />
+      <Rollback />
+      <Shadow />
+      <Replay />
+    </>
+  );
+}
+
+function Deployment({ processor }: { processor: Processor }) {
   const [isDeleting, setDeleting] = useState(false);
   const action = (
     <button type="button" className="button" onClick={() => setDeleting(true)}>
@@ -24,7 +39,7 @@ export function SettingsPage() {
     </button>
   );
   return (
-    <Section title="Deployment" actions={action}>
+    <Section title="Deployment" actions={processor.shadow_of === undefined && action}>
       <dl className="facts settings">
         <TopicFacts processor={processor} />
         <OperationFacts processor={processor} />
@@ -92,6 +107,7 @@ function DeleteProcessor({ name, onClose }: { name: string; onClose: () => void 
   const [keepsState, setKeepsState] = useState(false);
   const queries = useQueryClient();
   const navigate = useNavigate();
+  const hasShadow = useQuery(processorStatsQuery).data?.processors.some(({ processor }) => processor.shadow_of === name);
   const deleting = useMutation({
     mutationFn: () =>
       responseBody(api.DELETE("/api/v1/processors/{name}", { params: { path: { name }, query: { keep_state: keepsState } } })),
@@ -114,6 +130,7 @@ function DeleteProcessor({ name, onClose }: { name: string; onClose: () => void 
       onClose={onClose}
     >
       This stops the processor{!keepsState && " and deletes its state"}. Results and dead letters are kept.
+      {hasShadow && " Its shadow is deleted with all of the shadow's topics."}
     </TypedConfirmation>
   );
 }

@@ -53,17 +53,16 @@ export function serverName({ kind }: Draft, field: FieldName): string {
 
 /** The request for a draft. It is valid only if there are no errors. */
 export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
-  const { kind, module, from } = draft;
+  const { kind, module } = draft;
   const read = new Reader(draft);
   read.text("name", "Enter a name");
   if (module === undefined && (kind === "transform" || kind === "aggregate")) read.fail("module", "Upload a module of this kind first");
   const grace = applies(draft, "grace") ? (read.optionalDuration("grace") ?? 0) : undefined;
-  const position = from === "time" ? (timeOfField(draft.fromValue, "utc") ?? "") : draft.fromValue;
   const hasNoLimit = draft.maxFuture.trim().toLowerCase() === "none";
   const spec: Spec = {
     module: module?.sha256,
     input: read.text("input", "Enter an input topic") ?? "",
-    from: applies(draft, "fromValue") ? `${from}:${position}` : from,
+    from: startOf(draft),
     output: read.text("output", "Enter an output topic") ?? "",
     extra_outputs: read.text("extraOutputs")?.match(/[^\s,]+/g) ?? undefined,
     late_topic: read.text("lateTopic"),
@@ -74,6 +73,11 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
     config: withoutEmpty(draft.config),
   };
   return { spec, errors: read.errors };
+}
+
+export function startOf({ from, fromValue }: Draft): string {
+  if (from === "time") return `time:${timeOfField(fromValue, "utc") ?? ""}`;
+  return from === "offset" ? `offset:${fromValue}` : from;
 }
 
 function operationOf(draft: Draft, read: Reader, grace: number | undefined): Partial<Spec> {

@@ -1,1 +1,0 @@
-import{hn as e}from"./shared-DAiju8UL.js";import{o as t,t as n}from"./describe-De3vYc6l.js";function r({text:r}){let[i]=e();return t(n(r),i)}export{r as t};
