@@ -49,7 +49,7 @@ export function TestBench({ draft, onErrors, errorsOf }: TestBenchProps) {
   const isPartition = /^\d{1,9}$/.test(partition);
   const run = () => {
     onErrors(errors);
-    if (errors.size === 0 && isPartition) testing.mutate(wanted);
+    if (errors.size === 0 && isPartition && !testing.isPending) testing.mutate(wanted);
   };
   return (
     <section className="bench" aria-label="Test">
@@ -74,9 +74,22 @@ export function TestBench({ draft, onErrors, errorsOf }: TestBenchProps) {
           )}
         </Field>
         <Field label="Partition" error={isPartition ? undefined : "Enter a number"}>
-          {(control) => <input {...control} inputMode="numeric" value={partition} onChange={(event) => setPartition(event.target.value)} />}
+          {(control) => (
+            <input
+              {...control}
+              inputMode="numeric"
+              value={partition}
+              onChange={(event) => setPartition(event.target.value)}
+              onKeyDown={(event) => {
+                if (event.key !== "Enter") return;
+                // Enter would submit the form, which deploys.
+                event.preventDefault();
+                run();
+              }}
+            />
+          )}
         </Field>
-        <button type="button" className="button" aria-disabled={testing.isPending} onClick={testing.isPending ? undefined : run}>
+        <button type="button" className="button" aria-disabled={testing.isPending} onClick={run}>
           {testing.isPending ? "Testing…" : "Test"}
         </button>
       </div>

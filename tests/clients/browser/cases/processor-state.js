@@ -44,7 +44,7 @@ journey("a_test_shows_results_rejections_and_state_and_deploys_nothing", async (
   await press(bench, "Test");
   await page.locator('[name="window.size_ms"][aria-invalid]').waitFor();
   await fill(page, { Size: "1m" });
-  await press(bench, "Test");
+  await bench.getByLabel("Partition").press("Enter");
   await bench.getByText("4 records gave 1 result and 1 rejection.").waitFor();
   await check(page, "test-results", entry(bench, "JFK"));
   await bench.getByLabel("Rejected (1)").click();
