@@ -25,6 +25,7 @@ tests:
       config: { field: größe }
     steps:
       - send:
+          - { key: ann, value: {} }
           - { key: ann, value: { größe: 3 } }
           - { key: ann, value: { größe: three } }
           - { key: ann, value: not JSON }
@@ -32,7 +33,7 @@ tests:
         expect:
           - { value: { count: 1, sum: 3 } }
           - { value: { count: 2, sum: 7 } }
-        rejected: [the field größe is not a number, the value is not JSON]
+        rejected: [the field größe is not a number, the field größe is not a number, the value is not JSON]
 
   - name: merges the sessions that a row connects
     deployment:

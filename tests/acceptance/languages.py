@@ -27,6 +27,17 @@ GUIDE_LANGUAGE = "--language python"
 GUIDE_EXAMPLES = ("route-by-text", "sum-field")
 OTHER_KINDS = ("joiner", "validator")
 OTHER_EXAMPLES = ("page-views", "sdk-tour")
+# Edits of sum-field, for the languages whose JSON encoder refuses infinity.
+INFINITE_BEGIN = {
+    "python": [('"sum": 0}', '"sum": float("inf")}')],
+    "go": [("return total{} }", "return total{0, math.Inf(1)} }"), ('"fmt"', '"fmt"\n\t"math"')],
+}
+REJECTED_FIRST_ROW = """
+deployment: {window: {type: tumbling, size_ms: 10, grace_ms: 0}, emit: update}
+tests:
+  - name: keeps the reason
+    steps: [{send: [{key: a, value: {}}], rejected: [is not a number]}]
+"""
 
 
 def excerpts(language):
@@ -80,6 +91,17 @@ def example(language, folder, name):
     succeed("test", plugin_projects.build(language, folder), ROOT / "plugins" / "cases" / f"{name}.yaml")
 
 
+def infinite_begin(language, folder):
+    """JSON has no infinity, which is the usual start of a minimum. A rejected first row must not get it encoded."""
+    source = plugin_projects.example(language, "sum-field").read_text()
+    for old, new in INFINITE_BEGIN[language]:
+        assert old in source, old
+        source = source.replace(old, new, 1)
+    (folder / SOURCES[language][0]).write_text(source)
+    (folder / "test.yaml").write_text(REJECTED_FIRST_ROW)
+    succeed("test", plugin_projects.build(language, folder), folder / "test.yaml")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
     parser.add_argument("--only", default=",".join(LANGUAGES), help="languages, separated by commas")
@@ -105,6 +127,8 @@ def main():
                 case(f"{language}: {name}", kind, language, directory / name, name)
             for name in OTHER_EXAMPLES:
                 case(f"{language}: {name}", example, language, directory / OTHER_KINDS[0], name)
+            if language in INFINITE_BEGIN:
+                case(f"{language}: an infinite start value", infinite_begin, language, directory / OTHER_KINDS[0])
     return report.close()
 
 

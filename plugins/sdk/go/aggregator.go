@@ -120,17 +120,25 @@ func (plugin Aggregator[Input, Accumulator]) accumulate(rows *batch, panes []pan
 		} else {
 			accumulator = plugin.Begin()
 		}
+		// The host keeps nothing of a window whose rows were all rejected, and Begin need not be encodable.
+		hasRows := pane.accumulator.some
+		encode := func() []byte {
+			if !hasRows {
+				return nil
+			}
+			return plugin.Encode(accumulator)
+		}
 		for _, index := range lift[uint32](pane.rows) {
 			if usable[index] {
-				accumulator = plugin.Fold(accumulator, inputs[index])
+				accumulator, hasRows = plugin.Fold(accumulator, inputs[index]), true
 			}
 			if pane.each {
 				// Encode may return the accumulator's own memory, which the next Fold changes.
-				accumulators = append(accumulators, lower(append([]byte(nil), plugin.Encode(accumulator)...)))
+				accumulators = append(accumulators, lower(append([]byte(nil), encode()...)))
 			}
 		}
 		if !pane.each {
-			accumulators = append(accumulators, lower(plugin.Encode(accumulator)))
+			accumulators = append(accumulators, lower(encode()))
 		}
 	}
 	return result{first: lower(accumulators), second: rejections}

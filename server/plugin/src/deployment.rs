@@ -21,7 +21,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use model::{Offset, Timestamp, TopicId, TopicName};
+use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::host::Digest;
@@ -182,6 +182,10 @@ pub struct Deployment {
     /// The processor repeats the work of another one for comparison, and its outputs are deleted with it.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub is_shadow: bool,
+    /// The number of input partitions when the processor was first deployed or last replayed. `None` in records that
+    /// predate the field.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub first_partitions: Option<u32>,
 }
 
 /// The module and configuration of a processor before their last change.
@@ -194,6 +198,15 @@ pub struct PreviousVersion {
 }
 
 impl Deployment {
+    /// Where a new task starts. A partition that was added later has only records that came after the deployment.
+    #[must_use]
+    pub fn start_of(&self, partition: PartitionIndex) -> From {
+        match self.first_partitions {
+            Some(count) if i64::from(partition.get()) >= i64::from(count) => From::Earliest,
+            _ => self.from,
+        }
+    }
+
     /// The input, then the right side of a join.
     pub fn inputs(&self) -> impl Iterator<Item = &TopicName> {
         self.read_topics().map(|(_, topic)| topic)
@@ -400,6 +413,7 @@ mod tests {
             paused: false,
             previous: None,
             is_shadow: false,
+            first_partitions: None,
         }
     }
 

@@ -1,9 +1,9 @@
 """Reading the state of a processor, testing one before it is deployed, and specifications that cannot run."""
 
 import server
-from api import call, case
+from api import call, case, write
 from plugin_files import upload, upload_example
-from processors import Processor, counting, send, source, specification
+from processors import Processor, counting, everything, headers, send, source, specification
 
 TUMBLING = {"type": "tumbling", "size_ms": 10, "grace_ms": 100}
 
@@ -17,17 +17,17 @@ def state_is_read_by_key_by_range_and_page_by_page():
     events = source()
     with Processor(events, **counting(upload("window-aggregates"), TUMBLING, "final")) as counts:
         send(events, ("a", 1, 1), ("b", 1, 2), ("c", 1, 3), ("b", 1, 12), ("b", 1, 13))
-        everything = [(0, "a", 1), (0, "b", 1), (0, "c", 1), (10, "b", 2)]
-        assert places(counts.wait().state()) == everything and counts.described["stores"] == ["windows"]
-        assert places(counts.state("?key=b")) == places(counts.state("?key=Yg%3D%3D&key_format=base64")) == everything[1::2]
-        assert places(counts.state("?start=b&end=c")) == everything[1::2]
+        all_windows = [(0, "a", 1), (0, "b", 1), (0, "c", 1), (10, "b", 2)]
+        assert places(counts.wait().state()) == all_windows and counts.described["stores"] == ["windows"]
+        assert places(counts.state("?key=b")) == places(counts.state("?key=Yg%3D%3D&key_format=base64")) == all_windows[1::2]
+        assert places(counts.state("?start=b&end=c")) == all_windows[1::2]
         first = counts.state("?limit=3")
         second = counts.state(f"?limit=3&cursor={first['cursor']}")
-        assert (places(first) + places(second), second["cursor"]) == (everything, None)
+        assert (places(first) + places(second), second["cursor"]) == (all_windows, None)
 
         call("POST", f"{counts.path}/pause", {}, ok=200)
         server.wait_for(lambda: counts.status()["tasks"][0]["state"] == "paused", "the task is paused")
-        assert places(counts.state()) == everything
+        assert places(counts.state()) == all_windows
         call("GET", f"{counts.path}/state?store=left").problem(404, "unknown_store")
         call("GET", f"{counts.path}/state?partition=1").problem(404, "unknown_partition")
         for query in ("limit=0", "limit=1001", "cursor=AAAA", "cursor=%21", "key=a&start=a", "key=%21&key_format=base64"):
@@ -88,3 +88,49 @@ def a_specification_that_cannot_run_names_its_field():
     with Processor(events, table={}) as table:
         changed = table.specification | {"table": None, "rekey": {"field": "a"}}
         call("PUT", table.path, changed).problem(409, "orphans_state")
+
+
+@case
+def every_kind_has_the_fields_of_an_aggregation():
+    module, session = upload("window-aggregates"), {"type": "session", "gap_ms": 5, "grace_ms": 1}
+    for fields, window in (
+        ({"table": {}}, {"type": "none", "size_ms": 0, "grace_ms": 0}),
+        (counting(module, session), session | {"size_ms": 0}),
+        (counting(module, {"type": "global"}), {"type": "global", "size_ms": 0, "grace_ms": 0}),
+    ):
+        with Processor(source(), **fields) as processor:
+            shown = processor.described
+            assert (shown["module"], shown["window"], shown["emit"]) == (fields.get("module", ""), window, "update")
+            assert call("PUT", processor.path, processor.specification | {"window": window}, ok=200).json["version"] == 1
+            call("PUT", processor.path, processor.specification | {"window": window | {"size_ms": 1}}).problem(422, "invalid_field")
+
+
+@case
+def partitions_that_are_added_later_are_read_from_their_beginning():
+    events = source()
+    send(events, ("before", 0, 0))
+    with Processor(events, table={}, **{"from": "latest"}) as table:
+        for count, start in ((2, None), (3, "offset:2")):
+            if start:
+                call("POST", f"{table.path}/replay", {"from": start}, ok=200)
+            table.wait()
+            assert call("PUT", table.path, table.specification | {"from": start or "latest"}, ok=200).json["version"] == count - 1
+            call("POST", f"{table.path}/pause", {}, ok=200)
+            call("POST", f"/api/v1/topics/{events}/partitions", {"count": count}, ok=204)
+            write(events, [{"key": f"new {count}", "value": n, "partition": count - 1} for n in range(2)] + [{"key": "old", "value": 1, "partition": 0}])
+            call("POST", f"{table.path}/resume", {}, ok=200)
+            assert [value for key, value in table.results() if key == f"new {count}"] == [0, 1]
+        assert "before" not in dict(table.results())
+
+
+@case
+def a_large_record_survives_its_rejection_and_a_redrive_leaves_no_marks():
+    events, large = source(**{"max.message.bytes": "3000000"}), "x" * 1_500_000
+    with Processor(events, rekey={"field": "user"}, time="field:user") as rekey:
+        send(events, ("a", {"user": "ann"}, 6), ("b", {"user": "bob", "text": large}, 7))
+        _, letter = everything(rekey.wait().dead_letters)
+        assert (letter["timestamp"], letter["value"]["text"] == large) == (7, True)
+        call("PUT", rekey.path, rekey.specification | {"time": "record"}, ok=200)
+        assert call("POST", f"{rekey.path}/redrive", {"limit": 1}, ok=200).json["sent"] == 1
+        (result,) = everything(rekey.wait().output)
+        assert (result["key"], headers(result)) == ("ann", {})

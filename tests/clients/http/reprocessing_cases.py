@@ -180,6 +180,7 @@ def a_shadow_deletes_only_its_own_topics():
         for path in (f"{sums.path}/shadow", f"/api/v1/processors/{shadow}", sums.path):
             sums.call("PUT", "/shadow", {}, ok=201)
             assert len(topics_of(shadow)) == 3
+            sums.call("POST", "/replay", {"from": "earliest", "output": f"{shadow}-output"}).problem(422, "invalid_field")
             call("DELETE", path, ok=204)
             assert topics_of(shadow) == []
         assert call("GET", "/api/v1/processors").json["processors"] == []
@@ -196,3 +197,11 @@ def a_rollback_needs_the_previous_module():
         call("DELETE", f"/api/v1/modules/{sums.spec['module']}", ok=204)
         sums.call("POST", "/rollback", {}).problem(409, "module_deleted")
         assert upload("window-aggregates") == sums.call("POST", "/rollback", {}, ok=200).json["module"]
+
+
+@case
+def a_replay_cannot_mix_results_with_late_records():
+    with own_node():
+        sums = Sums(late_topic="late")
+        sums.call("POST", "/replay", {"from": "earliest", "output": "late"}).problem(422, "invalid_field")
+        assert sums.call("GET", "", ok=200).json["version"] == 1

@@ -1970,8 +1970,8 @@ export interface components {
             used_by: components["schemas"]["ModuleUsers"];
             version: string;
             /**
-             * @description The plugin kind: `partitioner`, `serde`, `validator`, `window-aggregator`, `keyed-aggregator` or
-             *     `migrating-aggregator`.
+             * @description The plugin kind: `partitioner`, `serde`, `validator`, `transform`, `processor`, `joiner`, `keyed-joiner`,
+             *     `window-aggregator`, `keyed-aggregator` or `migrating-aggregator`.
              */
             world: string;
         };
@@ -2293,7 +2293,10 @@ export interface components {
             /** @description Always `about:blank`. Use `code` to identify the error. */
             type: string;
         };
-        /** @description A deployed processor. */
+        /**
+         * @description A deployed processor. Every kind has `module`, `window` and `emit`, so that one client can read them all. Unless it is
+         *     an aggregation, `window.type` is `none` and `emit` is `update`.
+         */
         Processor: {
             /**
              * Format: int64
@@ -2318,7 +2321,7 @@ export interface components {
             };
             /** @description The topic for records that are rejected or that crash the plugin. */
             dead_letter_topic: string;
-            emit?: components["schemas"]["Emit"];
+            emit: components["schemas"]["Emit"];
             /**
              * Format: int64
              * @description The time between two updates of a window, if `emit` is `interval`.
@@ -2349,8 +2352,8 @@ export interface components {
              * @description How far a record's event time may be ahead of the node's clock; null for no limit.
              */
             max_future_ms: number | null;
-            /** @description The SHA-256 of its module, if it has one. */
-            module?: string;
+            /** @description The SHA-256 of its module. Empty if it has none. */
+            module: string;
             name: string;
             output: string;
             previous?: components["schemas"]["PreviousProcessor"] | null;
@@ -2368,7 +2371,7 @@ export interface components {
              * @description The deployment version. It starts at 1 and increases with each changed deployment.
              */
             version: number;
-            window?: components["schemas"]["ProcessorWindow"];
+            window: components["schemas"]["ProcessorWindow"];
         };
         /** @description A join of the input, which is the left side, with a second topic. Both need the same number of partitions. */
         ProcessorJoin: {
@@ -2399,7 +2402,7 @@ export interface components {
             with: string;
         };
         /**
-         * @description What a processor does. An `aggregate` has `window` and `emit`. A `join`, `table` or `rekey` has the field of that name.
+         * @description What a processor does. A `join`, `table` or `rekey` has the field of that name.
          * @enum {string}
          */
         ProcessorKind: "transform" | "aggregate" | "join" | "table" | "rekey";
@@ -2456,7 +2459,11 @@ export interface components {
             config?: {
                 [key: string]: string;
             } | null;
-            emit?: components["schemas"]["Emit"] | null;
+            /**
+             * @description `update` emits a result after each record. `final` emits one result when the window closes. `interval`
+             *     emits at most one update for each key and window per `emit_interval_ms`. Required with `window`.
+             */
+            emit?: components["schemas"]["Emit"];
             /**
              * Format: int64
              * @description The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
@@ -2497,7 +2504,7 @@ export interface components {
              *     `append` needs `message.timestamp.type=LogAppendTime` on the inputs.
              */
             time?: string | null;
-            window?: components["schemas"]["ProcessorWindow"] | null;
+            window?: components["schemas"]["ProcessorWindow"];
         };
         /**
          * @description The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent
@@ -2689,7 +2696,7 @@ export interface components {
             /** @description Whether a list above was cut at 1000 records or 4 MiB, or a table was too large to be read whole. */
             truncated: boolean;
         };
-        /** @description The windows of an aggregation. */
+        /** @description The windows of an aggregation. A request may omit a size or grace period that its type does not have. */
         ProcessorWindow: {
             /**
              * Format: int64
@@ -2703,14 +2710,14 @@ export interface components {
             gap_ms?: number;
             /**
              * Format: int64
-             * @description The grace period: how long a window accepts records after its end. Required unless the window is global.
+             * @description The grace period: how long a window accepts records after its end. It is 0 for `global` and `none`.
              */
-            grace_ms?: number;
+            grace_ms: number;
             /**
              * Format: int64
-             * @description Required for tumbling, hopping and sliding windows.
+             * @description The size of tumbling, hopping and sliding windows. It is 0 for the other types.
              */
-            size_ms?: number;
+            size_ms: number;
             /** @description An IANA name such as `Europe/Berlin`. Required for calendar windows. */
             time_zone?: string;
             type: components["schemas"]["WindowType"];
@@ -3318,10 +3325,11 @@ export interface components {
         };
         /**
          * @description `tumbling` windows are adjacent. `hopping` windows can overlap. `sliding` windows move with each record. A `session`
-         *     ends after a pause. `calendar` windows follow a time zone. The `global` window never closes.
+         *     ends after a pause. `calendar` windows follow a time zone. The `global` window never closes. `none` is the type of a
+         *     processor that is not an aggregation.
          * @enum {string}
          */
-        WindowType: "tumbling" | "hopping" | "sliding" | "session" | "calendar" | "global";
+        WindowType: "tumbling" | "hopping" | "sliding" | "session" | "calendar" | "global" | "none";
     };
     responses: never;
     parameters: never;

@@ -87,7 +87,7 @@ function FirstProcessor() {
 }
 
 interface ProcessorListProps {
-  list: Schemas["ProcessorStatsList"];
+  list: Omit<Schemas["ProcessorStatsList"], "processors"> & { processors: ProcessorStats[] };
   search: ProcessorsSearch;
   onClear: () => void;
 }

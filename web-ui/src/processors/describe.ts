@@ -2,7 +2,7 @@
 import type { Schemas } from "../api/client";
 import { formatDuration } from "../format";
 import { formatTime, isDate, type Zone } from "../time";
-import type { Processor, Status } from "./queries";
+import type { Processor, Status, Window } from "./queries";
 
 export function emitText({ emit, emit_interval_ms: interval, window }: Processor): string | undefined {
   const subject = window?.type === "global" ? "key" : "window";
@@ -24,7 +24,7 @@ export function operationText({ window, join, table, rekey }: Processor): string
   return parts.filter(Boolean).join(", ") || "transforms each record";
 }
 
-function windowText({ type, size_ms: size, advance_ms: advance, gap_ms: gap, unit, time_zone: zone }: Schemas["ProcessorWindow"]) {
+function windowText({ type, size_ms: size, advance_ms: advance, gap_ms: gap, unit, time_zone: zone }: Window) {
   if (type === "global") return "a running total for each key";
   if (type === "session") return `sessions with a gap of ${formatDuration(gap ?? 0)}`;
   if (type === "calendar") return `calendar ${unit}s in ${zone}`;

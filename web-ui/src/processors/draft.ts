@@ -4,7 +4,7 @@ import { formatDuration } from "../format";
 import { fieldOfTime, parseMillis } from "../time";
 import type { Parameter } from "./fields";
 import { type Kind, kindOf } from "./kinds";
-import type { Module, Processor } from "./queries";
+import type { Module, Processor, WindowType } from "./queries";
 
 export type Config = Record<string, string>;
 
@@ -41,7 +41,7 @@ export type TextName = keyof typeof TEXTS;
 export interface Choices {
   kind: Kind;
   from: "earliest" | "latest" | "offset" | "time";
-  windowType: Schemas["WindowType"];
+  windowType: WindowType;
   unit: Schemas["CalendarUnit"];
   emit: Schemas["Emit"];
   joinType: Schemas["JoinType"];

@@ -1,6 +1,6 @@
 // The kinds of processors: which modules they run, and what their results look like.
 import type { Schemas } from "../api/client";
-import type { Module, Processor, Spec } from "./queries";
+import type { Module, Processor } from "./queries";
 
 export type Kind = Schemas["ProcessorKind"];
 
@@ -45,6 +45,6 @@ export function stepOf({ window }: Processor): number | undefined {
 }
 
 /** Whether the end of a window is its last millisecond. Otherwise it is the first one after the window. */
-export function hasInclusiveEnds({ window }: Pick<Spec, "window">): boolean {
+export function hasInclusiveEnds({ window }: { window?: { type: string } }): boolean {
   return window?.type === "sliding" || window?.type === "session";
 }

@@ -7,8 +7,12 @@ import { type Millis, parseMillis } from "../time";
 import { sampleFields } from "./fields";
 
 export type Module = Schemas["Module"];
-export type Processor = Schemas["Processor"];
-export type ProcessorStats = Schemas["ProcessorStats"];
+type Optional<T, Names extends keyof T> = Omit<T, Names> & Partial<Pick<T, Names>>;
+export type WindowType = Exclude<Schemas["WindowType"], "none">;
+export type Window = Optional<Schemas["ProcessorWindow"], "size_ms" | "grace_ms"> & { type: WindowType };
+/** Unlike in the API, what does not apply to a processor is absent. */
+export type Processor = Optional<Omit<Schemas["Processor"], "window">, "module" | "emit"> & { window?: Window };
+export type ProcessorStats = Omit<Schemas["ProcessorStats"], "processor"> & { processor: Processor };
 export type Task = Omit<Schemas["ProcessorTask"], "stream_time"> & { stream_time: Millis | null };
 export type Status = Omit<Schemas["ProcessorStatus"], "tasks"> & { tasks: Task[] };
 export type Spec = Schemas["ProcessorSpec"];
@@ -23,16 +27,31 @@ const REDRIVE_BATCH_MAX = 10_000;
 
 export const processorStatsQuery = queryOptions({
   queryKey: ["processors"],
-  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/stats/processors", { signal })),
+  queryFn: async ({ signal }) => {
+    const stats = await responseBody(api.GET("/api/v1/stats/processors", { signal }));
+    return { ...stats, processors: stats.processors.map(statsOf) };
+  },
   refetchInterval: POLL_MS,
 });
 
 export function processorQuery(name: string) {
   return queryOptions({
     queryKey: ["processor", name],
-    queryFn: ({ signal }) => responseBody(api.GET("/api/v1/processors/{name}", { params: { path: { name } }, signal })),
+    queryFn: async ({ signal }) =>
+      processorOf(await responseBody(api.GET("/api/v1/processors/{name}", { params: { path: { name } }, signal }))),
     refetchInterval: POLL_MS,
   });
+}
+
+function statsOf(stats: Schemas["ProcessorStats"]): ProcessorStats {
+  return { ...stats, processor: processorOf(stats.processor) };
+}
+
+function processorOf({ module, window, emit, ...rest }: Schemas["Processor"]): Processor {
+  const processor = { ...rest, module: module || undefined };
+  const { type, size_ms: size, grace_ms: grace } = window;
+  if (type === "none") return processor;
+  return { ...processor, emit, window: { ...window, type, size_ms: size || undefined, grace_ms: type === "global" ? undefined : grace } };
 }
 
 export function statusQuery(name: string) {

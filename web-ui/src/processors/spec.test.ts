@@ -41,9 +41,9 @@ const aggregate = { module: "abc", emit: "update", config: { aggregate: "sum" } 
 it.each<[Processor["kind"], Partial<Spec>]>([
   ["transform", { module: "abc", config: { aggregate: "sum" }, extra_outputs: ["a", "b"], time: "field:at:utc" }],
   ["aggregate", { ...aggregate, window: { type: "sliding", size_ms: 5, grace_ms: 0 }, late_topic: "late", idle_after_ms: 7 }],
-  ["aggregate", { ...aggregate, window: { type: "session", gap_ms: 0, grace_ms: 9 }, time: "processing" }],
-  ["aggregate", { ...aggregate, window: { type: "calendar", unit: "month", time_zone: "Asia/Tokyo", grace_ms: 1 } }],
-  ["aggregate", { ...aggregate, window: { type: "global" } }],
+  ["aggregate", { ...aggregate, window: { type: "session", size_ms: 0, gap_ms: 0, grace_ms: 9 }, time: "processing" }],
+  ["aggregate", { ...aggregate, window: { type: "calendar", size_ms: 0, unit: "month", time_zone: "Asia/Tokyo", grace_ms: 1 } }],
+  ["aggregate", { ...aggregate, window: { type: "global", size_ms: 0, grace_ms: 0 } }],
   ["join", { join: { type: "stream-table", with: "r", kind: "left", history_ms: 9, grace_ms: 5 } }],
   ["join", { join: { type: "stream-stream", with: "r", kind: "outer", before_ms: 0, after_ms: 2, grace_ms: 3 } }],
   ["join", { join: { type: "table-table", with: "r", kind: "outer" } }],

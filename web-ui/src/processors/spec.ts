@@ -111,12 +111,12 @@ function windowOf(draft: Draft, read: Reader, grace: number | undefined): Spec["
     read.fail("advance", "Must be between 1 ms and the window size");
   return {
     type: draft.windowType,
-    size_ms: size,
+    size_ms: size ?? 0,
     advance_ms: advance,
     gap_ms: read.duration("gap"),
     unit: applies(draft, "unit") ? draft.unit : undefined,
     time_zone: read.text("timeZone", "Enter a time zone"),
-    grace_ms: grace,
+    grace_ms: grace ?? 0,
   };
 }
 

@@ -112,13 +112,15 @@ class Aggregation:
                 rejections.append(_Rejection(index, _reason(error)))
         for pane in panes:
             accumulator = _instance.begin() if pane.acc is None else _instance.decode(pane.acc)
+            # The host keeps nothing of a window whose rows were all rejected, and `begin` need not be encodable.
+            has_rows = pane.acc is not None
             for index in pane.rows:
                 if index in inputs:
-                    accumulator = _returned("fold", _instance.fold(accumulator, inputs[index]))
+                    accumulator, has_rows = _returned("fold", _instance.fold(accumulator, inputs[index])), True
                 if pane.each:
-                    accumulators.append(_instance.encode(accumulator))
+                    accumulators.append(_instance.encode(accumulator) if has_rows else b"")
             if not pane.each:
-                accumulators.append(_instance.encode(accumulator))
+                accumulators.append(_instance.encode(accumulator) if has_rows else b"")
         return _EXPORTS["aggregation"].Accumulated(accumulators, rejections)
 
     @_reporting

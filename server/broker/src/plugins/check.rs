@@ -117,9 +117,21 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
         ));
     }
     let others = || deployed.iter().filter(|other| other.name != *name);
-    for (output, topic) in deployment.written_topics() {
+    let writes = |deployment: &Deployment, topic: &TopicName| deployment.written_topics().any(|(_, it)| it == topic);
+    for (index, (output, topic)) in deployment.written_topics().enumerate() {
         let reason = if deployment.inputs().any(|input| input == topic) {
             "a processor cannot write to the topic that it reads".to_owned()
+        } else if deployment
+            .written_topics()
+            .take(index)
+            .any(|(_, earlier)| earlier == topic)
+        {
+            "must differ from the other output topics".to_owned()
+        } else if let Some(shadow) = others().find(|it| it.deployment.is_shadow && writes(&it.deployment, topic)) {
+            format!(
+                "this topic belongs to the shadow {} and is deleted with it",
+                shadow.name
+            )
         } else if is_own(topic) {
             "this topic is reserved for the processor's changelog or dead letters".to_owned()
         } else if topic.as_str().starts_with(INTERNAL_PREFIX) {
@@ -134,7 +146,7 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
     for other in others() {
         let verb = if other.deployment.inputs().any(|topic| *topic == changelog) {
             "reads"
-        } else if other.deployment.written_topics().any(|(_, topic)| *topic == changelog) {
+        } else if writes(&other.deployment, &changelog) {
             "writes to"
         } else {
             continue;
@@ -232,6 +244,7 @@ mod tests {
             paused: false,
             previous: None,
             is_shadow: false,
+            first_partitions: None,
         }
     }
 

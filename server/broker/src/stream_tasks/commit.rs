@@ -10,6 +10,7 @@ use client::{Outcome, ProduceRecord, RecordError};
 use model::record_batch::RecordHeader;
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::Window;
+use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use plugin::logs::Level;
 use streams::emit::window_headers;
 use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
@@ -250,7 +251,13 @@ impl ResultEncoder {
             let new = || (window, own_headers(&window_headers(window, emit)));
             headers.clone_from(&self.last.get_or_insert_with(new).1);
         }
-        headers.extend(own_headers(&result.headers));
+        // The marks of a redriven record mean nothing in another topic.
+        let is_mark = |header: &RecordHeader| header.key == REDRIVE_TARGET || header.key == REDRIVE_OFFSET;
+        headers.extend(
+            own_headers(&result.headers)
+                .into_iter()
+                .filter(|header| !is_mark(header)),
+        );
         ProduceRecord {
             partition: result.partition,
             // A transform passes on records that have no timestamp.

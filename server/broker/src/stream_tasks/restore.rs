@@ -104,7 +104,8 @@ impl Job {
         let topic = view.image.topics.by_name(name);
         // A changelog topic created in the meantime belongs to a different task.
         let topic = topic.filter(|topic| topic.id == self.ids.changelog);
-        let topic = topic.ok_or_else(|| Halt::Again(format!("topic {name} does not exist")))?;
+        let missing = || format!("topic {name} does not exist; if it was deleted, replay the processor");
+        let topic = topic.ok_or_else(|| Halt::Again(missing()))?;
         if topic.partitions.contains_key(&self.partition()) {
             return Ok(());
         }
@@ -295,8 +296,8 @@ impl Job {
     fn refusal(&self, error: TakeError) -> Halt {
         match error {
             TakeError::OtherInput => Halt::Stop(format!(
-                "topic {} was deleted and recreated, and the state belongs to the old topic: delete the processor \
-                 and deploy it again",
+                "the state belongs to another input, or topic {} was deleted and recreated: replay the processor, or \
+                 delete it and deploy it again",
                 self.deployment
                     .inputs()
                     .map(TopicName::as_str)
@@ -310,12 +311,13 @@ impl Job {
     /// Writes a new task's start offset as its first changelog record. Returns the record and the changelog's end
     /// offset.
     async fn begin(&mut self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
-        let position = self.start(&self.inputs[0], self.deployment.from).await?;
+        let from = self.deployment.start_of(self.partition());
+        let position = self.start(&self.inputs[0], from).await?;
         let mut positions = vec![position];
         if let (Some(right), Some(join)) = (self.inputs.get(1), &self.deployment.operation.join) {
             // A table is complete only if it is read from its beginning.
             let from = if matches!(join, JoinSpec::StreamStream { .. }) {
-                self.deployment.from
+                from
             } else {
                 From::Earliest
             };
@@ -328,7 +330,6 @@ impl Job {
             value: Some(progress.encode()),
         };
         let end = self.append(vec![record.clone()]).await?;
-        let from = self.deployment.from;
         self.log(
             Level::Info,
             format!("starting at offset {position} ({from})"),

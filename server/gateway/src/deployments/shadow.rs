@@ -66,6 +66,13 @@ impl Shadow {
         Ok(Shadow { name, deployment })
     }
 
+    /// Whether both were made from the same specification and run.
+    pub(crate) fn is_like(&self, other: &Shadow) -> bool {
+        let mut other = Deployment::clone(&other.deployment);
+        other.first_partitions = self.deployment.first_partitions;
+        *self.deployment == other
+    }
+
     /// Fails if a processor or topic has one of the names, unless it is part of `replaced`.
     pub(crate) async fn check_names(&self, writer: &Writer<'_>, replaced: Option<&Shadow>) -> Result<(), Problem> {
         let in_use = |what: String| {
@@ -89,8 +96,11 @@ impl Shadow {
         for (model, topic) in primary.outputs().zip(self.deployment.outputs()) {
             create_like(writer, model, topic).await?;
         }
-        prepare_topics(writer, &self.name, &self.deployment, true).await?;
-        writer.write_processor(&self.name, Some(&self.deployment)).await?;
+        let deployment = Deployment {
+            first_partitions: prepare_topics(writer, &self.name, &self.deployment, true).await?,
+            ..Deployment::clone(&self.deployment)
+        };
+        writer.write_processor(&self.name, Some(&deployment)).await?;
         await_start(writer, &self.name).await;
         Ok(())
     }

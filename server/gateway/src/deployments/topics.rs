@@ -28,6 +28,10 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
     wait: Duration::ZERO,
     isolation: Isolation::ReadUncommitted,
 };
+const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
+const MESSAGE_BYTES_DEFAULT: i32 = 1_048_588;
+/// Room for the headers of a dead letter or a late record.
+const ADDED_HEADER_BYTES: i32 = 64 << 10;
 const CLEANUP_KEY: &str = "cleanup.policy";
 const COMPACTED: &str = "compact";
 const TIMESTAMP_TYPE_KEY: &str = "message.timestamp.type";
@@ -67,7 +71,7 @@ async fn internal_replication(writer: &Writer<'_>) -> u16 {
     factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX))
 }
 
-/// Ensures that a processor's topics exist.
+/// Ensures that a processor's topics exist. Returns the number of partitions of its input.
 ///
 /// `is_first` means that no processor has this name yet, so an existing topic with the changelog's name may hold
 /// unrelated data.
@@ -79,7 +83,7 @@ pub(crate) async fn prepare_topics(
     name: &ProcessorName,
     deployment: &Deployment,
     is_first: bool,
-) -> Result<(), Problem> {
+) -> Result<Option<u32>, Problem> {
     let input = find_input(writer, deployment, "input", &deployment.input).await?;
     if let Some((field, name)) = deployment.read_topics().nth(1) {
         let (lefts, rights) = (
@@ -97,8 +101,9 @@ pub(crate) async fn prepare_topics(
     }
     // A moving partition lists both its old and its new replicas.
     let factor = input.partitions.iter().map(|partition| partition.replicas.len()).min();
+    let partitions = u32::try_from(input.partitions.len()).ok();
     let new = |name: TopicName, configs| NewTopic {
-        partitions: u32::try_from(input.partitions.len()).ok(),
+        partitions,
         replication_factor: factor.and_then(|factor| u16::try_from(factor).ok()),
         configs,
         ..NewTopic::named(name)
@@ -108,13 +113,27 @@ pub(crate) async fn prepare_topics(
         check_changelog(writer, name, &there, is_first).await?;
     }
     ensure_partitions(writer, &changelog).await?;
-    ensure_partitions(writer, &new(name.dead_letter_topic(), unlimited_retention())).await?;
+    let configs = output_configs(writer, deployment).await?;
+    ensure_partitions(writer, &new(name.dead_letter_topic(), configs.clone())).await?;
     for (_, output) in deployment.written_topics() {
         if find(writer, output).await?.is_none() {
-            create(writer, &new(output.clone(), unlimited_retention())).await?;
+            create(writer, &new(output.clone(), configs.clone())).await?;
         }
     }
-    Ok(())
+    Ok(partitions)
+}
+
+/// If an input accepts unusually large records, so do the topics that may receive their copies.
+async fn output_configs(writer: &Writer<'_>, deployment: &Deployment) -> Result<BTreeMap<String, String>, Problem> {
+    let (mut configs, mut largest) = (unlimited_retention(), 0);
+    for input in deployment.inputs() {
+        largest = largest.max(setting(writer, input, MESSAGE_BYTES_KEY).await?.parse().unwrap_or(0));
+    }
+    if largest > MESSAGE_BYTES_DEFAULT {
+        let limit = i32::saturating_add(largest, ADDED_HEADER_BYTES);
+        configs.insert(MESSAGE_BYTES_KEY.to_owned(), limit.to_string());
+    }
+    Ok(configs)
 }
 
 /// Finds the input that `field` names, and checks that it has the timestamps that the processor wants.
@@ -248,7 +267,7 @@ pub(super) fn unlimited_retention() -> BTreeMap<String, String> {
 fn compacted(message_bytes_max: usize) -> BTreeMap<String, String> {
     [
         (CLEANUP_KEY.to_owned(), COMPACTED.to_owned()),
-        ("max.message.bytes".to_owned(), message_bytes_max.to_string()),
+        (MESSAGE_BYTES_KEY.to_owned(), message_bytes_max.to_string()),
     ]
     .into()
 }

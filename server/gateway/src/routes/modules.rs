@@ -28,8 +28,8 @@ pub(crate) struct Module {
     sha256: String,
     /// Size in bytes.
     size: u64,
-    /// The plugin kind: `partitioner`, `serde`, `validator`, `window-aggregator`, `keyed-aggregator` or
-    /// `migrating-aggregator`.
+    /// The plugin kind: `partitioner`, `serde`, `validator`, `transform`, `processor`, `joiner`, `keyed-joiner`,
+    /// `window-aggregator`, `keyed-aggregator` or `migrating-aggregator`.
     world: &'static str,
     /// The name that the module declares.
     name: String,

@@ -4,41 +4,86 @@ use std::collections::BTreeMap;
 
 use model::TopicName;
 use plugin::operation::{JoinSpec, RekeySpec, TableSpec, WindowSpec};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::fields::{optional, parsed, required};
 use crate::problem::Problem;
 
-/// The windows of an aggregation.
-#[derive(ToSchema)]
-#[expect(dead_code, reason = "it only describes the JSON of a `WindowSpec`")]
+/// The windows of an aggregation. A request may omit a size or grace period that its type does not have.
+#[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorWindow {
     r#type: WindowType,
-    /// Required for tumbling, hopping and sliding windows.
-    #[schema(minimum = 1, nullable = false)]
-    size_ms: Option<i64>,
+    /// The size of tumbling, hopping and sliding windows. It is 0 for the other types.
+    #[schema(minimum = 0)]
+    size_ms: i64,
     /// The interval between window starts. Required for hopping windows.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     advance_ms: Option<i64>,
     /// The longest pause within a session. Required for session windows.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0, nullable = false)]
     gap_ms: Option<i64>,
     /// Required for calendar windows.
-    #[schema(nullable = false)]
-    unit: Option<CalendarUnit>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<CalendarUnit>, nullable = false)]
+    unit: Option<plugin::operation::CalendarUnit>,
     /// An IANA name such as `Europe/Berlin`. Required for calendar windows.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     time_zone: Option<String>,
-    /// The grace period: how long a window accepts records after its end. Required unless the window is global.
-    #[schema(minimum = 0, nullable = false)]
-    grace_ms: Option<i64>,
+    /// The grace period: how long a window accepts records after its end. It is 0 for `global` and `none`.
+    #[schema(minimum = 0)]
+    grace_ms: i64,
+}
+
+impl ProcessorWindow {
+    pub(super) fn show(window: Option<WindowSpec>) -> Self {
+        let of = |r#type, size_ms, grace_ms| ProcessorWindow {
+            r#type,
+            size_ms,
+            advance_ms: None,
+            gap_ms: None,
+            unit: None,
+            time_zone: None,
+            grace_ms,
+        };
+        match window {
+            Some(WindowSpec::Tumbling { size_ms, grace_ms }) => of(WindowType::Tumbling, size_ms, grace_ms),
+            Some(WindowSpec::Hopping {
+                size_ms,
+                advance_ms,
+                grace_ms,
+            }) => ProcessorWindow {
+                advance_ms: Some(advance_ms),
+                ..of(WindowType::Hopping, size_ms, grace_ms)
+            },
+            Some(WindowSpec::Sliding { size_ms, grace_ms }) => of(WindowType::Sliding, size_ms, grace_ms),
+            Some(WindowSpec::Session { gap_ms, grace_ms }) => ProcessorWindow {
+                gap_ms: Some(gap_ms),
+                ..of(WindowType::Session, 0, grace_ms)
+            },
+            Some(WindowSpec::Calendar {
+                unit,
+                time_zone,
+                grace_ms,
+            }) => ProcessorWindow {
+                unit: Some(unit),
+                time_zone: Some(time_zone),
+                ..of(WindowType::Calendar, 0, grace_ms)
+            },
+            Some(WindowSpec::Global {}) => of(WindowType::Global, 0, 0),
+            None => of(WindowType::None, 0, 0),
+        }
+    }
 }
 
 /// `tumbling` windows are adjacent. `hopping` windows can overlap. `sliding` windows move with each record. A `session`
-/// ends after a pause. `calendar` windows follow a time zone. The `global` window never closes.
-#[derive(Clone, Copy, Deserialize, ToSchema)]
+/// ends after a pause. `calendar` windows follow a time zone. The `global` window never closes. `none` is the type of a
+/// processor that is not an aggregation.
+#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum WindowType {
     Tumbling,
@@ -47,6 +92,7 @@ pub(crate) enum WindowType {
     Session,
     Calendar,
     Global,
+    None,
 }
 
 /// A week begins on Monday.
@@ -167,12 +213,19 @@ impl<'a> Members<'a> {
         }
     }
 
+    /// Accepts the zeroes that responses have for a size or grace period that does not apply.
+    fn finish_window(mut self, read: Option<WindowSpec>) -> Result<Option<WindowSpec>, Problem> {
+        self.unread
+            .retain(|name, value| !matches!((name.as_str(), value.get()), ("size_ms" | "grace_ms", "0")));
+        self.finish(read)
+    }
+
     fn path(&self, name: &str) -> String {
         format!("{}.{name}", self.object)
     }
 }
 
-pub(super) fn window(written: &RawValue) -> Result<WindowSpec, Problem> {
+pub(super) fn window(written: &RawValue) -> Result<Option<WindowSpec>, Problem> {
     let mut members = Members::of(
         "window",
         &[
@@ -187,6 +240,7 @@ pub(super) fn window(written: &RawValue) -> Result<WindowSpec, Problem> {
         written,
     )?;
     let window = match members.required("type")? {
+        WindowType::None => return members.finish_window(None),
         WindowType::Tumbling => {
             let size_ms = members.at_least("size_ms", 1)?;
             if members
@@ -234,7 +288,7 @@ pub(super) fn window(written: &RawValue) -> Result<WindowSpec, Problem> {
         },
         WindowType::Global => WindowSpec::Global {},
     };
-    members.finish(window)
+    members.finish_window(Some(window))
 }
 
 pub(super) fn join(written: &RawValue) -> Result<JoinSpec, Problem> {

@@ -47,7 +47,7 @@ pub(crate) struct ProcessorSpec<'a> {
     #[schema(value_type = Option<String>)]
     late_topic: Option<&'a RawValue>,
     #[serde(borrow, default)]
-    #[schema(value_type = Option<ProcessorWindow>)]
+    #[schema(value_type = Option<ProcessorWindow>, nullable = false)]
     window: Option<&'a RawValue>,
     #[serde(borrow, default)]
     #[schema(value_type = Option<ProcessorJoin>)]
@@ -70,7 +70,7 @@ pub(crate) struct ProcessorSpec<'a> {
     /// `update` emits a result after each record. `final` emits one result when the window closes. `interval`
     /// emits at most one update for each key and window per `emit_interval_ms`. Required with `window`.
     #[serde(borrow, default)]
-    #[schema(value_type = Option<Emit>)]
+    #[schema(value_type = Option<Emit>, nullable = false)]
     emit: Option<&'a RawValue>,
     /// The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
     #[serde(borrow, default)]
@@ -143,6 +143,7 @@ impl ProcessorSpec<'_> {
             paused: false,
             previous: None,
             is_shadow: false,
+            first_partitions: None,
         };
         check_outputs(&deployment)?;
         Ok(deployment)
@@ -151,7 +152,7 @@ impl ProcessorSpec<'_> {
     fn operation(&self) -> Result<Operation, Problem> {
         let time: Option<String> = optional("time", self.time)?;
         let operation = Operation {
-            window: self.window.map(processor_operation::window).transpose()?,
+            window: self.window.map(processor_operation::window).transpose()?.flatten(),
             emit: optional("emit", self.emit)?.map(emit).transpose()?,
             emit_interval_ms: within("emit_interval_ms", self.emit_interval_ms, INTERVAL_MS)?,
             join: self.join.map(processor_operation::join).transpose()?,
@@ -218,17 +219,11 @@ fn check_outputs(deployment: &Deployment) -> Result<(), Problem> {
             "no record is late for a transform or a rekey",
         ));
     }
-    for (index, (field, topic)) in deployment.written_topics().enumerate() {
+    for (field, topic) in deployment.written_topics() {
         let reason = if topic.as_str().starts_with("__") {
             "topic names that start with __ are reserved for internal topics"
         } else if deployment.inputs().any(|input| input == topic) {
             "must differ from the input topic"
-        } else if deployment
-            .written_topics()
-            .take(index)
-            .any(|(_, earlier)| earlier == topic)
-        {
-            "must differ from the other output topics"
         } else {
             continue;
         };

@@ -11,7 +11,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use client::CallContext;
 use plugin::deployment::PreviousVersion;
-use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec, WindowSpec};
+use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec};
 use plugin::running::Deployed;
 use plugin::{Deployment, ProcessorName};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,8 @@ use crate::problem::{Document, Problem};
 /// Maximum number of processors.
 const PROCESSORS_MAX: usize = 1000;
 
-/// A deployed processor.
+/// A deployed processor. Every kind has `module`, `window` and `emit`, so that one client can read them all. Unless it is
+/// an aggregation, `window.type` is `none` and `emit` is `update`.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Processor {
     name: String,
@@ -45,10 +46,8 @@ pub(crate) struct Processor {
     #[schema(required)]
     last_rejection: Option<String>,
     kind: ProcessorKind,
-    /// The SHA-256 of its module, if it has one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    module: Option<String>,
+    /// The SHA-256 of its module. Empty if it has none.
+    module: String,
     input: String,
     from: String,
     output: String,
@@ -59,9 +58,7 @@ pub(crate) struct Processor {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     late_topic: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<ProcessorWindow>, nullable = false)]
-    window: Option<WindowSpec>,
+    window: ProcessorWindow,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ProcessorJoin>, nullable = false)]
     join: Option<JoinSpec>,
@@ -71,9 +68,7 @@ pub(crate) struct Processor {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ProcessorRekey>, nullable = false)]
     rekey: Option<RekeySpec>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    emit: Option<Emit>,
+    emit: Emit,
     /// The origin of the event time: `record`, `field:NAME`, `append` or `processing`.
     time: String,
     /// After this long without a record, a task's stream time advances with the clock.
@@ -118,7 +113,7 @@ pub(crate) struct PreviousProcessor {
     config: BTreeMap<String, String>,
 }
 
-/// What a processor does. An `aggregate` has `window` and `emit`. A `join`, `table` or `rekey` has the field of that name.
+/// What a processor does. A `join`, `table` or `rekey` has the field of that name.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ProcessorKind {
@@ -172,17 +167,17 @@ impl Processor {
                 Kind::Rekey => ProcessorKind::Rekey,
             },
             stores: operation.stores(module.iter().flatten().next().map(|module| &module.descriptor)),
-            module: deployment.module.map(|digest| digest.to_string()),
+            module: deployment.module.map(|digest| digest.to_string()).unwrap_or_default(),
             input: deployment.input.to_string(),
             from: deployment.from.to_string(),
             output: deployment.output.to_string(),
             extra_outputs: deployment.extra_outputs.iter().map(ToString::to_string).collect(),
             late_topic: deployment.late_topic.as_ref().map(ToString::to_string),
-            window: operation.window,
+            window: ProcessorWindow::show(operation.window),
             join: operation.join,
             table: operation.table,
             rekey: operation.rekey,
-            emit: operation.emit.map(Emit::show),
+            emit: operation.emit.map_or(Emit::Update, Emit::show),
             emit_interval_ms: operation.emit_interval_ms,
             time: operation.time.to_string(),
             idle_after_ms: operation.idle_after_ms,
@@ -242,7 +237,7 @@ pub(crate) async fn deploy(
             wanted.max_future_ms = current.deployment.max_future_ms;
         }
     }
-    let (status, deployment) = match &current {
+    let (status, mut deployment) = match &current {
         Some(current) => (StatusCode::OK, after(wanted, &current.deployment)),
         None => (StatusCode::CREATED, wanted),
     };
@@ -257,7 +252,10 @@ pub(crate) async fn deploy(
     if is_first {
         dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
     }
-    prepare_topics(&writer, &name, &deployment, is_first).await?;
+    let partitions = prepare_topics(&writer, &name, &deployment, is_first).await?;
+    if is_first {
+        deployment.first_partitions = partitions;
+    }
     if is_new {
         writer.write_processor(&name, Some(&deployment)).await?;
     }
@@ -276,6 +274,7 @@ pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
         previous: replaced.or_else(|| current.previous.clone()),
         version: current.version,
         paused: current.paused,
+        first_partitions: current.first_partitions,
         ..wanted
     };
     if next != *current {

@@ -20,6 +20,7 @@ func init() {
 			Parameters: []millstream.Parameter{{Name: "field", Doc: "The field to sum.", Default: "amount"}},
 		},
 		Read:  read,
+		Begin: func() total { return total{} },
 		Fold:  func(before total, amount float64) total { return total{before.Count + 1, before.Sum + amount} },
 		Merge: func(left, right total) total { return total{left.Count + right.Count, left.Sum + right.Sum} },
 	})

@@ -69,7 +69,7 @@ pub(crate) async fn replay(
         paused: true,
         ..Deployment::clone(&current)
     };
-    let next = Deployment {
+    let mut next = Deployment {
         output: output.unwrap_or_else(|| current.output.clone()),
         paused: false,
         ..paused.clone()
@@ -82,7 +82,7 @@ pub(crate) async fn replay(
     writer.confirm_turn().await?;
     delete_changelog(&writer, &name).await?;
     dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
-    prepare_topics(&writer, &name, &next, false).await?;
+    next.first_partitions = prepare_topics(&writer, &name, &next, false).await?;
     writer.write_processor(&name, Some(&next)).await?;
     await_start(&writer, &name).await;
     Ok(Json(Processor::show(&gateway, &name, &next)))

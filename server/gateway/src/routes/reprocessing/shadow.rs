@@ -77,7 +77,7 @@ pub(crate) async fn deploy(
     let primary = find_primary(&gateway, &name)?;
     let wanted = Shadow::new(&name, spec.apply(Deployment::clone(&primary))?)?;
     let current = Shadow::of(&gateway, &name);
-    if current.as_ref().is_none_or(|it| it.deployment != wanted.deployment) {
+    if current.as_ref().is_none_or(|it| !it.is_like(&wanted)) {
         wanted.check_names(&writer, current.as_ref()).await?;
         check(&gateway, &wanted.name, &wanted.deployment).await?;
         match &current {

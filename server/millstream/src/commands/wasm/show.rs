@@ -33,7 +33,7 @@ fn short_digest(value: &Value, name: &str) -> String {
 fn summary(spec: &Value) -> String {
     let millis = |name: &str| spec[name].as_i64();
     let mut line = text(spec, "type").to_owned();
-    if let Some(size) = millis("size_ms") {
+    if let Some(size) = millis("size_ms").filter(|size| *size > 0) {
         line.push_str(&format!(" {}", shown(size)));
     }
     if let Some(advance) = millis("advance_ms") {
@@ -82,8 +82,8 @@ pub(super) fn processors(rows: &[Value]) -> Table {
             cell(row, "version"),
             cell(row, "input"),
             cell(row, "output"),
-            summary(&row["window"]),
-            cell(row, "emit"),
+            summary(&windowed(row)["window"]),
+            cell(windowed(row), "emit"),
             short_digest(row, "module"),
             cell(row, "future_rows"),
             cell(row, "kind"),
@@ -91,6 +91,14 @@ pub(super) fn processors(rows: &[Value]) -> Table {
         ]);
     }
     table
+}
+
+/// The processor if it has windows, or null.
+fn windowed(processor: &Value) -> &Value {
+    match processor["window"]["type"] == "none" {
+        true => &Value::Null,
+        false => processor,
+    }
 }
 
 pub(super) fn modules(rows: &[Value]) -> Table {
@@ -167,7 +175,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
         ("dead letters", cell(processor, "dead_letter_topic")),
         ("changelog", cell(processor, "changelog_topic")),
         ("stores", list("stores")),
-        ("window", summary(&processor["window"])),
+        ("window", summary(&windowed(processor)["window"])),
         ("join", summary(&processor["join"])),
         ("count by", cell(&processor["table"], "count_by")),
         ("new key", cell(&processor["rekey"], "field")),
@@ -178,7 +186,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
                 .as_i64()
                 .map_or_else(|| "none".to_owned(), shown),
         ),
-        ("emit", cell(processor, "emit")),
+        ("emit", cell(windowed(processor), "emit")),
     ];
     // A node of an earlier release reports none of these.
     let setting = |what, field, show: fn(i64) -> String| Some((what, show(processor[field].as_i64()?)));
