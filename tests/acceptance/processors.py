@@ -233,7 +233,8 @@ def state_beyond_the_cache_survives_kill_9_in_every_emit_mode(node):
     node.create("s-in", 1)
     module, state = node.upload("window-aggregates"), {"cache_bytes": 64 << 10, "commit_interval_ms": 50}
     for emit in ("update", "interval", "final"):
-        node.deploy(f"s-{emit}", module=module, input="s-in", emit=emit, emit_interval_ms=30, state=state)
+        interval = {"emit_interval_ms": 30} if emit == "interval" else {}
+        node.deploy(f"s-{emit}", module=module, input="s-in", emit=emit, state=state, **interval)
     expected = collections.Counter()
     for turn in range(4):
         rows = [(f"k{row * 7 % 3_001}", "1", START + turn // 2 * MINUTE) for row in range(5_000)]
