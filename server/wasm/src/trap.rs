@@ -6,13 +6,13 @@ use wasmtime::WasmBacktrace;
 use crate::deadline::Exceeded;
 use crate::limits::MemoryExceeded;
 
-/// `last_error` is the last error the guest logged during the call, usually its panic message. That says more than
-/// the backtrace, which in a script shows only the interpreter.
+/// `last_error` is the last error the guest logged during the call, usually its panic message.
 pub(crate) fn from_error(error: &wasmtime::Error, last_error: Option<&str>) -> Trap {
     let mut reason = error.root_cause().to_string();
     if let Some(last_error) = last_error {
         reason = format!("{last_error} ({reason})");
-    } else if let Some(backtrace) = error.downcast_ref::<WasmBacktrace>() {
+    }
+    if let Some(backtrace) = error.downcast_ref::<WasmBacktrace>() {
         reason = format!("{reason}\n{backtrace}");
     }
     Trap::new(kind(error), reason.trim_end())
