@@ -212,6 +212,12 @@ impl Deployment {
         self.read_topics().map(|(_, topic)| topic)
     }
 
+    /// The input with this index.
+    #[must_use]
+    pub fn input_at(&self, index: u32) -> &TopicName {
+        self.inputs().nth(index as usize).unwrap_or(&self.input)
+    }
+
     /// The outputs, in the order of their indexes.
     pub fn outputs(&self) -> impl Iterator<Item = &TopicName> {
         std::iter::once(&self.output).chain(&self.extra_outputs)

@@ -220,6 +220,15 @@ impl Operation {
         }
     }
 
+    /// Whether the right side of the join is a table. It is complete only if it is read from its beginning.
+    #[must_use]
+    pub fn joins_table(&self) -> bool {
+        matches!(
+            self.join,
+            Some(JoinSpec::StreamTable { .. } | JoinSpec::TableTable { .. })
+        )
+    }
+
     /// The stores that users can query, the main one first. A transform declares its own.
     #[must_use]
     pub fn stores(&self, module: Option<&Descriptor>) -> Vec<String> {

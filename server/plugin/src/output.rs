@@ -351,10 +351,6 @@ mod tests {
                 ..two_rows()
             },
             RowsColumns {
-                outputs: vec![0, 1],
-                ..two_rows()
-            },
-            RowsColumns {
                 partitions: vec![0, -2],
                 ..two_rows()
             },
@@ -365,14 +361,23 @@ mod tests {
         ] {
             let mut output = output();
             assert!(
-                matches!(
-                    output.emit(&columns),
-                    Err(ColumnsError::Range { .. } | ColumnsError::Output { .. })
-                ),
+                matches!(output.emit(&columns), Err(ColumnsError::Range { .. })),
                 "{columns:?}"
             );
             assert!(output.rows().is_empty());
         }
+        let (mut output, columns) = (
+            output(),
+            RowsColumns {
+                outputs: vec![0, 1],
+                ..two_rows()
+            },
+        );
+        assert!(matches!(
+            output.emit(&columns),
+            Err(ColumnsError::Output { output: 1, outputs: 1 })
+        ));
+        assert!(output.rows().is_empty());
     }
 
     proptest! {

@@ -12,6 +12,9 @@ use model::Offset;
 
 use crate::changelog::{ChangelogError, ChangelogRecord};
 
+/// Changelog bytes per write to the store.
+pub(crate) const STORE_WRITE_BYTES_MAX: usize = 1 << 20;
+
 /// A store that could not be read or written.
 #[derive(Debug, thiserror::Error)]
 #[error("the task's local store failed")]

@@ -50,7 +50,7 @@ impl Sender<'_> {
     pub(super) fn late(&self, row: &DeadLetter) -> ProduceRecord {
         let mut record = original(row);
         record.headers.extend([
-            header(LATE_TOPIC, self.input(row.input)),
+            header(LATE_TOPIC, self.deployment.input_at(row.input)),
             header(LATE_PARTITION, self.partition),
         ]);
         if let DeadLetterSource::Row(offset) = row.source {
@@ -77,15 +77,8 @@ impl Sender<'_> {
         record
     }
 
-    fn input(&self, input: u32) -> &TopicName {
-        self.deployment
-            .inputs()
-            .nth(input as usize)
-            .unwrap_or(&self.deployment.input)
-    }
-
     fn source(&self, input: u32, offset: Option<Offset>, headers: &mut Vec<RecordHeader>) {
-        headers.push(header(TOPIC, self.input(input)));
+        headers.push(header(TOPIC, self.deployment.input_at(input)));
         headers.push(header(PARTITION, self.partition));
         headers.extend(offset.map(|offset| header(OFFSET, offset)));
     }

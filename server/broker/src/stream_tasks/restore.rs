@@ -14,7 +14,6 @@ use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartitio
 use plugin::Deployment;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, StateSettings, decode_value, encode_value};
 use plugin::logs::Level;
-use plugin::operation::JoinSpec;
 use plugin::running::DeploymentError;
 use sha2::{Digest as _, Sha256};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
@@ -314,12 +313,11 @@ impl Job {
         let from = self.deployment.start_of(self.partition());
         let position = self.start(&self.inputs[0], from).await?;
         let mut positions = vec![position];
-        if let (Some(right), Some(join)) = (self.inputs.get(1), &self.deployment.operation.join) {
-            // A table is complete only if it is read from its beginning.
-            let from = if matches!(join, JoinSpec::StreamStream { .. }) {
-                from
-            } else {
+        if let Some(right) = self.inputs.get(1) {
+            let from = if self.deployment.operation.joins_table() {
                 From::Earliest
+            } else {
+                from
             };
             positions.push(self.start(right, from).await?);
         }

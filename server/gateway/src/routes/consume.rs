@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
-use super::parameters::{Caller, NamedTopic, Parameters};
+use super::parameters::{Caller, NamedTopic, Parameters, checked_limit};
 use super::produce::Header;
 use super::{positions, stream};
 use crate::bodies::{JSON, NDJSON};
@@ -295,10 +295,7 @@ impl ConsumeParameters {
 }
 
 pub(super) fn page_bounds(limit: Option<usize>, wait: Duration) -> Result<(usize, Duration), Problem> {
-    let limit = limit.unwrap_or(LIMIT_DEFAULT);
-    if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
-    }
+    let limit = checked_limit(limit, LIMIT_DEFAULT, LIMIT_MAX)?;
     if wait > WAIT_MAX {
         let max = WAIT_MAX.as_millis();
         return Err(Problem::invalid(format!("`wait` must be at most {max} milliseconds")));

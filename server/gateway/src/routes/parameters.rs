@@ -150,6 +150,15 @@ impl FromRequestParts<Gateway> for Caller {
     }
 }
 
+/// The value of the parameter `limit`.
+pub(super) fn checked_limit(wanted: Option<usize>, default: usize, max: usize) -> Result<usize, Problem> {
+    let limit = wanted.unwrap_or(default);
+    if !(1..=max).contains(&limit) {
+        return Err(Problem::invalid(format!("`limit` must be between 1 and {max}")));
+    }
+    Ok(limit)
+}
+
 pub(crate) fn topic_name(name: &str) -> Result<TopicName, Problem> {
     TopicName::new(name).map_err(|error| {
         Problem::new(

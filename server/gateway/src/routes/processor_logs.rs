@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 use utoipa::{IntoParams, ToSchema};
 
 use super::consume::{last_event_id, wants_stream};
-use super::parameters::{NamedProcessor, Parameters};
+use super::parameters::{NamedProcessor, Parameters, checked_limit};
 use super::processors::unknown;
 use super::stream::{event_headers, write_event};
 use crate::gateway::Gateway;
@@ -164,10 +164,7 @@ pub(crate) async fn logs(
         };
         return open(gateway, name, next);
     }
-    let limit = wanted.limit.unwrap_or(LIMIT_DEFAULT);
-    if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
-    }
+    let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
     let entries = match wanted.from {
         None => logs.entries(0, limit),
         Some(from) => {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
-use super::parameters::{NamedProcessor, Parameters};
+use super::parameters::{NamedProcessor, Parameters, checked_limit};
 use super::processors::unknown;
 use crate::consumers::{FORWARDED_TO, Forwarded};
 use crate::format::{Format, Rendered};
@@ -218,10 +218,7 @@ impl StateParameters {
             },
             _ => return Err(Problem::invalid("`key` cannot be combined with `start` or `end`")),
         };
-        let limit = self.limit.unwrap_or(LIMIT_DEFAULT);
-        if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
-        }
+        let limit = checked_limit(self.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
         let cursor = self
             .cursor
             .as_ref()

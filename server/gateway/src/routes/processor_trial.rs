@@ -6,13 +6,12 @@ use axum::http::StatusCode;
 use client::{CallContext, FetchLimits, Isolation, Start};
 use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::From;
-use plugin::operation::JoinSpec;
 use plugin::trial::TrialRecord;
 use plugin::{Batch, BatchBuilder, Deployment};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::parameters::{Caller, NamedProcessor, Parameters};
+use super::parameters::{Caller, NamedProcessor, Parameters, checked_limit};
 use super::processor_logs::LogLevel;
 use super::processor_spec::ProcessorSpec;
 use super::processor_state::{ProcessorStore, StoreEntry};
@@ -119,10 +118,7 @@ pub(crate) async fn test(
     let deployment = body.parse::<ProcessorSpec<'_>>()?.read()?;
     let partition = PartitionIndex::from_wire(wanted.partition.unwrap_or(0));
     let partition = partition.ok_or_else(|| Problem::invalid("`partition` must not be negative"))?;
-    let limit = wanted.limit.unwrap_or(LIMIT_DEFAULT);
-    if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
-    }
+    let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
     check_module(&gateway, &deployment)?;
     let turn = gateway.trials.clone().lock_owned().await;
     let (rows, is_table_cut) = samples(&gateway, &context, &deployment, partition, limit).await?;
@@ -140,11 +136,7 @@ pub(crate) async fn test(
             record.window,
             Some(record.timestamp),
         ),
-        input: deployment
-            .inputs()
-            .nth(record.input as usize)
-            .unwrap_or(&deployment.input)
-            .to_string(),
+        input: deployment.input_at(record.input).to_string(),
         offset: record.offset.map(Offset::get),
         reason: record.reason,
     };
@@ -201,7 +193,7 @@ async fn samples(
     };
     let (mut rows, mut is_table_cut) = (Vec::new(), false);
     for (input, (field, topic)) in (0..).zip(deployment.read_topics()) {
-        let is_table = input == 1 && !matches!(deployment.operation.join, Some(JoinSpec::StreamStream { .. }));
+        let is_table = input == 1 && deployment.operation.joins_table();
         let (start, limit) = if is_table {
             (Start::Earliest, TABLE_RECORDS_MAX)
         } else {

@@ -17,7 +17,7 @@ use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
 use super::configs::{Config, config_text, shown};
-use super::parameters::{Caller, NamedTopic, Parameters, topic_name};
+use super::parameters::{Caller, NamedTopic, Parameters, checked_limit, topic_name};
 use crate::bodies::SmallBody;
 use crate::compaction::PartitionCompaction;
 use crate::gateway::Gateway;
@@ -156,12 +156,7 @@ pub(crate) async fn list(
     Caller(context): Caller,
     Parameters(wanted): Parameters<ListParameters>,
 ) -> Result<Json<Topics>, Problem> {
-    let limit = wanted.limit.unwrap_or(LIST_LIMIT_DEFAULT);
-    if !(1..=LIST_LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid(format!(
-            "`limit` must be between 1 and {LIST_LIMIT_MAX}"
-        )));
-    }
+    let limit = checked_limit(wanted.limit, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX)?;
     let prefix = wanted.prefix.unwrap_or_default();
     let after = wanted.cursor.unwrap_or_default();
     let topics = gateway.client.list_topics(&context).await?;

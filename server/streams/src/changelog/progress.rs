@@ -1,6 +1,6 @@
 //! The value of the progress record.
 //!
-//! Tumbling and hopping windows use versions 1 and 2, which every release can read. Numbers are big-endian.
+//! Tumbling and hopping windows use versions 1 and 2, and all other operators version 3. Numbers are big-endian.
 //!
 //! ```text
 //! version 1   | 1 | task epoch u32 | position i64 | stream time i64, -1 for none

@@ -16,14 +16,12 @@ use model::Timestamp;
 use siphasher::sip::SipHasher13;
 
 use crate::changelog::{ChangelogRecord, PaneEncoder, PaneState, pane_bound, pane_key};
-use crate::store::{ScanLimit, Store, StoreError};
+use crate::store::{STORE_WRITE_BYTES_MAX, ScanLimit, Store, StoreError};
 pub(super) use pane::CachedPane;
 use window_panes::WindowPanes;
 
 /// The memory of a window without panes.
 const WINDOW_BYTES: usize = 512;
-/// Changelog bytes per write to the store.
-const STORE_WRITE_BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct Cache {
     /// By window start.

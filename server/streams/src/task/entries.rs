@@ -19,14 +19,12 @@ use super::entry_format::{Key, Parts, Stored, read_timer_key, timer_key, timer_k
 use super::work::Setback;
 use super::{Limits, QueryError};
 use crate::changelog::{ChangelogError, ChangelogRecord, record_bytes};
-use crate::store::{MemoryStore, ScanLimit, Store, StoreError};
+use crate::store::{MemoryStore, STORE_WRITE_BYTES_MAX, ScanLimit, Store, StoreError};
 
 /// The memory of a change apart from its record.
 const CHANGE_OVERHEAD_BYTES: usize = 128;
-/// Changelog bytes per write to the store.
-const STORE_WRITE_BYTES_MAX: usize = 1 << 20;
 /// The limit of a page of a query.
-const PAGE_BYTES_MAX: usize = 4 << 20;
+pub(super) const PAGE_BYTES_MAX: usize = 4 << 20;
 
 type Layer = BTreeMap<Bytes, Change>;
 

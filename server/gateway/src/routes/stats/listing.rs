@@ -4,6 +4,7 @@ use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::problem::Problem;
+use crate::routes::parameters::checked_limit;
 use crate::stats::series::HistoryRange;
 
 const LIMIT_DEFAULT: usize = 100;
@@ -50,10 +51,7 @@ impl Listing {
         offset: Option<usize>,
         limit: Option<usize>,
     ) -> Result<Self, Problem> {
-        let limit = limit.unwrap_or(LIMIT_DEFAULT);
-        if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(Problem::invalid(format!("`limit` must be between 1 and {LIMIT_MAX}")));
-        }
+        let limit = checked_limit(limit, LIMIT_DEFAULT, LIMIT_MAX)?;
         Ok(Listing {
             search: search.unwrap_or_default().to_lowercase(),
             direction,

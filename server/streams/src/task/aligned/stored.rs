@@ -9,6 +9,7 @@ use super::Aggregation;
 use crate::changelog::{ChangelogKey, PaneState, pane_after, pane_bound, pane_key};
 use crate::store::{ScanLimit, StoreError};
 use crate::task::QueryError;
+use crate::task::entries::PAGE_BYTES_MAX;
 use crate::window::{TIME_MS_MAX, Windows};
 
 /// The panes that a query reads from the store at a time. It skips ahead when it has left its range of keys.
@@ -16,8 +17,6 @@ const QUERY_READ: ScanLimit = ScanLimit {
     entries: 64,
     bytes: 1 << 20,
 };
-/// The size after which a page of a query ends.
-const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// A copy of a pane.
 #[derive(Clone, Debug, PartialEq, Eq)]
