@@ -13,7 +13,7 @@ from libraries import ROOT, Library, web_ui_packages
 WEB_UI_NOTICES = ROOT / "packaging/web-ui-licenses.txt"
 # License files that are in a library's repository, but not in its published package.
 UNPUBLISHED_LICENSES = ROOT / "packaging/licenses"
-LICENSE_FILE = re.compile(r"(un)?licen[sc]e|copying|copyright|notice", re.IGNORECASE)
+LICENSE_FILE = re.compile(r"(un|mit-|apache-)?licen[sc]e|copying|copyright|notice", re.IGNORECASE)
 SOURCE_SUFFIXES = (".rs", ".c", ".h", ".js", ".mjs", ".ts")
 # Wasmtime publishes some of its crates without the license file of their common repository.
 WASMTIME_PREFIXES = ("cranelift-", "pulley-", "wasmtime-")
