@@ -1,21 +1,24 @@
 #!/usr/bin/env python3
 """Runs 24 misbehaving plugins, one at a time, beside a producer and a healthy processor. It needs an idle machine.
 
-    sandbox.py [--seconds N] [--only NAME,...]
+    sandbox.py [--seconds N] [--rounds N] [--only NAME,...]
 
-Each case deploys plugins/evil and triggers one fault again and again. It passes if:
+Each round of a case deploys plugins/evil, triggers one fault again and again, and deletes the processor. The case passes if:
 
 - the node shows that the fault happened;
-- the producer's 99th percentile stays within twice that of the quiet periods before and after the case;
 - the healthy processor counts every record while the faulty one is still deployed;
-- the node's memory returns to near its level before the first case once the faulty processor is deleted.
+- the node's memory returns to near its level before the first case once the faulty processor is deleted;
+- in the median round, the producer's 99th percentile is within twice that of the quiet periods before and after it. On a
+  virtual machine, the quiet percentile itself changes several times over within seconds.
 """
 
 import argparse
 import concurrent.futures
 import dataclasses
+import multiprocessing
 import pathlib
 import re
+import statistics
 import sys
 import tempfile
 import time
@@ -27,7 +30,7 @@ import deployments  # noqa: E402
 import wire  # noqa: E402
 
 RATIO_MAX = 2
-# The allocator keeps some freed memory, and each case leaves the metadata of its topics.
+# The allocator keeps some freed memory.
 GROWTH_MIB_MAX = 48
 MEMORY_WAIT_SECONDS = 20
 EVIDENCE_WAIT_SECONDS = 20
@@ -79,10 +82,11 @@ class Soak:
         self.server, self.seconds = server, seconds
         self.api = wait_for_http(server)
         self.module = deployments.upload(self.api, processing.PLUGINS / "evil.wasm")
-        self.producer = wire.Connection(server.port)
+        # A thread would measure its waits for this interpreter's lock.
+        self.producer = concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("spawn"))
         self.deploy("healthy", {})
-        self.produce(1)
-        self.quiet = self.produce(seconds / 2)
+        self.produce(1).result()
+        self.quiet = self.produce(seconds / 2).result()
         self.baseline_mib = self.memory_mib()
 
     def deploy(self, name, config):
@@ -91,13 +95,7 @@ class Soak:
         deployments.deploy(self.api, name, {**spec, "window": WINDOW, "emit": "update", "config": config})
 
     def produce(self, seconds):
-        """Returns the latency of each request. With acks=1, it shows the node's delays and not the disk's."""
-        batch, latencies, end = wire.batch(b"count", b"key"), [], time.monotonic() + seconds
-        while (begun := time.monotonic()) < end:
-            self.producer.produce("healthy-in", 0, batch, acks=1)
-            latencies.append(time.monotonic() - begun)
-            time.sleep(PRODUCE_PAUSE_SECONDS)
-        return latencies
+        return self.producer.submit(latencies, self.server.port, seconds)
 
     def memory_mib(self):
         text = pathlib.Path(f"/proc/{self.server.process_id()}/status").read_text()
@@ -108,7 +106,8 @@ class Soak:
         refusal, peak = None, 0
         while not is_over():
             try:
-                self.deploy(fault.name, fault.config)
+                if "start" in fault.config:
+                    self.deploy(fault.name, fault.config)
                 rows = [{"key": "key", "value": fault.value}]
                 self.api.call("POST", f"/api/v1/topics/{fault.name}-in/records?value_format=text", {"records": rows})
             except Problem as problem:
@@ -126,43 +125,62 @@ class Soak:
                 return found
             time.sleep(TRIGGER_PAUSE_SECONDS)
 
-    def run(self, fault):
+    def run(self, fault, rounds):
         """Returns the figures and what went wrong."""
+        busy, ratios, peaks, afters, wrongs = zip(*(self.round(fault) for _ in range(rounds)))
+        ratio = statistics.median(ratios)
+        figures = (
+            f"p99 {statistics.median(busy) * 1000:5.2f} ms, {ratio:4.2f} x quiet ({min(ratios):.2f} to {max(ratios):.2f}); "
+            f"memory {self.baseline_mib} MiB, peak {max(peaks)}, after {afters[-1]}"
+        )
+        return figures, sorted(set().union(*wrongs)) + (["the producer was delayed"] if ratio > RATIO_MAX else [])
+
+    def round(self, fault):
+        """Returns the 99th percentile, its ratio, the peak and final memory, and what went wrong."""
         if "start" not in fault.config:
             self.deploy(fault.name, fault.config)
-        with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            measured = pool.submit(self.produce, self.seconds)
-            refusal, peak = self.provoke(fault, measured.done)
+        measured = self.produce(self.seconds)
+        refusal, peak = self.provoke(fault, measured.done)
         healthy = wait_processed(self.api, "healthy", "healthy-in")["tasks"][0]
         evidence = refusal or self.evidence(fault)
         if not refusal:
             self.api.call("DELETE", f"/api/v1/processors/{fault.name}")
-        before, self.quiet = self.quiet, self.produce(self.seconds / 2)
+        for suffix in ("in",) if refusal else ("in", "out", "dead-letter"):
+            self.api.call("DELETE", f"/api/v1/topics/{fault.name}-{suffix}")
+        before, self.quiet = self.quiet, self.produce(self.seconds / 2).result()
         deadline = time.monotonic() + MEMORY_WAIT_SECONDS
         while (after := self.memory_mib()) > self.baseline_mib + GROWTH_MIB_MAX and time.monotonic() < deadline:
-            self.produce(0.2)
+            self.produce(0.2).result()
 
-        busy, quiet = p99(measured.result()), p99(before + self.quiet)
         checks = {
             f"no sign of the fault in {evidence:.600}": re.search(fault.evidence, evidence),
-            "the producer was delayed": busy <= RATIO_MAX * quiet,
             f"the healthy processor was disturbed: {healthy}": (healthy["state"], healthy["rejected"]) == ("running", 0),
             "the memory did not come back": after <= self.baseline_mib + GROWTH_MIB_MAX,
         }
-        figures = (
-            f"p99 {busy * 1000:6.2f} ms, {busy / quiet:5.2f} x quiet; "
-            f"memory {self.baseline_mib} MiB, peak {peak}, after {after}"
-        )
-        return figures, [what for what, holds in checks.items() if not holds]
+        busy, wrong = p99(measured.result()), [what for what, holds in checks.items() if not holds]
+        return busy, busy / p99(before + self.quiet), peak, after, wrong
 
 
-def p99(latencies):
-    return sorted(latencies)[len(latencies) * 99 // 100]
+def latencies(port, seconds):
+    """Returns the latency of each produce request. With acks=1, it shows the node's delays and not the disk's."""
+    connection, batch = wire.Connection(port), wire.batch(b"count", b"key")
+    found, end = [], time.monotonic() + seconds
+    while (begun := time.monotonic()) < end:
+        connection.produce("healthy-in", 0, batch, acks=1)
+        found.append(time.monotonic() - begun)
+        time.sleep(PRODUCE_PAUSE_SECONDS)
+    connection.close()
+    return found
+
+
+def p99(seconds):
+    return sorted(seconds)[len(seconds) * 99 // 100]
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
-    parser.add_argument("--seconds", type=float, default=4, help="how long each fault lasts")
+    parser.add_argument("--seconds", type=float, default=2, help="how long the fault lasts in a round")
+    parser.add_argument("--rounds", type=int, default=5, help="the rounds of each case")
     parser.add_argument("--only", default="", help="the names of the cases to run")
     options = parser.parse_args()
     faults = [it for it in FAULTS if not options.only or it.name in options.only.split(",")]
@@ -173,7 +191,7 @@ def main():
         try:
             soak = Soak(server.start(), options.seconds)
             for fault in faults:
-                figures, wrong = soak.run(fault)
+                figures, wrong = soak.run(fault, options.rounds)
                 print(f"{'FAILED' if wrong else 'ok':6} {fault.name:24} {figures}", *wrong, sep="; ", flush=True)
                 passed += not wrong
         except (AssertionError, OSError, harness.ServerError, Problem, Unreachable) as error:
