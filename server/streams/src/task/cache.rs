@@ -35,7 +35,7 @@ pub(super) struct Cache {
     unemitted: usize,
 }
 
-/// Locates a pane until the next eviction.
+/// Locates a pane until the next eviction, or until its window closes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PaneId {
     pub start: Timestamp,

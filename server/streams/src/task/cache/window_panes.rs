@@ -10,8 +10,8 @@ pub(super) struct WindowPanes {
     panes: Vec<CachedPane>,
     /// Indexes into `panes`, like the lists below.
     table: HashTable<u32>,
-    /// The panes that have yet to close, in descending order of their keys.
-    closing: Option<Vec<u32>>,
+    /// Once the window is closing: how many of the first panes have closed.
+    closed: Option<usize>,
     /// These two lists may still name panes that have closed.
     pub(super) uncommitted: Vec<u32>,
     pub(super) unemitted: VecDeque<u32>,
@@ -24,7 +24,7 @@ impl WindowPanes {
         WindowPanes {
             panes: Vec::new(),
             table: HashTable::new(),
-            closing: None,
+            closed: None,
             uncommitted: Vec::new(),
             unemitted: VecDeque::new(),
             may_be_stored,
@@ -36,7 +36,7 @@ impl WindowPanes {
     }
 
     pub(super) fn insert(&mut self, pane: CachedPane) -> u32 {
-        assert!(self.closing.is_none(), "a closed window takes no rows");
+        assert!(!self.is_closing(), "a closed window takes no rows");
         let index = u32::try_from(self.panes.len()).expect("the cache is bounded");
         let WindowPanes { panes, table, .. } = self;
         table.insert_unique(pane.hash, index, |&index| panes[index as usize].hash);
@@ -81,32 +81,43 @@ impl WindowPanes {
     }
 
     pub(super) fn is_closing(&self) -> bool {
-        self.closing.is_some()
+        self.closed.is_some()
     }
 
+    /// Moves the panes into the order of their keys. Closing visits each pane twice, and a sorted list of indexes would
+    /// cost a cache miss both times.
     pub(super) fn begin_closing(&mut self) {
         if self.is_closing() {
             return;
         }
-        self.table = HashTable::new();
+        (self.table, self.closed) = (HashTable::new(), Some(0));
         // Most comparisons are decided by the prefixes, without a cache miss for each key.
-        let present = (0u32..).zip(&self.panes).filter(|(_, pane)| pane.state().is_some());
-        let mut order: Vec<_> = present.map(|(index, pane)| (prefix(pane.key()), index)).collect();
+        let mut order: Vec<_> = self.iter().map(|pane| prefix(pane.key())).zip(0u32..).collect();
         order.sort_unstable_by(|(left_prefix, left), (right_prefix, right)| {
-            let by_key = || self.get(*right).key().cmp(self.get(*left).key());
-            right_prefix.cmp(left_prefix).then_with(by_key)
+            let by_key = || self.get(*left).key().cmp(self.get(*right).key());
+            left_prefix.cmp(right_prefix).then_with(by_key)
         });
-        self.closing = Some(order.iter().map(|(_, index)| *index).collect());
+        let mut moved_to = vec![0; order.len()];
+        for ((_, from), to) in order.iter().zip(0..) {
+            moved_to[*from as usize] = to;
+        }
+        for index in self.uncommitted.iter_mut().chain(&mut self.unemitted) {
+            *index = moved_to[*index as usize];
+        }
+        let take = |(_, from)| std::mem::replace(self.get_mut(from), CachedPane::new(&[], 0));
+        self.panes = order.into_iter().map(take).collect();
     }
 
     /// The panes that have yet to close, by key.
     pub(super) fn closing(&self) -> impl Iterator<Item = &CachedPane> {
-        self.closing.iter().flatten().rev().map(|&index| self.get(index))
+        let rest = self.closed.map_or(&[][..], |closed| &self.panes[closed..]);
+        rest.iter().filter(|pane| pane.state().is_some())
     }
 
     pub(super) fn pop_closing(&mut self) -> Option<&mut CachedPane> {
-        let index = self.closing.as_mut()?.pop()?;
-        Some(self.get_mut(index))
+        let closed = self.closed.as_mut()?;
+        *closed += self.panes[*closed..].iter().position(|pane| pane.state().is_some())? + 1;
+        Some(&mut self.panes[*closed - 1])
     }
 }
 
