@@ -288,17 +288,13 @@ impl Operation {
     }
 
     fn check_emit(&self) -> Result<(), FieldError> {
-        use WindowSpec::{Global, Session, Sliding};
         let problem = match (&self.window, self.emit, self.emit_interval_ms) {
             (None, Some(_), _) => ("window", "required if emit is set"),
             (Some(_), None, _) => ("emit", "required if window is set"),
-            (Some(Global {}), Some(EmitSpec::Final), _) => (
+            (Some(WindowSpec::Global {}), Some(EmitSpec::Final), _) => (
                 "emit",
                 "must be update or interval, because a global window never closes",
             ),
-            (Some(Sliding { .. } | Session { .. }), Some(EmitSpec::Interval), _) => {
-                ("emit", "must be update or final for sliding and session windows")
-            }
             (_, Some(EmitSpec::Interval), None) => ("emit_interval_ms", "required if emit is interval"),
             (_, None | Some(EmitSpec::Update | EmitSpec::Final), Some(_)) => {
                 ("emit_interval_ms", "allowed only if emit is interval")
@@ -449,10 +445,7 @@ mod tests {
             (String::new(), None),
             (format!(r#"{session},"emit":"final""#), None),
             (session.to_owned(), Some("emit")),
-            (
-                format!(r#"{session},"emit":"interval","emit_interval_ms":1"#),
-                Some("emit"),
-            ),
+            (format!(r#"{session},"emit":"interval","emit_interval_ms":1"#), None),
             (format!(r#"{session},"emit":"final","table":{{}}"#), Some("table")),
             (r#""window":{"type":"global"},"emit":"final""#.to_owned(), Some("emit")),
             (r#""emit":"final""#.to_owned(), Some("window")),

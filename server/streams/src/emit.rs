@@ -21,8 +21,8 @@ pub enum Emit {
     Update,
     /// Once, when the window closes.
     Final,
-    /// Once per [`emit_interval`](crate::TaskOptions::emit_interval) for each window that has changed. A window that
-    /// closes emits its outstanding update at once.
+    /// Once per [`emit_interval`](crate::TaskOptions::emit_interval) for each window that has changed. An aligned
+    /// window that closes emits its outstanding update at once.
     Interval,
 }
 

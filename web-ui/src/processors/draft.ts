@@ -159,8 +159,7 @@ export function applies(draft: Draft, field: FieldName): boolean {
 }
 
 export function emitModes({ windowType }: Draft): Draft["emit"][] {
-  if (windowType === "global") return ["update", "interval"];
-  return windowType === "sliding" || windowType === "session" ? ["update", "final"] : ["update", "interval", "final"];
+  return windowType === "global" ? ["update", "interval"] : ["update", "interval", "final"];
 }
 
 export function joinKinds({ joinType }: Draft): Draft["joinKind"][] {

@@ -51,7 +51,11 @@ impl Core {
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         let (schedule, options) = (&self.schedule, &self.options);
         let actions = [
-            (self.cache.owes_updates(), Action::Emit, options.emit_interval),
+            (
+                self.cache.owes_updates() || self.has_unemitted_entries,
+                Action::Emit,
+                options.emit_interval,
+            ),
             (!self.is_committed(), Action::Commit, options.commit_interval),
             (
                 self.is_committed() && schedule.is_store_behind,

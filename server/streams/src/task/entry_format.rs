@@ -39,6 +39,8 @@ pub(super) enum Table {
     Stores = 7,
     /// Clock, key, tag: when a transform's timer is due.
     Timers = 8,
+    /// Key, kind, start, end: the results that wait for the next interval.
+    Unemitted = 9,
 }
 
 #[derive(Clone, PartialEq, Eq)]

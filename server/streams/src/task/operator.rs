@@ -112,6 +112,8 @@ pub(super) struct Core {
     pub last_row: Option<(u32, Offset)>,
     /// The rows below this offset are in an emitted update, with [`Emit::Interval`](crate::Emit::Interval).
     pub emitted_below: Offset,
+    /// Whether `entries` may have updates that wait for the next interval.
+    pub has_unemitted_entries: bool,
     pub counters: Counters,
     pub rejections: Rejections,
     pub has_changed_keys: bool,

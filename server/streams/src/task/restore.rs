@@ -141,6 +141,7 @@ impl Restoration {
             positions: progress.positions,
             last_row: None,
             emitted_below: progress.emitted_below,
+            has_unemitted_entries: false,
             counters: progress.counters,
             rejections: progress.rejections,
             has_changed_keys: false,

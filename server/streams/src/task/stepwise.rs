@@ -16,6 +16,7 @@ mod stream_stream;
 mod stream_table;
 mod table;
 mod table_table;
+mod updates;
 mod versions;
 
 use bytes::Bytes;
@@ -27,10 +28,12 @@ use super::QueryError;
 use super::entry_format::{Key, Parts, Stored, Table};
 use super::operator::{Core, Operator, Plugin};
 use super::outcome::Outcome;
+use super::schedule::Action;
 use super::step::Step;
 use super::work::{Halt, Remedy, Setback};
 use crate::changelog::ChangelogError;
 use crate::definition::Definition;
+use crate::emit::Emit;
 use crate::store::StoreError;
 use call::Call;
 
@@ -73,6 +76,15 @@ pub(super) struct Stepwise {
     core: Core,
     pattern: Box<dyn Pattern>,
     plugin: Plugin,
+    /// An emission is in progress, and has reached this entry. No row is processed until it has ended.
+    emission: Option<Bytes>,
+}
+
+/// Work that comes before the next row.
+enum Due {
+    Timers,
+    /// The waiting results from this entry on.
+    Updates(Bytes),
 }
 
 impl Stepwise {
@@ -88,7 +100,29 @@ impl Stepwise {
             (Definition::TableTable(kind), Plugin::Joiner(_)) => Box::new(table_table::TableTable { kind }),
             _ => return None,
         };
-        Some(Stepwise { core, pattern, plugin })
+        // The last owner may have been interrupted in an emission.
+        let emission = (core.options.definition.emit() == Some(Emit::Interval)).then(first_update);
+        Some(Stepwise {
+            core,
+            pattern,
+            plugin,
+            emission,
+        })
+    }
+
+    fn next_due(&mut self) -> Result<Option<Due>, StoreError> {
+        if let Some(now) = self.core.stream_time
+            && self.core.entries.first_timer(Clock::EventTime, now)?.is_some()
+        {
+            return Ok(Some(Due::Timers));
+        }
+        if let Some(from) = &self.emission {
+            self.emission = updates::first_unemitted(&self.core.entries, from)?;
+        }
+        if self.emission.is_some() {
+            self.core.schedule.done(Action::Emit);
+        }
+        Ok(self.emission.clone().map(Due::Updates))
     }
 
     /// Runs `work` as one call. Its writes are taken back if it fails.
@@ -105,6 +139,10 @@ impl Stepwise {
     }
 }
 
+fn first_update() -> Bytes {
+    Bytes::copy_from_slice(&Key::new(Table::Unemitted))
+}
+
 /// Fires up to `limit` timers, while the call has room. Returns whether none remains due.
 fn fire_timers(pattern: &dyn Pattern, call: &mut Call<'_>, limit: usize) -> Result<bool, Setback> {
     let Some(now) = call.outcome.stream_time else {
@@ -117,7 +155,7 @@ fn fire_timers(pattern: &dyn Pattern, call: &mut Call<'_>, limit: usize) -> Resu
         }
         call.entries().cancel_timer(Clock::EventTime, due.millis(), &entry);
         pattern.on_timer(&entry, call)?;
-        (left, call.timers) = (left - 1, call.timers + 1);
+        (left, call.handled) = (left - 1, call.handled + 1);
     }
     Ok(true)
 }
@@ -167,29 +205,30 @@ impl Operator for Stepwise {
     fn catch_up(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
         let most = self.core.options.limits.firings_per_call.max(1);
         let (mut limit, mut is_repeated, mut given_up) = (most, false, None::<String>);
-        while let Some(now) = self.core.stream_time
-            && self.core.entries.first_timer(Clock::EventTime, now)?.is_some()
-        {
+        while let Some(due) = self.next_due()? {
             if self.core.is_step_full(step) {
                 return Err(Halt::Yield);
             }
-            let (mut timers, is_giving_up) = (0, given_up.is_some());
-            let fired = self.attempt(step, |pattern, call| {
-                let fired = fire_timers(pattern, call, limit);
-                timers = call.timers;
+            let (mut handled, is_giving_up) = (0, given_up.is_some());
+            let done = self.attempt(step, |pattern, call| {
+                let done = match due {
+                    Due::Timers => fire_timers(pattern, call, limit).map(drop),
+                    Due::Updates(from) => call.emit_updates(&from, limit),
+                };
+                handled = call.handled;
                 if let Some(reason) = given_up.take() {
                     call.give_up_pending(&reason);
                 }
-                fired
+                done
             });
-            match fired {
-                Ok((_, outcome)) => {
+            match done {
+                Ok(((), outcome)) => {
                     self.core.settle(outcome, step);
                     (step.has_progressed, step.any_succeeded) = (true, step.any_succeeded || !is_giving_up);
                     (limit, is_repeated) = (most.min(2 * limit), false);
                 }
-                Err(setback) => match self.core.remedy(setback, timers, is_repeated, step)? {
-                    Remedy::Split => limit = timers.div_ceil(2),
+                Err(setback) => match self.core.remedy(setback, handled, is_repeated, step)? {
+                    Remedy::Split => limit = handled.div_ceil(2),
                     Remedy::Repeat => (limit, is_repeated) = (1, true),
                     Remedy::GiveUp(reason) if is_giving_up => return Err(Halt::Stop(reason)),
                     Remedy::GiveUp(reason) => (limit, given_up) = (1, Some(reason)),
@@ -197,6 +236,28 @@ impl Operator for Stepwise {
             }
         }
         Ok(())
+    }
+
+    fn emit_if_due(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
+        match self.core.schedule.is_due(Action::Emit, self.core.options.emit_interval) {
+            true => self.emit_outstanding(step),
+            false => Ok(()),
+        }
+    }
+
+    fn emit_outstanding(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
+        if std::mem::take(&mut self.core.has_unemitted_entries) {
+            // After a crash, the rows could be cut into other intervals. The task would then not know that it has emitted
+            // this session, and would never withdraw it.
+            if matches!(self.core.options.definition, Definition::Session(_)) {
+                self.core.commit(step);
+            }
+            self.emission = Some(first_update());
+        }
+        match self.emission {
+            Some(_) => self.catch_up(step),
+            None => Ok(()),
+        }
     }
 
     fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError> {

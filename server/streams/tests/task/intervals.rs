@@ -1,12 +1,14 @@
 //! Tests when a task commits, emits interval updates, writes its store and evicts panes.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::Monotonic;
-use streams::{Emit, Restoration, Task, TaskOptions, Tumbling, Windows};
+use streams::definition::{Session, Sliding};
+use streams::{DeadLetterSource, Definition, Emit, Restoration, Task, TaskOptions, Tumbling, Windows};
 
 use crate::disk_store::DiskStore;
-use crate::doubles::{Event, Shell, event, feed, listing, restore};
+use crate::doubles::{Event, Listing, PluginControls, Shell, event, feed, listing, restore};
 
 struct Run {
     task: Task,
@@ -121,6 +123,62 @@ fn an_update_that_was_committed_but_not_emitted_follows_the_restore() {
     assert_eq!(run.shell.results.len(), 2, "a commit emits nothing");
     run.task = restore(&options(Emit::Interval), Box::default(), run.shell.compacted());
     assert_eq!(run.at(0, &[]), ["b=1,2"]);
+}
+
+fn sessions() -> TaskOptions {
+    let (gap_ms, grace_ms, emit) = (10, 100, Emit::Interval);
+    TaskOptions {
+        definition: Definition::Session(Session { gap_ms, grace_ms, emit }),
+        ..options(emit)
+    }
+}
+
+#[test]
+fn only_sessions_that_had_a_result_are_withdrawn() {
+    let mut run = Run::new(sessions());
+    assert_eq!(run.at(10, &[("a", 1), ("a", 2), ("a", 20)]), NONE);
+    assert_eq!(run.deadline_ms(), Some(100));
+    assert_eq!(run.at(100, &[]), ["a=0,1", "a=2"]);
+    assert_eq!(run.at(150, &[("a", 2)]), NONE);
+    assert_eq!(run.at(200, &[]), ["a=0,1,3"]);
+    assert_eq!(run.at(300, &[("a", 11), ("a", 21)]), ["a=", "a=", "a=0,1,3,2,4,5"]);
+    assert_eq!(run.at(400, &[]), NONE);
+}
+
+#[test]
+fn a_session_that_was_emitted_just_before_a_crash_is_withdrawn_after_it() {
+    let mut run = Run::new(sessions());
+    assert_eq!(run.at(100, &[("a", 1)]), ["a=0"]);
+    run.task = restore(&sessions(), Box::default(), run.shell.compacted());
+    assert_eq!(run.at(0, &[("a", 2)]), ["a=0"]);
+    assert_eq!(run.at(100, &[]), ["a=", "a=0,1"]);
+}
+
+#[test]
+fn a_sliding_window_gets_one_update_per_interval_also_after_it_has_closed() {
+    let (size_ms, grace_ms, emit) = (10, 0, Emit::Interval);
+    let mut run = Run::new(TaskOptions {
+        definition: Definition::Sliding(Sliding {
+            size_ms,
+            grace_ms,
+            emit,
+        }),
+        ..options(emit)
+    });
+    assert_eq!(run.at(10, &[("a", 10), ("a", 10), ("b", 50)]), NONE);
+    assert_eq!(run.at(100, &[]), ["a=0,1", "b=2"]);
+    assert_eq!(run.at(200, &[]), NONE);
+}
+
+#[test]
+fn a_waiting_update_that_traps_does_not_hold_back_the_others() {
+    let mut run = Run::new(sessions());
+    let wishes: Arc<Mutex<PluginControls>> = Arc::default();
+    wishes.lock().unwrap().trap_at_firing.push(2);
+    run.task = restore(&sessions(), Listing::wishing(&wishes), Vec::new());
+    assert_eq!(run.at(0, &[("a", 1), ("b", 2), ("c", 3)]), NONE);
+    assert_eq!(run.at(100, &[]), ["a=0", "c=2"]);
+    assert!(matches!(&run.shell.dead[..], [letter] if matches!(letter.source, DeadLetterSource::Window(_))));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Compares each row-by-row operator with its model, under random batching, limits and crashes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use streams::definition::{Session, Sliding, StreamStream, StreamTable, Table};
 use streams::{DeadLetterSource, Definition, Emit, Plugin, Restoration, Task, TaskOptions, TaskState};
 
 use crate::disk_store::DiskStore;
-use crate::doubles::{Behaviour, Shell, listing, offset};
+use crate::doubles::{Behaviour, Seen, Shell, listing, offset};
 use crate::models::{BURST_MS, Record, model};
 
 /// Writes `begin` at the first row of a key, and the number of its rows once the key has been quiet.
@@ -105,6 +106,7 @@ struct Scenario {
     steps: Steps,
     /// Rows per call, timers per call, results per step, cache bytes and the commit interval.
     limits: (usize, usize, usize, usize, u64),
+    emit_interval_ms: u64,
 }
 
 fn any_scenario() -> impl Strategy<Value = Scenario> {
@@ -120,7 +122,12 @@ fn any_scenario() -> impl Strategy<Value = Scenario> {
     );
     let size = |small: std::ops::Range<usize>| prop_oneof![small, Just(1 << 20)];
     let limits = (size(1..4), size(1..4), size(1..4), size(0..3_000), 0..3u64);
-    (drawn, steps, limits).prop_map(|(drawn, steps, limits)| Scenario { drawn, steps, limits })
+    (drawn, steps, limits, 1..4u64).prop_map(|(drawn, steps, limits, emit_interval_ms)| Scenario {
+        drawn,
+        steps,
+        limits,
+        emit_interval_ms,
+    })
 }
 
 fn records(definition: &Definition, drawn: &Drawn) -> Vec<Record> {
@@ -154,6 +161,10 @@ struct World {
     shell: Shell,
     store: DiskStore,
     now: Monotonic,
+    /// Everything that was written before the last crash, with the results that it took back from `shell`.
+    written: Vec<Seen>,
+    /// How many results of `shell` are in `written`.
+    copied: usize,
 }
 
 impl World {
@@ -194,7 +205,9 @@ impl World {
         if loses_store {
             (self.store, self.shell.changelog) = (DiskStore::default(), self.shell.compacted());
         }
+        self.written.extend_from_slice(&self.shell.results[self.copied..]);
         self.shell.abort();
+        self.copied = self.shell.results.len();
         self.restore()
     }
 
@@ -219,7 +232,23 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
         value,
         time: 10_000,
     });
-    let mut expected = model(&definition, &records);
+    let expected = match definition {
+        Definition::Sliding(rules) if rules.emit == Emit::Interval => model(
+            &Definition::Sliding(Sliding {
+                emit: Emit::Update,
+                ..rules
+            }),
+            &records,
+        ),
+        Definition::Session(rules) if rules.emit == Emit::Interval => model(
+            &Definition::Session(Session {
+                emit: Emit::Update,
+                ..rules
+            }),
+            &records,
+        ),
+        _ => model(&definition, &records),
+    };
     let mut options = TaskOptions::for_definition(definition.clone());
     let (limits, interval_ms);
     limits = &mut options.limits;
@@ -231,12 +260,15 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
         interval_ms,
     ) = scenario.limits;
     (options.commit_interval, options.keeps_late_rows) = (Duration::from_millis(interval_ms), true);
-    let (shell, store, now) = Default::default();
+    options.emit_interval = Duration::from_millis(scenario.emit_interval_ms);
+    let (shell, store, now, written, copied) = Default::default();
     let mut world = World {
         options,
         shell,
         store,
         now,
+        written,
+        copied,
     };
     let mut task = world.restore();
     for (rows, crash) in &scenario.steps {
@@ -245,21 +277,15 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
     world.finish(task, &records);
 
     let shell = &world.shell;
-    // After a restore, a timer has no cause. Nor has the timer of a transform.
-    let knows_causes = shell.causes.iter().all(Option::is_some);
-    let causes = shell
-        .causes
-        .iter()
-        .map(|cause| cause.filter(|_| knows_causes).map_or(0, Offset::get));
-    let mut results: Vec<_> = causes.zip(shell.results.iter().cloned()).collect();
-    prop_assert!(results.is_sorted_by_key(|(cause, _)| *cause));
-    expected
-        .results
-        .iter_mut()
-        .for_each(|(cause, _)| *cause *= i64::from(knows_causes));
-    results.sort();
-    expected.results.sort();
-    prop_assert_eq!(results, expected.results);
+    if definition.emit() == Some(Emit::Interval) {
+        let written = world.written.iter().chain(&shell.results[world.copied..]);
+        prop_assert_eq!(
+            latest(written),
+            latest(expected.results.iter().map(|(_, result)| result))
+        );
+    } else {
+        check_results(shell, expected.results)?;
+    }
     prop_assert_eq!(shell.dead_rows(), expected.dead);
     let late: Vec<_> = shell.late.iter().map(|row| row.source).collect();
     prop_assert_eq!(
@@ -285,8 +311,33 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
     Ok(())
 }
 
+fn check_results(shell: &Shell, mut expected: Vec<(i64, Seen)>) -> Result<(), TestCaseError> {
+    // After a restore, a timer has no cause. Nor has the timer of a transform.
+    let knows_causes = shell.causes.iter().all(Option::is_some);
+    let causes = shell
+        .causes
+        .iter()
+        .map(|cause| cause.filter(|_| knows_causes).map_or(0, Offset::get));
+    let mut results: Vec<_> = causes.zip(shell.results.iter().cloned()).collect();
+    prop_assert!(results.is_sorted_by_key(|(cause, _)| *cause));
+    expected
+        .iter_mut()
+        .for_each(|(cause, _)| *cause *= i64::from(knows_causes));
+    results.sort();
+    expected.sort();
+    prop_assert_eq!(results, expected);
+    Ok(())
+}
+
+/// What a reader holds in the end, if it overwrites each window's result and deletes it at a tombstone.
+fn latest<'a>(results: impl Iterator<Item = &'a Seen>) -> Vec<&'a Seen> {
+    let mut by_window = BTreeMap::new();
+    by_window.extend(results.map(|it| ((&it.key, it.start, it.end), it)));
+    by_window.into_values().filter(|it| !it.rows.is_empty()).collect()
+}
+
 fn any_emit() -> impl Strategy<Value = Emit> {
-    prop_oneof![Just(Emit::Update), Just(Emit::Final)]
+    prop_oneof![Just(Emit::Update), Just(Emit::Final), Just(Emit::Interval)]
 }
 
 fn any_kind() -> impl Strategy<Value = JoinKind> {

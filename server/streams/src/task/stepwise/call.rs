@@ -22,8 +22,8 @@ pub(super) struct Call<'a> {
     pub(super) pending: Pending,
     /// The input and offset of the row that is the reason for the next results.
     pub cause: Option<(u32, Offset)>,
-    /// The number of timers that have fired.
-    pub timers: usize,
+    /// The number of timers that have fired and of waiting results that were emitted.
+    pub handled: usize,
 }
 
 impl<'a> Call<'a> {
@@ -32,7 +32,7 @@ impl<'a> Call<'a> {
             outcome: core.outcome(),
             cause: core.last_row,
             pending: Pending::default(),
-            timers: 0,
+            handled: 0,
             core,
             plugin,
         }

@@ -7,12 +7,12 @@
 //! Windows | key | last   ──►   time: first, value: accumulator
 //! ```
 
-use bytes::Bytes;
 use model::Timestamp;
 use plugin::Window;
 use plugin::state::Clock;
 
 use super::call::Call;
+use super::updates::Update;
 use super::{Event, Pattern};
 use crate::changelog::ChangelogError;
 use crate::definition::Session;
@@ -52,15 +52,13 @@ impl Pattern for Session {
             call.late(event, now);
             return Ok(());
         }
-        let mut parts = Vec::with_capacity(replaced.len() + 1);
+        let (mut parts, session, mut is_new) = (Vec::with_capacity(replaced.len() + 1), window(first, last), true);
         for (old_first, old_last, accumulator, entry) in replaced {
             call.entries().remove(&entry);
             call.entries()
                 .cancel_timer(Clock::EventTime, self.closes_at(old_last), &entry);
-            // As in Kafka Streams, a tombstone withdraws the result of each replaced session.
-            if self.emit == Emit::Update && first < last {
-                call.send(Some(Bytes::copy_from_slice(key)), None, old_last).window = Some(window(old_first, old_last));
-            }
+            call.withdraw(self.emit, key, window(old_first, old_last), session)?;
+            is_new &= (old_first, old_last) != (first, last);
             parts.push(accumulator);
         }
         parts.push(event.accumulator.clone());
@@ -68,10 +66,13 @@ impl Pattern for Session {
         call.entries()
             .insert(&entry, &Stored::new(first, Some(accumulator.clone())));
         call.set_timer(self.closes_at(last), &entry);
-        if self.emit == Emit::Update {
-            call.fire(key, window(first, last), accumulator, last, false);
-        }
-        Ok(())
+        let update = Update {
+            window: session,
+            accumulator,
+            time: last,
+            is_new,
+        };
+        call.update(self.emit, key, update)
     }
 
     fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {

@@ -18,6 +18,7 @@ use model::Timestamp;
 use plugin::Window;
 
 use super::call::Call;
+use super::updates::Update;
 use super::{Event, Pattern};
 use crate::changelog::ChangelogError;
 use crate::definition::Sliding;
@@ -145,9 +146,13 @@ impl Pattern for Sliding {
             } else {
                 call.entries().put(&entry, &stored);
             }
-            if self.emit == Emit::Update {
-                call.fire(key, self.window(start), accumulator, time, false);
-            }
+            let update = Update {
+                window: self.window(start),
+                accumulator,
+                time,
+                is_new,
+            };
+            call.update(self.emit, key, update)?;
         }
         Ok(())
     }
