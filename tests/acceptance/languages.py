@@ -19,6 +19,7 @@ import time
 
 from processing import ROOT, Report, harness, wait_for_http
 
+import deployments  # noqa: E402
 import plugin_projects  # noqa: E402
 from plugin_projects import LANGUAGES, SOURCES, succeed  # noqa: E402
 
@@ -27,6 +28,7 @@ GUIDE_LANGUAGE = "--language python"
 GUIDE_EXAMPLES = ("route-by-text", "sum-field")
 OTHER_KINDS = ("joiner", "validator")
 OTHER_EXAMPLES = ("page-views", "sdk-tour")
+VALIDATED_RECORDS = 5000
 # Edits of sum-field, for the languages whose JSON encoder refuses infinity.
 INFINITE_BEGIN = {
     "python": [('"sum": 0}', '"sum": float("inf")}')],
@@ -85,6 +87,23 @@ def kind(language, folder, name):
     succeed("test", plugin_projects.build(language, folder), folder / "test.yaml")
 
 
+def bound_validator(directory):
+    """A call has 10 ms. An interpreter must not lose good records to that limit, also right after it has started."""
+    node = harness.Millstream(directory / "validating-node").start()
+    try:
+        api = wait_for_http(node)
+        deployments.create_topic(api, "orders", {}, partitions=1)
+        module = deployments.upload(api, directory / "validator" / "plugin.wasm")
+        api.call("PUT", "/api/v1/topics/orders/plugins", {"validator": module, "config": {"fields": "id"}})
+        records = [{"value": {"id": index, "text": "x" * 100}} for index in range(VALIDATED_RECORDS)]
+        answer = api.call("POST", "/api/v1/topics/orders/records", {"records": [*records, {"value": {}}]})
+        errors = [it["error"]["detail"] for it in answer["offsets"] if "error" in it]
+        is_right = len(errors) == 1 and "is missing" in errors[0] and api.ends("orders") == [VALIDATED_RECORDS]
+        return [] if is_right else [f"{len(errors)} records were refused: {errors[:3]}"]
+    finally:
+        node.kill()
+
+
 def example(language, folder, name):
     """Replaces the source of an existing project, which saves installing the compiler again."""
     shutil.copyfile(plugin_projects.example(language, name), folder / SOURCES[language][0])
@@ -125,6 +144,7 @@ def main():
             case(f"{language}: the guide's commands", guide, language, directory)
             for name in OTHER_KINDS:
                 case(f"{language}: {name}", kind, language, directory / name, name)
+            case(f"{language}: a validator on a topic", bound_validator, directory)
             for name in OTHER_EXAMPLES:
                 case(f"{language}: {name}", example, language, directory / OTHER_KINDS[0], name)
             if language in INFINITE_BEGIN:

@@ -71,6 +71,18 @@ impl OutputRecord {
         WINDOW_HEADERS.map(|name| self.record.headers.iter().find(|it| it.key == name)?.value.as_ref())
     }
 
+    /// The names of the headers whose values differ from those of `other`, sorted.
+    pub(crate) fn changed_headers<'a>(&'a self, other: &'a OutputRecord) -> impl Iterator<Item = &'a Bytes> {
+        let mut values: BTreeMap<&Bytes, [Vec<Option<&Bytes>>; 2]> = BTreeMap::new();
+        for (side, result) in [self, other].into_iter().enumerate() {
+            for header in &result.record.headers {
+                values.entry(&header.key).or_default()[side].push(header.value.as_ref());
+            }
+        }
+        let changed = values.into_iter().filter(|(_, [own, others])| own != others);
+        changed.map(|(name, _)| name)
+    }
+
     fn identity(&self) -> Identity<'_> {
         let record = &self.record;
         (record.timestamp, self.output, record.key.as_ref(), self.window())
@@ -109,6 +121,22 @@ mod tests {
             },
         };
         words.split_whitespace().map(result).collect()
+    }
+
+    #[test]
+    fn a_header_has_changed_if_its_values_differ_or_one_side_lacks_it() {
+        let mut results = results("a01x a01x");
+        for (result, headers) in results.iter_mut().zip(["a1 b1 c1 d1", "b1 c2 d1 d1 e1"]) {
+            result
+                .record
+                .headers
+                .extend(headers.split(' ').map(|header| RecordHeader {
+                    key: header[..1].into(),
+                    value: Some(header[1..].into()),
+                }));
+        }
+        let changed: Vec<_> = results[0].changed_headers(&results[1]).collect();
+        assert_eq!(changed, ["a", "c", "d", "e"]);
     }
 
     #[test]

@@ -122,6 +122,35 @@ def tables_and_joins_keep_their_state():
         call("POST", f"/api/v1/topics/{changes}/partitions", {"count": 3}, ok=204)
         server.wait_for(lambda: lookup.status()["state"] == "failed", "the join notices that its sides differ")
         assert any("same number of partitions" in task.get("reason", "") for task in lookup.status()["tasks"])
+        call("GET", f"{lookup.path}/state?key=a").problem(409, "task_failed")
+        call("POST", f"/api/v1/topics/{events}/partitions", {"count": 3}, ok=204)
+        moved = "had 2 partitions and now have 3"
+        server.wait_for(
+            lambda: [moved in task.get("reason", "") for task in lookup.status()["tasks"]] == [True] * 3,
+            "every task notices that the keys have moved",
+        )
+        call("POST", f"{lookup.path}/replay", {"from": "latest"}, ok=200)
+        server.wait_for(lambda: {task["state"] for task in lookup.status()["tasks"]} == {"running"}, "the replay begins")
+
+
+@case
+def sliding_windows_and_sessions_emit_by_interval():
+    with own_node() as node:
+        module, events = upload("window-aggregates"), source()
+        sliding, session = (
+            Processor(events, **counting(module, definition, "interval"), emit_interval_ms=HOUR)
+            for definition in ({"type": "sliding", "size_ms": 10, "grace_ms": 0}, {"type": "session", "gap_ms": 10, "grace_ms": 0})
+        )
+        send(events, *(("k", 1, at) for at in (10, 10, 10)))
+        assert sliding.results() == session.results() == []
+        crash(node, sliding, session)
+        send(events, ("k", 1, 15), ("k", 1, 15))
+        for processor in (sliding, session):
+            call("POST", f"{processor.wait().path}/pause", {}, ok=200)
+            server.wait_for(lambda it=processor: it.status()["tasks"][0]["state"] == "paused", "the task has paused")
+            call("POST", f"{processor.path}/resume", {}, ok=200)
+        assert sliding.results() == [(0, 10, "k", 3), (5, 15, "k", 5), (11, 21, "k", 2)]
+        assert session.results() == [(10, 10, "k", 3), (10, 10, "k", None), (10, 15, "k", 5)]
 
 
 @case

@@ -134,3 +134,42 @@ def a_large_record_survives_its_rejection_and_a_redrive_leaves_no_marks():
         assert call("POST", f"{rekey.path}/redrive", {"limit": 1}, ok=200).json["sent"] == 1
         (result,) = everything(rekey.wait().output)
         assert (result["key"], headers(result)) == ("ann", {})
+
+
+@case
+def a_dead_letter_that_is_too_large_keeps_its_timestamp():
+    events = source()
+    with Processor(events, rekey={"field": "user"}, time="field:user") as rekey:
+        call("PATCH", f"/api/v1/topics/{rekey.dead_letters}/configs", {"configs": {"max.message.bytes": 2000}}, ok=204)
+        send(events, ("a", {"user": "ann", "text": "x" * 5000}, 6))
+        (letter,) = everything(rekey.wait().dead_letters)
+        assert (letter["timestamp"], letter["value"], "dead-letter.omitted" in headers(letter)) == (6, None, True)
+
+
+@case
+def a_task_says_what_it_waits_for():
+    def wait_for_reason(text):
+        server.wait_for(lambda: text in table.status()["tasks"][0].get("reason", ""), f"the reason is: {text}")
+
+    events = source()
+    with Processor(events, table={}, **{"from": "offset:1"}) as table:
+        wait_for_reason(f"waiting for {events}-0 to reach offset 1")
+        send(events, ("a", 1, 1), ("b", 2, 2))
+        assert table.results() == [("b", 2)]
+        call("DELETE", f"/api/v1/topics/{table.output}", ok=204)
+        send(events, ("c", 3, 3))
+        wait_for_reason("the topic does not exist; create it")
+        call("PUT", table.path, table.specification, ok=200)
+        assert table.results() == [("c", 3)]
+
+
+@case
+def a_shadow_with_older_settings_is_reported_and_a_test_checks_the_time_source():
+    events = source()
+    with Processor(events, table={}) as table:
+        call("PUT", f"{table.path}/shadow", {}, ok=201)
+        for time, differ in (("record", False), ("field:at", True)):
+            call("PUT", table.path, table.specification | {"time": time}, ok=200)
+            gaps = call("GET", f"{table.path}/shadow/comparison", ok=200).json["incomplete_because"]
+            assert ("settings_differ" in gaps) == differ, gaps
+        call("POST", f"{table.path}/test", table.specification | {"time": "append"}).problem(422, "invalid_field")

@@ -149,6 +149,7 @@ def a_shadow_is_compared_promoted_and_rolled_back():
         assert (missing["kind"], missing["shadow"], [it["kind"] for it in extra]) == ("missing", None, ["extra"] * 2)
         assert counts(sums.compared("?since=1&until=4")) == [0, 1, 1, 1]
         assert sums.compare("?limit=3")["incomplete_because"] == ["limit_reached"]
+        assert changed["changed_headers"] == []
 
         own = f"/api/v1/processors/{shadow['name']}"
         call("PUT", own, sums.spec | {"config": config("a")}).problem(409, "is_shadow")

@@ -13,6 +13,7 @@ from api import KEEPS, TIMEOUT, TOPICS, call, case, own_node, read, records, top
 from cluster import until_equal
 from messages import Request
 from plugin_files import upload
+from processors import Processor
 
 LEADER_NOT_AVAILABLE, INVALID_RECORD = 5, 87
 GOOD, BAD = '{"id":1}', '{"name":1}'
@@ -153,3 +154,14 @@ def results_that_a_validator_refuses_become_dead_letters():
     write(source, [row])
     until_equal([3], lambda: [it["count"] for it in values(read(output))], "the results")
     call("DELETE", f"/api/v1/processors/{output}", ok=204)
+
+
+@case
+def the_changelog_and_the_dead_letters_of_a_processor_cannot_have_a_validator():
+    binding = {"validator": upload("required-fields"), "config": {"fields": "id"}}
+    with Processor(topic(), table={}) as table:
+        for name in (f"{table.name}-changelog", table.dead_letters):
+            call("PUT", f"/api/v1/topics/{name}/plugins", binding).problem(422, "invalid_field")
+    bind(table.dead_letters)
+    call("PUT", table.path, table.specification).problem(422, "invalid_field")
+    call("DELETE", f"/api/v1/topics/{table.dead_letters}/plugins", ok=204)

@@ -1479,7 +1479,7 @@ export interface components {
         Comparison: {
             /** @description Results that both have, with different values or headers. */
             changed: number;
-            /** @description Whether both have processed the whole input and all their results were read. */
+            /** @description Whether both have processed the whole input with the same settings, and all their results were read. */
             complete: boolean;
             /** @description The first 10 differences of each kind, by timestamp. */
             examples: components["schemas"]["ResultDifference"][];
@@ -1494,10 +1494,11 @@ export interface components {
         };
         /**
          * @description `limit_reached`: a side has more than `limit` results or 32 MiB. `results_deleted`: an output no longer starts at
-         *     offset 0. The others: that side has not committed the end of the input.
+         *     offset 0. `settings_differ`: the processor has changed more than its module and configuration since the shadow began.
+         *     The others: that side has not committed the end of the input.
          * @enum {string}
          */
-        ComparisonGap: "processor_behind" | "shadow_behind" | "limit_reached" | "results_deleted";
+        ComparisonGap: "processor_behind" | "shadow_behind" | "limit_reached" | "results_deleted" | "settings_differ";
         /** @description A configuration key and its effective value. */
         Config: {
             /** @description The valid values, or the valid entries of a list. */
@@ -2947,6 +2948,8 @@ export interface components {
         };
         /** @description A result that is changed, missing or extra. */
         ResultDifference: {
+            /** @description The names of up to 10 headers that differ between the two. */
+            changed_headers: string[];
             /** @enum {string} */
             kind: "changed" | "missing" | "extra";
             processor: components["schemas"]["RowPreview"] | null;

@@ -23,13 +23,14 @@ const GAPS: Record<Schemas["ComparisonGap"], string> = {
   shadow_behind: "The shadow has not reached the end of the input. Wait, or compare until an earlier time.",
   limit_reached: "There are too many results. Compare since a later time.",
   results_deleted: "Some results were deleted. Compare since a later time.",
+  settings_differ: "The processor's settings have changed. Start the shadow again.",
 };
 
 const COLUMNS: Column<Difference>[] = [
   { header: "Key", className: "w15 mono wrap", cell: ({ processor, shadow }) => (processor ?? shadow)?.key },
   { header: "Window start or time", className: "fit under", cell: ({ time }) => time !== null && <Time millis={time} /> },
   { header: "Processor", before: "Processor:", className: "full", cell: ({ processor }) => <Side record={processor} /> },
-  { header: "Shadow", before: "Shadow:", className: "full", cell: ({ shadow }) => <Side record={shadow} /> },
+  { header: "Shadow", before: "Shadow:", className: "full", cell: (difference) => <Side record={difference.shadow} headers={difference.changed_headers} /> },
 ];
 
 export function Comparison() {
@@ -100,11 +101,12 @@ function Outcome({ counts, differences }: Awaited<ReturnType<typeof compare>>) {
   );
 }
 
-function Side({ record }: { record: Schemas["RowPreview"] | null }) {
+function Side({ record, headers = [] }: { record: Schemas["RowPreview"] | null; headers?: string[] }) {
   if (record === null) return <i className="quiet">no result</i>;
   return (
     <>
       <Excerpt record={record} /> <MessageLink at={record}>Open</MessageLink>
+      {headers.length > 0 && <div className="quiet wrap">Changed headers: {headers.join(", ")}</div>}
     </>
   );
 }

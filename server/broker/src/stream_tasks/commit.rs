@@ -150,7 +150,7 @@ impl Job {
                     let reason = format!("topic {output} rejected the record: {error}");
                     letters.push(self.refuse(result, encoder.record(result), output, &reason));
                 }
-                Err(error) => return Err(Halt::Again(format!("cannot write to {output}: {error}"))),
+                Err(error) => return Err(cannot_write(output, error.code, error)),
             }
         }
         Ok(())
@@ -178,7 +178,7 @@ impl Job {
                 match outcome {
                     Ok(_) => {}
                     Err(error) if is_caused_by_record(&error) => again.push(dead_letters::reduced(letter, error.code)),
-                    Err(error) => return Err(Halt::Again(format!("cannot write to {topic}: {error}"))),
+                    Err(error) => return Err(cannot_write(topic, error.code, error)),
                 }
             }
             letters = again;
@@ -196,13 +196,13 @@ impl Job {
 
     async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Halt> {
         let sent = self.parts.producer.send(topic, records).await;
-        sent.map_err(|error| Halt::Again(format!("cannot write to {topic}: {}", describe(&error))))
+        sent.map_err(|error| cannot_write(topic, error.code(), describe(&error)))
     }
 
     async fn partitions(&self, topic: &TopicName) -> Result<i32, Halt> {
         let parts = &self.parts;
         let found = parts.client.topic(&parts.context, topic).await;
-        let found = found.map_err(|error| Halt::Again(format!("cannot write to {topic}: {}", describe(&error))))?;
+        let found = found.map_err(|error| cannot_write(topic, error.code(), describe(&error)))?;
         Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX))
     }
 
@@ -267,6 +267,15 @@ impl ResultEncoder {
             headers,
         }
     }
+}
+
+fn cannot_write(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> Halt {
+    Halt::Again(match code {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+            format!("cannot write to {topic}: the topic does not exist; create it, or deploy the processor again")
+        }
+        _ => format!("cannot write to {topic}: {error}"),
+    })
 }
 
 /// Whether the record itself caused the error, so that a retry would fail again.

@@ -103,10 +103,12 @@ fn original(letter: &DeadLetter) -> ProduceRecord {
 
 /// Returns the dead letter without the parts that its topic rejects.
 pub(super) fn reduced(mut letter: ProduceRecord, refused: ErrorCode) -> ProduceRecord {
-    if let Some(timestamp) = letter.timestamp.take() {
-        letter.headers.push(header(TIMESTAMP, timestamp.millis()));
-    }
-    if refused != ErrorCode::InvalidTimestamp {
+    if refused == ErrorCode::InvalidTimestamp {
+        let timestamp = letter.timestamp.take();
+        letter
+            .headers
+            .extend(timestamp.map(|timestamp| header(TIMESTAMP, timestamp.millis())));
+    } else {
         letter.value = None;
         letter.key = letter.key.filter(|key| key.len() <= KEY_BYTES_MAX);
         letter.headers.retain(is_appended);

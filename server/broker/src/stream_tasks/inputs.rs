@@ -154,6 +154,10 @@ impl Job {
                 self.report_deleted(&self.inputs[input], position, log_start);
                 (Vec::new(), log_start, log_start)
             }
+            Err(client::Error::OutOfRange { .. }) => {
+                let input = &self.inputs[input];
+                return Err(Halt::Again(format!("waiting for {input} to reach offset {position}")));
+            }
             Err(error) => return Err(Halt::Again(describe(&error))),
         };
         readers[input].steps.add(records, next, end);

@@ -63,8 +63,8 @@ impl std::convert::From<ChangelogError> for TakeError {
 impl Job {
     /// Restores the task from its changelog. Writes the first record if the changelog is empty.
     pub(super) async fn restore(&mut self) -> Result<Task, Halt> {
-        self.changelog_topic().await?;
         self.check_join()?;
+        self.changelog_topic().await?;
         let options = self.options()?;
         let (store, from, end) = self.store().await?;
         let replay = self.replay(options.clone(), store, from, end).await?;
@@ -81,17 +81,25 @@ impl Job {
         self.on_pool(move || restoration.finish(plugin)).await?.map_err(halt)
     }
 
-    /// Records with the same key meet in one task only if both sides have the same number of partitions.
+    /// Records with the same key meet in one task only if both sides have the same number of partitions, and keep it.
     fn check_join(&self) -> Result<(), Halt> {
         let [left, right] = &self.inputs[..] else { return Ok(()) };
         let view = self.parts.broker.view();
         let count = |input: &TopicPartition| Some(view.image.topics.by_name(input.topic.as_str())?.partitions.len());
+        let first_count = self.deployment.first_partitions.map(|count| count as usize);
         match (count(left), count(right)) {
             (_, None) => Err(Halt::Stop(format!("topic {} does not exist", right.topic))),
             (Some(lefts), Some(rights)) if lefts != rights => Err(Halt::Stop(format!(
                 "a join needs the same number of partitions on both sides, but {} has {lefts} and {} has {rights}",
                 left.topic, right.topic
             ))),
+            (Some(count), _) if let Some(first) = first_count.filter(|first| *first != count) => {
+                Err(Halt::Stop(format!(
+                    "{} and {} had {first} partitions and now have {count}, so keys have moved away from their state and their \
+                 partners: copy both topics with rekey processors, and join the copies",
+                    left.topic, right.topic
+                )))
+            }
             _ => Ok(()),
         }
     }

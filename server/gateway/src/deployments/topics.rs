@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use client::admin::{ConfigResource, NewTopic};
-use client::{FetchLimits, Isolation, Start, Topic};
+use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
 use model::{ErrorCode, TopicName, TopicPartition};
 use plugin::deployment::StateSettings;
 use plugin::operation::TimeSource;
@@ -84,6 +84,14 @@ pub(crate) async fn prepare_topics(
     deployment: &Deployment,
     is_first: bool,
 ) -> Result<Option<u32>, Problem> {
+    for topic in [name.changelog_topic(), name.dead_letter_topic()] {
+        let plugins = writer.gateway.plugins.topic_plugins(&topic);
+        if plugins.is_some_and(|plugins| plugins.validator.is_some()) {
+            let reason =
+                format!("topic {topic} has a validator, which would refuse the processor's own records; unbind it");
+            return Err(Problem::field("name", reason));
+        }
+    }
     let input = find_input(writer, deployment, "input", &deployment.input).await?;
     if let Some((field, name)) = deployment.read_topics().nth(1) {
         let (lefts, rights) = (
@@ -127,7 +135,12 @@ pub(crate) async fn prepare_topics(
 async fn output_configs(writer: &Writer<'_>, deployment: &Deployment) -> Result<BTreeMap<String, String>, Problem> {
     let (mut configs, mut largest) = (unlimited_retention(), 0);
     for input in deployment.inputs() {
-        largest = largest.max(setting(writer, input, MESSAGE_BYTES_KEY).await?.parse().unwrap_or(0));
+        largest = largest.max(
+            setting(&writer.gateway.client, writer.context, input, MESSAGE_BYTES_KEY)
+                .await?
+                .parse()
+                .unwrap_or(0),
+        );
     }
     if largest > MESSAGE_BYTES_DEFAULT {
         let limit = i32::saturating_add(largest, ADDED_HEADER_BYTES);
@@ -136,7 +149,7 @@ async fn output_configs(writer: &Writer<'_>, deployment: &Deployment) -> Result<
     Ok(configs)
 }
 
-/// Finds the input that `field` names, and checks that it has the timestamps that the processor wants.
+/// Finds the input that `field` names, and checks it.
 async fn find_input(
     writer: &Writer<'_>,
     deployment: &Deployment,
@@ -147,23 +160,30 @@ async fn find_input(
         let detail = format!("`{field}`: topic {name} does not exist");
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic", detail).of_field(field)
     })?;
-    if deployment.operation.time == TimeSource::Append
-        && setting(writer, name, TIMESTAMP_TYPE_KEY).await? != APPEND_TIME
-    {
-        let reason =
-            format!("topic {name} keeps the producers' timestamps; set {TIMESTAMP_TYPE_KEY}={APPEND_TIME} on it");
-        return Err(Problem::field("time", reason));
-    }
+    check_time(&writer.gateway.client, writer.context, deployment, name).await?;
     Ok(input)
 }
 
-async fn setting(writer: &Writer<'_>, topic: &TopicName, key: &str) -> Result<String, Problem> {
+/// Checks that an input has the timestamps that the processor wants.
+pub(crate) async fn check_time(
+    client: &Client,
+    context: &CallContext,
+    deployment: &Deployment,
+    input: &TopicName,
+) -> Result<(), Problem> {
+    if deployment.operation.time == TimeSource::Append
+        && setting(client, context, input, TIMESTAMP_TYPE_KEY).await? != APPEND_TIME
+    {
+        let reason =
+            format!("topic {input} keeps the producers' timestamps; set {TIMESTAMP_TYPE_KEY}={APPEND_TIME} on it");
+        return Err(Problem::field("time", reason));
+    }
+    Ok(())
+}
+
+async fn setting(client: &Client, context: &CallContext, topic: &TopicName, key: &str) -> Result<String, Problem> {
     let (resource, keys) = (ConfigResource::Topic(topic.clone()), [key.to_owned()]);
-    let described = writer
-        .gateway
-        .client
-        .describe_configs(writer.context, &resource, Some(&keys))
-        .await?;
+    let described = client.describe_configs(context, &resource, Some(&keys)).await?;
     let entry = described.into_iter().find(|entry| entry.name == key);
     Ok(entry.and_then(|entry| entry.value).unwrap_or_default())
 }
@@ -177,7 +197,7 @@ async fn check_changelog(
     is_first: bool,
 ) -> Result<(), Problem> {
     let client = &writer.gateway.client;
-    let policy = setting(writer, &there.name, CLEANUP_KEY).await?;
+    let policy = setting(client, writer.context, &there.name, CLEANUP_KEY).await?;
     if policy != COMPACTED {
         let detail = format!(
             "topic {} already exists with {CLEANUP_KEY}={policy}; the changelog of processor {name} requires \

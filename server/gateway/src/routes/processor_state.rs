@@ -11,7 +11,7 @@ use bytes::Bytes;
 use model::{BrokerId, PartitionIndex, Timestamp};
 use plugin::Window;
 use plugin::builtin::partition_for_key;
-use plugin::running::ProcessorStatus;
+use plugin::running::{ProcessorStatus, TaskPhase};
 use plugin::state::{KeyRange, QueryError, StatePage, StateQuery};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -165,6 +165,10 @@ pub(crate) async fn read(
                 format!("processor {name} has no task for partition {partition}"),
             )
         })?;
+    if let TaskPhase::Stopped { reason } = &task.phase {
+        let detail = format!("the task has stopped: {reason}");
+        return Err(Problem::new(StatusCode::CONFLICT, "task_failed", detail));
+    }
     if gateway.client.local_id().is_some_and(|own| own != task.broker) && !headers.contains_key(FORWARDED_TO) {
         return forward(
             &gateway,

@@ -17,7 +17,7 @@ use super::processor_spec::ProcessorSpec;
 use super::processor_state::{ProcessorStore, StoreEntry};
 use super::processors::check_module;
 use crate::bodies::SmallBody;
-use crate::deployments::blocking;
+use crate::deployments::{blocking, check_time};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
@@ -214,6 +214,7 @@ async fn samples(
             }
             _ => error.into(),
         })?;
+        check_time(&gateway.client, context, deployment, topic).await?;
         is_table_cut |= is_table && !is_whole;
         rows.push(batch);
     }

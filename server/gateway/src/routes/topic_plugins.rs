@@ -166,6 +166,9 @@ pub(crate) async fn bind(
         return Err(Problem::field("validator", "an internal topic cannot have a validator"));
     }
     let mut writer = Writer::begin(&gateway, &context).await?;
+    if wanted.validator.is_some() {
+        check_not_processor_topic(&gateway, &topic)?;
+    }
     let current = gateway.plugins.topic_plugins(&topic);
     let status = match &current {
         Some(_) => StatusCode::OK,
@@ -178,6 +181,18 @@ pub(crate) async fn bind(
         writer.write_topic_plugins(&topic, Some(&wanted)).await?;
     }
     Ok((status, Json(BoundTopicPlugins::show(&gateway, &wanted))))
+}
+
+/// A validator would refuse a processor's commits, or lose its dead letters.
+fn check_not_processor_topic(gateway: &Gateway, topic: &TopicName) -> Result<(), Problem> {
+    let mut names = gateway.plugins.processors().into_iter().map(|deployed| deployed.name);
+    match names.find(|name| *topic == name.changelog_topic() || *topic == name.dead_letter_topic()) {
+        Some(name) => Err(Problem::field(
+            "validator",
+            format!("this topic holds the state or the dead letters of processor {name}"),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Starts an instance so that an invalid configuration fails now, not on every record.

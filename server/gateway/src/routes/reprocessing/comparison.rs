@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use axum::Json;
 use axum::extract::State;
+use bytes::Bytes;
 use client::CallContext;
 use client::admin::OffsetSpec;
 use model::Timestamp;
@@ -29,6 +30,9 @@ const RESULTS_MAX: usize = 100_000;
 const RESULT_BYTES_MAX: usize = 32 << 20;
 /// The most examples of each kind of difference.
 const EXAMPLES_MAX: usize = 10;
+/// The most header names in an example, and the bytes of each.
+const HEADERS_MAX: usize = 10;
+const HEADER_NAME_BYTES_MAX: usize = 256;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -56,7 +60,7 @@ pub(crate) struct Comparison {
     missing: usize,
     /// Results that only the shadow has.
     extra: usize,
-    /// Whether both have processed the whole input and all their results were read.
+    /// Whether both have processed the whole input with the same settings, and all their results were read.
     complete: bool,
     /// Why the comparison is not complete. Results can then be `missing` or `extra` although the modules agree.
     #[schema(value_type = Vec<ComparisonGap>)]
@@ -66,7 +70,8 @@ pub(crate) struct Comparison {
 }
 
 /// `limit_reached`: a side has more than `limit` results or 32 MiB. `results_deleted`: an output no longer starts at
-/// offset 0. The others: that side has not committed the end of the input.
+/// offset 0. `settings_differ`: the processor has changed more than its module and configuration since the shadow began.
+/// The others: that side has not committed the end of the input.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ComparisonGap {
@@ -74,6 +79,7 @@ pub(crate) enum ComparisonGap {
     ShadowBehind,
     LimitReached,
     ResultsDeleted,
+    SettingsDiffer,
 }
 
 /// A result that is changed, missing or extra.
@@ -90,6 +96,8 @@ pub(crate) struct ResultDifference {
     processor: Option<RowPreview>,
     #[schema(required)]
     shadow: Option<RowPreview>,
+    /// The names of up to 10 headers that differ between the two.
+    changed_headers: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -143,6 +151,10 @@ pub(crate) async fn compare(
     let behind = [ComparisonGap::ProcessorBehind, ComparisonGap::ShadowBehind];
     let behind = behind.into_iter().zip(positions).filter(|(_, it)| *it != ends);
     reader.gaps.extend(behind.map(|(gap, _)| gap));
+    let settings = |it: &Deployment| (it.operation.clone(), it.max_future_ms, it.extra_outputs.len());
+    if settings(&primary) != settings(&shadow.deployment) {
+        reader.gaps.insert(ComparisonGap::SettingsDiffer);
+    }
 
     let mut comparison = Comparison {
         complete: reader.gaps.is_empty(),
@@ -238,12 +250,16 @@ impl Comparison {
             let window = old.or(new).map(OutputRecord::window).unwrap_or_default();
             let [window_start, window_end] = window.map(|text| std::str::from_utf8(text?).ok()?.parse().ok());
             let preview = |it: &OutputRecord| RowPreview::new(&it.partition, &it.record);
+            let headers = old.zip(new).into_iter().flat_map(|(old, new)| old.changed_headers(new));
+            let text =
+                |name: &Bytes| String::from_utf8_lossy(&name[..name.len().min(HEADER_NAME_BYTES_MAX)]).into_owned();
             self.examples.push(ResultDifference {
                 kind,
                 window_start,
                 window_end,
                 processor: old.map(preview),
                 shadow: new.map(preview),
+                changed_headers: headers.take(HEADERS_MAX).map(text).collect(),
             });
         }
     }

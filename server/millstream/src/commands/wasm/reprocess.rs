@@ -145,10 +145,23 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
     let counts = ["same", "changed", "missing", "extra"].map(|kind| format!("{} {kind}", found[kind]));
     print_line(&counts.join(", "))?;
     if let Some(examples) = found["examples"].as_array().filter(|it| !it.is_empty()) {
-        let mut table = Table::new(&["KIND", "KEY", "WINDOW START", "TIMESTAMP", "PROCESSOR", "SHADOW"]);
+        let mut table = Table::new(&[
+            "KIND",
+            "KEY",
+            "WINDOW START",
+            "TIMESTAMP",
+            "PROCESSOR",
+            "SHADOW",
+            "CHANGED HEADERS",
+        ]);
         for example in examples {
             let (old, new) = (&example["processor"], &example["shadow"]);
             let either = if old.is_null() { new } else { old };
+            let headers = example["changed_headers"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str);
             table.row([
                 cell(example, "kind"),
                 cell(either, "key"),
@@ -156,6 +169,7 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
                 cell(either, "timestamp"),
                 cell(old, "value"),
                 cell(new, "value"),
+                headers.collect::<Vec<_>>().join(", ").replace(char::is_control, " "),
             ]);
         }
         print_line("")?;
@@ -167,6 +181,7 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
             "shadow_behind" => "the shadow has not reached the end of its input",
             "limit_reached" => "there are too many results; use --since",
             "results_deleted" => "an output topic has lost its oldest results; use --since",
+            "settings_differ" => "the processor's settings have changed; start the shadow again",
             other => other,
         };
         tell(&format!("the comparison is incomplete: {reason}"));
