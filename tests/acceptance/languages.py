@@ -29,7 +29,8 @@ GUIDE_EXAMPLES = ("route-by-text", "sum-field")
 OTHER_KINDS = ("joiner", "validator")
 OTHER_EXAMPLES = ("page-views", "sdk-tour")
 VALIDATED_RECORDS = 5000
-# Edits of sum-field, for the languages whose JSON encoder refuses infinity.
+# Edits of sum-field, for the languages whose JSON encoder refuses infinity. That is the usual start of a minimum, so a
+# rejected first row must not get it encoded.
 INFINITE_BEGIN = {
     "python": [('"sum": 0}', '"sum": float("inf")}')],
     "go": [("return total{} }", "return total{0, math.Inf(1)} }"), ('"fmt"', '"fmt"\n\t"math"')],
@@ -39,6 +40,18 @@ deployment: {window: {type: tumbling, size_ms: 10, grace_ms: 0}, emit: update}
 tests:
   - name: keeps the reason
     steps: [{send: [{key: a, value: {}}], rejected: [is not a number]}]
+"""
+# Edits of sdk-tour, for the languages that do not check types when they compile.
+WRONG_ARGUMENTS = {
+    "javascript": [('log("info"', 'log("loud"'), ('setTimer("wall-clock"', 'setTimer("wall"'), ("output: 1", 'output: "b"')],
+    "python": [('log("info"', 'log("loud"'), ('set_timer("wall-clock"', 'set_timer("wall"'), ("output=1", 'output="b"')],
+}
+REJECTED_ARGUMENTS = """
+tests:
+  - name: names the argument
+    steps:
+      - send: [{key: a, value: inspect}, {key: a, value: alarm 1}, {key: a, value: copy x}]
+        rejected: [the log level must be one of, the clock must be one of, the output must be a number]
 """
 
 
@@ -110,14 +123,13 @@ def example(language, folder, name):
     succeed("test", plugin_projects.build(language, folder), ROOT / "plugins" / "cases" / f"{name}.yaml")
 
 
-def infinite_begin(language, folder):
-    """JSON has no infinity, which is the usual start of a minimum. A rejected first row must not get it encoded."""
-    source = plugin_projects.example(language, "sum-field").read_text()
-    for old, new in INFINITE_BEGIN[language]:
+def edited(language, folder, name, edits, test):
+    source = plugin_projects.example(language, name).read_text()
+    for old, new in edits:
         assert old in source, old
         source = source.replace(old, new, 1)
     (folder / SOURCES[language][0]).write_text(source)
-    (folder / "test.yaml").write_text(REJECTED_FIRST_ROW)
+    (folder / "test.yaml").write_text(test)
     succeed("test", plugin_projects.build(language, folder), folder / "test.yaml")
 
 
@@ -147,8 +159,12 @@ def main():
             case(f"{language}: a validator on a topic", bound_validator, directory)
             for name in OTHER_EXAMPLES:
                 case(f"{language}: {name}", example, language, directory / OTHER_KINDS[0], name)
-            if language in INFINITE_BEGIN:
-                case(f"{language}: an infinite start value", infinite_begin, language, directory / OTHER_KINDS[0])
+            for title, name, edits, test in (
+                ("an infinite start value", "sum-field", INFINITE_BEGIN, REJECTED_FIRST_ROW),
+                ("wrong arguments", "sdk-tour", WRONG_ARGUMENTS, REJECTED_ARGUMENTS),
+            ):
+                if language in edits:
+                    case(f"{language}: {title}", edited, language, directory / OTHER_KINDS[0], name, edits[language], test)
     return report.close()
 
 

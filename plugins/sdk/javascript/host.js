@@ -7,6 +7,8 @@ import { toBytes } from "./text.js";
 
 /** Entries that `Store.scan` reads with one call to the host. */
 const PAGE_ENTRIES = 256;
+const LEVELS = ["trace", "debug", "info", "warn", "error"];
+const CLOCKS = ["event-time", "wall-clock"];
 
 /**
  * The WIT imports of the plugin's world, by interface name.
@@ -28,12 +30,23 @@ export function imported(name) {
 }
 
 /**
+ * A value that does not fit its WIT type would trap without a message.
+ * @param {string} what
+ * @param {string} value
+ * @param {string[]} choices
+ */
+function oneOf(what, value, choices) {
+  if (!choices.includes(value)) throw new TypeError(`the ${what} must be one of ${choices.join(", ")}, not ${value}`);
+  return value;
+}
+
+/**
  * Logs a message. The host limits the bytes logged per second.
  * @param {"trace" | "debug" | "info" | "warn" | "error"} level
  * @param {string} message
  */
 export function log(level, message) {
-  imported("log").log(level, String(message), []);
+  imported("log").log(oneOf("log level", level, LEVELS), String(message), []);
 }
 
 /**
@@ -41,7 +54,7 @@ export function log(level, message) {
  * @param {string} name
  */
 export function count(name, delta = 1) {
-  imported("metrics").count(name, BigInt(delta), []);
+  imported("metrics").count(String(name), BigInt(delta), []);
 }
 
 /** Wall-clock time in milliseconds since 1970. Results that depend on it change when rows are reprocessed. */
@@ -61,7 +74,7 @@ export function seed() {
  * @param {Bytes} key
  */
 export function setTimer(clock, at, key, tag = "") {
-  imported("timers").set(clock, BigInt(at), toBytes(key), tag);
+  imported("timers").set(oneOf("clock", clock, CLOCKS), BigInt(at), toBytes(key), String(tag));
 }
 
 /**
@@ -69,7 +82,7 @@ export function setTimer(clock, at, key, tag = "") {
  * @param {Bytes} key
  */
 export function cancelTimer(clock, key, tag = "") {
-  imported("timers").cancel(clock, toBytes(key), tag);
+  imported("timers").cancel(oneOf("clock", clock, CLOCKS), toBytes(key), String(tag));
 }
 
 /** A transform's durable key-value store. Writes are committed together with the task's position and output. */
@@ -80,7 +93,7 @@ export class Store {
 
   /** @param {string} name One of the plugin's `stores`. */
   constructor(name) {
-    this.#name = name;
+    this.#name = String(name);
   }
 
   /** The store is opened on first use, so that it can be a constant of the module. */

@@ -2,9 +2,8 @@
 // The rows of one output keep the order in which they were written.
 
 import { imported } from "./host.js";
-import { Arena } from "./rows.js";
+import { Arena, Row } from "./rows.js";
 
-/** @import { Row } from "./rows.js" */
 /** @import { Bytes } from "./text.js" */
 
 /**
@@ -35,6 +34,7 @@ export class Output {
    */
   emit(key, value, { output = 0, headers, timestamp } = {}) {
     // The columns change only after everything that can throw, so that a rejected row leaves them consistent.
+    checkOutput(output);
     const at = timestamp === undefined ? undefined : BigInt(timestamp);
     if (this.#forwarded.size > 0) this.#flushForwarded();
     // A column has a value for every row of a call to the host, or for none.
@@ -61,6 +61,8 @@ export class Output {
    * @param {Row} row
    */
   forward(row, output = 0) {
+    if (!(row instanceof Row)) throw new TypeError("forward takes an input row; use emit for a key and a value");
+    checkOutput(output);
     this.#flushEmitted();
     const rows = this.#forwarded.get(output);
     if (rows) rows.push(row.index);
@@ -85,6 +87,11 @@ export class Output {
     for (const [output, rows] of this.#forwarded) imported("output").forward(output, rows);
     this.#forwarded.clear();
   }
+}
+
+/** @param {number} output */
+function checkOutput(output) {
+  if (output >>> 0 !== output) throw new TypeError(`the output must be a number from 0 on, not ${output}`);
 }
 
 class Columns {

@@ -27,12 +27,12 @@ def imported(name: str) -> Any:
 def log(level: Literal["trace", "debug", "info", "warn", "error"], message: str) -> None:
     """Logs a message. The host limits the bytes logged per second."""
     module = imported("log")
-    module.log(module.Level[level.upper()], str(message), [])
+    module.log(_case("log level", module.Level, level), str(message), [])
 
 
 def count(name: str, delta: int = 1) -> None:
     """Adds to a counter metric."""
-    imported("metrics").count(name, delta, [])
+    imported("metrics").count(str(name), int(delta), [])
 
 
 def now() -> int:
@@ -47,15 +47,23 @@ def seed() -> int:
 
 def set_timer(clock: Clock, at: int, key: bytes | str, tag: str = "") -> None:
     """Schedules Transform.on_timer for `at`, in milliseconds since 1970. Replaces a timer with the same key and tag."""
-    imported("timers").set(_clock(clock), int(at), to_bytes(key), tag)
+    imported("timers").set(_clock(clock), int(at), to_bytes(key), str(tag))
 
 
 def cancel_timer(clock: Clock, key: bytes | str, tag: str = "") -> None:
-    imported("timers").cancel(_clock(clock), to_bytes(key), tag)
+    imported("timers").cancel(_clock(clock), to_bytes(key), str(tag))
 
 
 def _clock(clock: Clock) -> Any:
-    return imported("timers").Clock[clock.upper().replace("-", "_")]
+    return _case("clock", imported("timers").Clock, clock)
+
+
+def _case(what: str, enumeration: Any, name: str) -> Any:
+    try:
+        return enumeration[str(name).upper().replace("-", "_")]
+    except KeyError:
+        names = ", ".join(case.name.lower().replace("_", "-") for case in enumeration)
+        raise ValueError(f"the {what} must be one of {names}, not {name}") from None
 
 
 class Store:

@@ -31,6 +31,7 @@ class Output:
         Output 0 is the output topic, and the deployment's extra outputs follow. The headers are added after those that
         the row inherits. The default timestamp is that of the current row, match or window.
         """
+        _check_output(output)
         if self._forwarded:
             self._flush_forwarded()
         # A column has a value for every row of a call to the host, or for none.
@@ -51,6 +52,7 @@ class Output:
 
     def forward(self, row: Row, output: int = 0) -> None:
         """Writes an input row without copying it. Only a transform can forward rows."""
+        _check_output(output)
         if self._outputs:
             self._flush_emitted()
         self._forwarded.setdefault(output, []).append(row.index)
@@ -90,3 +92,9 @@ class Output:
         self._header_index = [0]
         self._header_spans: list[int] = []
         self._arena = bytearray()
+
+
+def _check_output(output: int) -> None:
+    """A value that does not fit its WIT type would trap without a message."""
+    if not isinstance(output, int) or output < 0:
+        raise TypeError(f"the output must be a number from 0 on, not {output}")
