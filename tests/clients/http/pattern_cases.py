@@ -129,6 +129,9 @@ def tables_and_joins_keep_their_state():
             lambda: [moved in task.get("reason", "") for task in lookup.status()["tasks"]] == [True] * 3,
             "every task notices that the keys have moved",
         )
+        call("PUT", tables.path, tables.specification, ok=200)
+        call("DELETE", f"{tables.path}?keep_state=true", ok=204)
+        call("PUT", tables.path, tables.specification).problem(409, "orphans_state")
         call("POST", f"{lookup.path}/replay", {"from": "latest"}, ok=200)
         server.wait_for(lambda: {task["state"] for task in lookup.status()["tasks"]} == {"running"}, "the replay begins")
 

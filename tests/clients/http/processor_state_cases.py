@@ -154,6 +154,7 @@ def a_task_says_what_it_waits_for():
     events = source()
     with Processor(events, table={}, **{"from": "offset:1"}) as table:
         wait_for_reason(f"waiting for {events}-0 to reach offset 1")
+        server.wait_for(lambda: table.status()["tasks"][0]["end_offset"] == 0, "the status has the real end")
         send(events, ("a", 1, 1), ("b", 2, 2))
         assert table.results() == [("b", 2)]
         call("DELETE", f"/api/v1/topics/{table.output}", ok=204)
@@ -173,3 +174,21 @@ def a_shadow_with_older_settings_is_reported_and_a_test_checks_the_time_source()
             gaps = call("GET", f"{table.path}/shadow/comparison", ok=200).json["incomplete_because"]
             assert ("settings_differ" in gaps) == differ, gaps
         call("POST", f"{table.path}/test", table.specification | {"time": "append"}).problem(422, "invalid_field")
+
+
+@case
+def kept_state_cannot_become_an_output():
+    events = source()
+    kept = Processor(events, table={}).wait()
+    call("DELETE", f"{kept.path}?keep_state=true", ok=204)
+    changelog = f"{kept.name}-changelog"
+    with Processor(events, table={}) as other:
+        call("PUT", other.path, other.specification | {"output": changelog}).problem(422, "invalid_field")
+        call("POST", f"{other.path}/replay", {"from": "earliest", "output": changelog}).problem(422, "invalid_field")
+        call("DELETE", f"/api/v1/topics/{changelog}", ok=204)
+        # An ordinary topic may have such a name.
+        send(events, ("a", 1, 1))
+        for _ in range(2):
+            call("POST", f"{other.path}/replay", {"from": "earliest", "output": changelog}, ok=200)
+            other.wait()
+    call("DELETE", f"/api/v1/topics/{changelog}", ok=204)

@@ -154,7 +154,8 @@ impl Job {
                 self.report_deleted(&self.inputs[input], position, log_start);
                 (Vec::new(), log_start, log_start)
             }
-            Err(client::Error::OutOfRange { .. }) => {
+            Err(client::Error::OutOfRange { log_end, .. }) => {
+                self.place.set_end(input, log_end);
                 let input = &self.inputs[input];
                 return Err(Halt::Again(format!("waiting for {input} to reach offset {position}")));
             }

@@ -31,6 +31,8 @@ use crate::plugins::{instance_settings, task_options};
 
 /// The maximum wait for a task's module to become available before the task backs off.
 const MODULE_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The maximum wait for the supervisor to stop a task whose deployment has changed.
+const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The maximum bytes per changelog fetch.
 const FETCH_BYTES_MAX: usize = 4 << 20;
 /// A commit must hold the largest pane. With a lower limit, valid rows would become dead letters.
@@ -346,7 +348,7 @@ impl Job {
 
     /// This node may see the empty changelog of a new processor before it sees that the old one of the same name was
     /// deleted. The old task must not start that changelog with its own input and windows.
-    async fn check_still_deployed(&self) -> Result<(), Halt> {
+    async fn check_still_deployed(&mut self) -> Result<(), Halt> {
         let deployments = TopicPartition {
             topic: TopicName::new(DEPLOYMENTS_TOPIC).expect("internal topic names are valid"),
             partition: PartitionIndex::new(0),
@@ -374,7 +376,11 @@ impl Job {
         }
         match latest {
             Some(latest) if revision(&latest) == revision(&self.deployment) => Ok(()),
-            _ => Err(Halt::Again("the deployment has changed".to_owned())),
+            _ => {
+                // This is no failure if the supervisor is about to replace the task.
+                self.pause_for(REPLACEMENT_WAIT_MAX).await?;
+                Err(Halt::Again("the deployment has changed".to_owned()))
+            }
         }
     }
 

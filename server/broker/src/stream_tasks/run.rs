@@ -113,12 +113,12 @@ impl Job {
             let halt = match halt {
                 Halt::Again(reason) => {
                     let wait = back_off.next();
-                    warn!(plugin = %self.name, partition = %self.partition(), reason, wait_ms = wait.as_millis(), "task failed; retrying after a backoff");
-                    self.log(
-                        Level::Warn,
-                        format!("retrying in {} ms: {reason}", wait.as_millis()),
-                        Vec::new(),
-                    );
+                    // A replay and the removal of a shadow pause the task and then delete its changelog.
+                    if self.may_run() {
+                        warn!(plugin = %self.name, partition = %self.partition(), reason, wait_ms = wait.as_millis(), "task failed; retrying after a backoff");
+                        let message = format!("retrying in {} ms: {reason}", wait.as_millis());
+                        self.log(Level::Warn, message, Vec::new());
+                    }
                     self.place.set_phase(TaskPhase::BackingOff { reason });
                     match self.pause_for(wait).await {
                         Ok(()) => continue,
@@ -383,7 +383,7 @@ impl Job {
         Ok(task)
     }
 
-    async fn pause_for(&mut self, wait: Duration) -> Result<(), Halt> {
+    pub(super) async fn pause_for(&mut self, wait: Duration) -> Result<(), Halt> {
         let until = tokio::time::Instant::now() + wait;
         loop {
             self.check_commands()?;

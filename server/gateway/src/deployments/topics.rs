@@ -2,18 +2,20 @@
 //!
 //! Concurrent creation of the same topic is not an error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use axum::http::StatusCode;
 use client::admin::{ConfigResource, NewTopic};
 use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
-use model::{ErrorCode, TopicName, TopicPartition};
-use plugin::deployment::StateSettings;
+use model::{ErrorCode, TopicName};
+use plugin::deployment::{CHANGELOG_SUFFIX, StateSettings};
 use plugin::operation::TimeSource;
+use plugin::running::DeploymentError;
 use plugin::{Deployment, ProcessorName};
 
 use super::Writer;
+use crate::log_bounds::partitions_of;
 use crate::problem::Problem;
 
 /// Maximum batch size in the modules and deployments topics. It fits a module chunk plus overhead.
@@ -117,10 +119,26 @@ pub(crate) async fn prepare_topics(
         ..NewTopic::named(name)
     };
     let changelog = new(name.changelog_topic(), compacted(CHANGELOG_MESSAGE_BYTES_MAX));
-    if let Some(there) = find(writer, &changelog.name).await? {
-        check_changelog(writer, name, &there, is_first).await?;
+    for (field, output) in deployment.written_topics() {
+        check_not_changelog(writer, field, output).await?;
     }
-    ensure_partitions(writer, &changelog).await?;
+    match find(writer, &changelog.name).await? {
+        // The changelog of a join never grows, so it tells for how many partitions its state was built.
+        Some(there) if deployment.operation.join.is_some() => {
+            check_changelog(writer, name, &there, is_first).await?;
+            let (kept, count) = (there.partitions.len(), input.partitions.len());
+            if is_first && kept != count {
+                let reason =
+                    format!("the kept state is for {kept} partitions, but the topics of the join have {count}");
+                return Err(DeploymentError::OrphansState(reason).into());
+            }
+        }
+        Some(there) => {
+            check_changelog(writer, name, &there, is_first).await?;
+            ensure_partitions(writer, &changelog).await?;
+        }
+        None => create(writer, &changelog).await?,
+    }
     let configs = output_configs(writer, deployment).await?;
     ensure_partitions(writer, &new(name.dead_letter_topic(), configs.clone())).await?;
     for (_, output) in deployment.written_topics() {
@@ -206,28 +224,43 @@ async fn check_changelog(
         );
         return Err(Problem::new(StatusCode::CONFLICT, "changelog_exists", detail));
     }
-    if !is_first {
-        return Ok(());
+    if is_first && first_keys_are_state(writer, there).await?.contains(&false) {
+        let detail = format!(
+            "topic {} already exists and contains records that are not processor state; deploy under another name, or \
+             delete the topic first",
+            there.name
+        );
+        return Err(Problem::new(StatusCode::CONFLICT, "changelog_exists", detail));
     }
-    for partition in &there.partitions {
-        let partition = TopicPartition {
-            topic: there.name.clone(),
-            partition: partition.index,
-        };
+    Ok(())
+}
+
+/// Results would make the kept state of a deleted processor unreadable.
+async fn check_not_changelog(writer: &Writer<'_>, field: &str, output: &TopicName) -> Result<(), Problem> {
+    if output.as_str().ends_with(CHANGELOG_SUFFIX)
+        && let Some(there) = find(writer, output).await?
+        && first_keys_are_state(writer, &there).await? == BTreeSet::from([true])
+    {
+        return Err(Problem::field(
+            field,
+            format!("topic {output} holds the kept state of a processor"),
+        ));
+    }
+    Ok(())
+}
+
+/// Whether the first records of each partition are processor state. Empty if the topic is.
+async fn first_keys_are_state(writer: &Writer<'_>, topic: &Topic) -> Result<BTreeSet<bool>, Problem> {
+    let mut verdicts = BTreeSet::new();
+    for partition in partitions_of(topic) {
+        let client = &writer.gateway.client;
         let found = client
             .fetch(writer.context, &partition, Start::Earliest, &FIRST_RECORDS)
             .await?;
         let is_state = |key: Option<&[u8]>| key.is_some_and(|key| writer.gateway.plugins.is_changelog_key(key));
-        if found.records.iter().any(|record| !is_state(record.key.as_deref())) {
-            let detail = format!(
-                "topic {} already exists and contains records that are not processor state; deploy under another \
-                 name, or delete the topic first",
-                there.name
-            );
-            return Err(Problem::new(StatusCode::CONFLICT, "changelog_exists", detail));
-        }
+        verdicts.extend(found.records.iter().map(|record| is_state(record.key.as_deref())));
     }
-    Ok(())
+    Ok(verdicts)
 }
 
 /// Ensures that the topic has a partition for each input partition.

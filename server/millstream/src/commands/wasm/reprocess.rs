@@ -12,7 +12,7 @@ use super::show::{cell, processors, text};
 use crate::cli::{ConfirmArgs, OutputArgs};
 use crate::commands::config::{key_value, topic_name};
 use crate::commands::http::{HttpClient, Payload};
-use crate::commands::time::time_argument;
+use crate::commands::time::{time_argument, utc};
 use crate::output::{Table, print_json, print_line, tell};
 
 #[derive(Subcommand, Debug)]
@@ -154,6 +154,11 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
             "SHADOW",
             "CHANGED HEADERS",
         ]);
+        let time = |of: &Value, name: &str| of[name].as_i64().map_or_else(|| cell(of, name), utc);
+        let value = |result: &Value| match result.get("value") {
+            Some(Value::Null) => "tombstone".to_owned(),
+            _ => cell(result, "value"),
+        };
         for example in examples {
             let (old, new) = (&example["processor"], &example["shadow"]);
             let either = if old.is_null() { new } else { old };
@@ -165,10 +170,10 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
             table.row([
                 cell(example, "kind"),
                 cell(either, "key"),
-                cell(example, "window_start"),
-                cell(either, "timestamp"),
-                cell(old, "value"),
-                cell(new, "value"),
+                time(example, "window_start"),
+                time(either, "timestamp"),
+                value(old),
+                value(new),
                 headers.collect::<Vec<_>>().join(", ").replace(char::is_control, " "),
             ]);
         }
