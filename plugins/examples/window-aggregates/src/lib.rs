@@ -109,7 +109,11 @@ impl WindowAggregator for WindowAggregates {
 
     fn fold(&self, accumulator: &mut Value, input: &Value) {
         let one = match self.aggregate {
-            Aggregate::Count => Value::from(1),
+            Aggregate::Count => {
+                // Going through `merge` would cost a tenth of the whole processor's time.
+                *accumulator = Value::from(accumulator.as_u64().unwrap_or(0) + 1);
+                return;
+            }
             Aggregate::Sum | Aggregate::Min | Aggregate::Max => input.clone(),
             Aggregate::List => json!([input]),
             Aggregate::Stats => {

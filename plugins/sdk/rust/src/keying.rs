@@ -43,29 +43,32 @@ fn assign<P: Keying>(plugin: &mut P, rows: &Rows) -> keying::Keys {
         arena: Vec::new(),
         rejections: Vec::new(),
     };
+    // A column begins at the first row that changes it, with the unchanged values of the rows before.
     let (mut new_keys, mut new_timestamps) = (false, false);
     for (index, row) in (0u32..).zip(rows.iter()) {
         let assigned = plugin.assign(&row).unwrap_or_else(|reason| {
             keys.rejections.push(Rejection { row: index, reason });
             Assigned::default()
         });
-        new_timestamps |= assigned.timestamp.is_some();
-        keys.timestamps.push(assigned.timestamp.unwrap_or(row.timestamp()));
-        new_keys |= assigned.key != Key::Kept;
-        let key = match &assigned.key {
-            Key::Kept => row.key(),
-            Key::Nothing => None,
-            Key::Is(key) => Some(key.as_slice()),
-        };
-        let span = append(&mut keys.arena, key);
-        keys.spans.extend(span);
-    }
-    if !new_keys {
-        keys.spans.clear();
-        keys.arena.clear();
-    }
-    if !new_timestamps {
-        keys.timestamps.clear();
+        let earlier = || rows.iter().take(row.index());
+        if assigned.timestamp.is_some() && !std::mem::replace(&mut new_timestamps, true) {
+            keys.timestamps.extend(earlier().map(|row| row.timestamp()));
+        }
+        if new_timestamps {
+            keys.timestamps.push(assigned.timestamp.unwrap_or(row.timestamp()));
+        }
+        if assigned.key != Key::Kept && !std::mem::replace(&mut new_keys, true) {
+            keys.spans
+                .extend(earlier().flat_map(|row| append(&mut keys.arena, row.key())));
+        }
+        if new_keys {
+            let key = match &assigned.key {
+                Key::Kept => row.key(),
+                Key::Nothing => None,
+                Key::Is(key) => Some(key.as_slice()),
+            };
+            keys.spans.extend(append(&mut keys.arena, key));
+        }
     }
     keys
 }

@@ -98,16 +98,16 @@ proptest! {
         values in prop::collection::vec(prop::option::weighted(0.95, any_value()), 1..80),
         rows in 1..40usize,
         updates: bool,
-        fields: bool,
+        fields in 0..3usize,
     ) {
         let events = batch(values.iter().zip(0..).map(|(value, time)| Event {
             key: Some(b"key"),
             value: value.as_ref().map(String::as_bytes),
             time: time * 3,
         }));
-        let keying = fields.then(|| FieldKey { key_field: Some("origin".into()), time_field: Some("at".into()) });
+        let keying = (fields > 0).then(|| FieldKey { key_field: (fields > 1).then(|| "origin".into()), time_field: Some("at".into()) });
         let native = DelayStatistics { value_field: "delay".into(), keying };
-        let config: &[_] = if fields { &[("key_field", "origin"), ("time_field", "at")] } else { &[] };
+        let config = &[("time_field", "at"), ("key_field", "origin")][..fields];
         let emit = if updates { Emit::Update } else { Emit::Final };
         prop_assert_eq!(
             effects(aggregator("delay-statistics", config), &events, rows, emit),
