@@ -109,7 +109,7 @@ def bound_validator(directory):
         module = deployments.upload(api, directory / "validator" / "plugin.wasm")
         api.call("PUT", "/api/v1/topics/orders/plugins", {"validator": module, "config": {"fields": "id"}})
         records = [{"value": {"id": index, "text": "x" * 100}} for index in range(VALIDATED_RECORDS)]
-        answer = api.call("POST", "/api/v1/topics/orders/records", {"records": [*records, {"value": {}}]})
+        _, answer = api.call("POST", "/api/v1/topics/orders/records", {"records": [*records, {"value": {}}]})
         errors = [it["error"]["detail"] for it in answer["offsets"] if "error" in it]
         is_right = len(errors) == 1 and "is missing" in errors[0] and api.ends("orders") == [VALIDATED_RECORDS]
         return [] if is_right else [f"{len(errors)} records were refused: {errors[:3]}"]

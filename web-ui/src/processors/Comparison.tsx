@@ -101,12 +101,12 @@ function Outcome({ counts, differences }: Awaited<ReturnType<typeof compare>>) {
   );
 }
 
-function Side({ record, headers = [] }: { record: Schemas["RowPreview"] | null; headers?: string[] }) {
+function Side({ record, headers }: { record: Schemas["RowPreview"] | null; headers?: string[] }) {
   if (record === null) return <i className="quiet">no result</i>;
   return (
     <>
       <Excerpt record={record} /> <MessageLink at={record}>Open</MessageLink>
-      {headers.length > 0 && <div className="quiet wrap">Changed headers: {headers.join(", ")}</div>}
+      {headers !== undefined && headers.length > 0 && <div className="quiet wrap">Changed headers: {headers.join(", ")}</div>}
     </>
   );
 }
