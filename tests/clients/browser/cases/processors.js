@@ -270,14 +270,11 @@ test("the_processor_form_changes_the_update_interval_and_keeps_the_state_setting
 test("a_restoring_task_shows_its_progress", async (browser) => {
   const { name } = await api.deploy(await api.topic());
   // A real restore is over too soon.
-  await browser.context.route(`**/processors/${name}/status`, async (route) => {
-    const status = await (await route.fetch()).json();
-    for (const task of status.tasks) Object.assign(task, { state: "restoring", restore_progress: 0.426 });
-    await route.fulfill({ json: status });
-  });
+  const status = await get(`processors/${name}/status`);
+  for (const task of status.tasks) Object.assign(task, { state: "restoring", restore_progress: 0.426 });
+  await browser.context.route(`**/api/v1/processors/${name}/status`, (route) => route.fulfill({ json: status }));
   const page = await browser.page(`processors/${name}/status`);
   await page.locator('[data-task="0"]').getByText("42% of the changelog").waitFor();
-  await browser.context.unrouteAll({ behavior: "wait" });
   await remove(name);
 });
 
