@@ -273,7 +273,7 @@ test("a_restoring_task_shows_its_progress", async (browser) => {
   const status = await get(`processors/${name}/status`);
   for (const task of status.tasks) Object.assign(task, { state: "restoring", restore_progress: 0.426 });
   await browser.context.route(`**/api/v1/processors/${name}/status`, (route) => route.fulfill({ json: status }));
-  const page = await browser.page(`processors/${name}/status`);
+  const page = await browser.page(`processors/${name}`);
   await page.locator('[data-task="0"]').getByText("42% of the changelog").waitFor();
   await remove(name);
 });
