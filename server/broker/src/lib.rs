@@ -15,6 +15,7 @@ mod coordinators;
 mod directory_watch;
 mod dispatch;
 mod errors;
+mod faults;
 #[cfg(test)]
 mod fixture;
 mod follower_sessions;

@@ -17,6 +17,7 @@ use tracing::warn;
 use crate::clock::Clock;
 use crate::controller_client::ControllerClient;
 use crate::errors::Refusal;
+use crate::faults::Faults;
 use crate::partitions::{LogDirectories, Partition, Partitions, TopicKey};
 use crate::view::{View, texts};
 
@@ -44,6 +45,7 @@ pub struct Broker {
     controller: ControllerClient,
     directories: Arc<LogDirectories>,
     partitions: Partitions,
+    faults: Faults,
     lease_end: ArcSwap<Monotonic>,
     /// Set once, when the controller has registered this incarnation.
     epoch: AtomicI64,
@@ -69,6 +71,7 @@ impl Broker {
             controller,
             directories,
             partitions: Partitions::default(),
+            faults: Faults::default(),
             lease_end: ArcSwap::default(),
             epoch: AtomicI64::new(-1),
             view: watch::Sender::new(View::default()),
@@ -105,6 +108,10 @@ impl Broker {
 
     pub(crate) fn partitions(&self) -> &Partitions {
         &self.partitions
+    }
+
+    pub(crate) fn faults(&self) -> &Faults {
+        &self.faults
     }
 
     /// Returns this broker's replica of a partition, in any role.

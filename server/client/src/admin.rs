@@ -16,6 +16,7 @@ mod node_report;
 mod offsets;
 mod plan;
 mod probe;
+mod reported_faults;
 mod sample;
 mod state;
 mod survey;

@@ -4,13 +4,13 @@
 //! An offline directory is listed with KAFKA_STORAGE_ERROR and no partitions. A read-only directory is not offline,
 //! because it still serves reads. A partition that is moving is listed in both directories.
 //!
-//! On request, a tagged field of the response holds the [`NodeReport`].
+//! On request, tagged fields of the response hold the [`NodeReport`] and the faults that only this broker sees.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use client::admin::NodeReport;
+use client::admin::{ClusterFault, NodeReport};
 use model::{ErrorCode, TopicPartition};
 use network::{Answer, RequestContext};
 use protocol::Text;
@@ -32,14 +32,20 @@ pub(crate) async fn handle(
     request: DescribeLogDirsRequest,
 ) -> Answer {
     let wants_report = request.unknown_tagged_fields.get(NodeReport::TAG).is_some();
-    let broker = broker.clone();
-    let mut done = tokio::task::spawn_blocking(move || answer(&broker, &request)).await;
-    if wants_report
-        && network::authorize_cluster_action(context).is_ok()
+    let wants_faults = request.unknown_tagged_fields.get(ClusterFault::TAG).is_some();
+    let answering = broker.clone();
+    let mut done = tokio::task::spawn_blocking(move || answer(&answering, &request)).await;
+    if network::authorize_cluster_action(context).is_ok()
         && let Ok(response) = &mut done
     {
-        let report = report.lock().unwrap_or_else(PoisonError::into_inner).encode();
-        response.unknown_tagged_fields.push(NodeReport::TAG, report);
+        let fields = &mut response.unknown_tagged_fields;
+        if wants_report {
+            let report = report.lock().unwrap_or_else(PoisonError::into_inner).encode();
+            fields.push(NodeReport::TAG, report);
+        }
+        if wants_faults {
+            fields.push(ClusterFault::TAG, broker.faults().encode());
+        }
     }
     // The node is shutting down.
     done.map_or(Answer::Close, Answer::now)

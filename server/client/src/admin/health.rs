@@ -16,6 +16,8 @@ pub enum FaultKind {
     NoQuorum,
     OfflinePartitions,
     UnderMinInSync,
+    TruncatedRecords,
+    DuplicateAddress,
     OfflineDirectory,
     FullDisk,
     FencedBroker,
@@ -24,6 +26,7 @@ pub enum FaultKind {
     ReplacedVoter,
     LaggingVoter,
     StandaloneConfiguration,
+    StrayPartitions,
 }
 
 impl FaultKind {
@@ -34,6 +37,8 @@ impl FaultKind {
             FaultKind::NoQuorum => "no_quorum",
             FaultKind::OfflinePartitions => "offline_partitions",
             FaultKind::UnderMinInSync => "under_min_isr_partitions",
+            FaultKind::TruncatedRecords => "truncated_records",
+            FaultKind::DuplicateAddress => "duplicate_address",
             FaultKind::OfflineDirectory => "offline_directory",
             FaultKind::FullDisk => "full_disk",
             FaultKind::FencedBroker => "fenced_broker",
@@ -42,6 +47,7 @@ impl FaultKind {
             FaultKind::ReplacedVoter => "replaced_voter",
             FaultKind::LaggingVoter => "lagging_voter",
             FaultKind::StandaloneConfiguration => "standalone_configuration",
+            FaultKind::StrayPartitions => "stray_partitions",
         }
     }
 
@@ -87,6 +93,7 @@ impl ClusterState {
     pub fn faults(&self) -> Vec<ClusterFault> {
         let mut faults = self.partition_faults();
         faults.extend(self.brokers.values().flat_map(broker_faults));
+        faults.extend(self.reported_faults.iter().cloned());
         match &self.quorum {
             Some(quorum) => {
                 for voter in &quorum.voters {

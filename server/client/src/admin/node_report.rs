@@ -73,31 +73,37 @@ impl NodeReport {
         for warning in &self.warnings {
             bytes.put_i64(warning.time.millis());
             bytes.put_u32(warning.count);
-            for text in [&warning.message, &warning.fields] {
-                bytes.put_u16(u16::try_from(text.len()).expect("texts are cut when they are added"));
-                bytes.put_slice(text.as_bytes());
-            }
+            put_text(&mut bytes, &warning.message);
+            put_text(&mut bytes, &warning.fields);
         }
         bytes.into()
     }
 
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let time = |bytes: &mut &[u8]| Timestamp::from_wire(bytes.try_get_i64().ok()?);
-        let text = |bytes: &mut &[u8]| {
-            let length = usize::from(bytes.try_get_u16().ok()?);
-            String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
-        };
         let mut report = NodeReport::new(time(&mut bytes)?);
         while !bytes.is_empty() && report.warnings.len() < WARNINGS_MAX {
             report.warnings.push_back(Warning {
                 time: time(&mut bytes)?,
                 count: bytes.try_get_u32().ok()?,
-                message: text(&mut bytes)?,
-                fields: text(&mut bytes)?,
+                message: take_text(&mut bytes)?,
+                fields: take_text(&mut bytes)?,
             });
         }
         Some(report)
     }
+}
+
+/// Cuts a text that is too long for its length field.
+pub(super) fn put_text(bytes: &mut Vec<u8>, text: &str) {
+    let text = &text[..text.floor_char_boundary(usize::from(u16::MAX))];
+    bytes.put_u16(u16::try_from(text.len()).expect("the text was cut"));
+    bytes.put_slice(text.as_bytes());
+}
+
+pub(super) fn take_text(bytes: &mut &[u8]) -> Option<String> {
+    let length = usize::from(bytes.try_get_u16().ok()?);
+    String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
 }
 
 #[cfg(test)]

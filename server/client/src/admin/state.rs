@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicId, TopicName, TopicPartition};
 
+use super::health::ClusterFault;
 use crate::{Error, Node};
 
 /// How long a quorum member may be behind the active controller before it counts as lagging.
@@ -22,6 +23,8 @@ pub struct ClusterState {
     pub settings: BTreeMap<BrokerId, NodeSettings>,
     pub topic_ids: BTreeMap<TopicName, TopicId>,
     pub partitions: BTreeMap<TopicPartition, PartitionState>,
+    /// The faults that brokers have found on their own disks.
+    pub reported_faults: Vec<ClusterFault>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

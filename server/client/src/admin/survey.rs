@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use network::CallError;
 use protocol::Response;
@@ -18,6 +19,7 @@ use tokio::task::JoinSet;
 
 use super::answer_of;
 use super::configs::ConfigResource;
+use super::health::ClusterFault;
 use super::moves::moves_from;
 use super::plan::Move;
 use super::probe::{Values, ids_from, node_from, partition_from, values_from, values_request};
@@ -42,6 +44,7 @@ struct BrokerReport {
     id: BrokerId,
     settings: Option<NodeSettings>,
     directories: Option<Vec<DescribeLogDirsResult>>,
+    faults: Vec<ClusterFault>,
 }
 
 /// Without a controller, nothing removes a stopped broker from the in-sync sets.
@@ -179,22 +182,28 @@ impl Client {
             let (client, context) = (self.clone(), context.clone());
             let (id, route) = (broker.node.id, self.route_to(&broker.node));
             asked.spawn(async move {
-                let request = DescribeLogDirsRequest {
+                let mut request = DescribeLogDirsRequest {
                     topics: None,
                     ..Default::default()
                 };
+                request.unknown_tagged_fields.push(ClusterFault::TAG, Bytes::new());
                 let (settings, answer) = tokio::join!(
                     client.node_settings(&context, &route, id),
                     client.probe(&context, &route, request.into())
                 );
-                let directories = match answer {
-                    Some(Response::DescribeLogDirs(response)) => Some(response.results),
-                    _ => None,
+                let (directories, faults) = match answer {
+                    Some(Response::DescribeLogDirs(response)) => {
+                        let faults = response.unknown_tagged_fields.get(ClusterFault::TAG);
+                        let faults = faults.and_then(|bytes| ClusterFault::decode(id, bytes));
+                        (Some(response.results), faults.unwrap_or_default())
+                    }
+                    _ => (None, Vec::new()),
                 };
                 BrokerReport {
                     id,
                     settings,
                     directories,
+                    faults,
                 }
             });
         }
@@ -331,8 +340,10 @@ fn add_reports(state: &mut ClusterState, reports: Vec<BrokerReport>) {
         id,
         settings,
         directories,
+        faults,
     } in reports
     {
+        state.reported_faults.extend(faults);
         state.settings.extend(settings.map(|settings| (id, settings)));
         let (Some(directories), Some(broker)) = (directories, state.brokers.get_mut(&id)) else {
             continue;
