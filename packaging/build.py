@@ -57,14 +57,15 @@ def main() -> None:
         write(destination / "SHA256SUMS", output("sha256sum", *(path.name for path in built), cwd=destination))
         for path in built:
             print(f"{path.stat().st_size:>12,} bytes  {path}")
-        print(f"{(prefix / 'bin/millstream').stat().st_size:>12,} bytes  the stripped binary")
+        print(f"{(prefix / 'bin/millstream').stat().st_size:>12,} bytes  the installed binary")
 
 
 def stage(binary: Path, prefix: Path) -> None:
     """Lays out the files as they are installed below /usr/local."""
     stripped = prefix / "bin/millstream"
     stripped.parent.mkdir(parents=True)
-    output("strip", "-o", stripped, binary)
+    # The symbols stay, so that backtraces name their functions.
+    output("strip", "--strip-debug", "-o", stripped, binary)
     stripped.chmod(0o755)
     for shell, script in COMPLETIONS.items():
         write(prefix / script, output(stripped, "completions", shell))

@@ -32,7 +32,8 @@ import hostile  # noqa: E402
 
 PRODUCE, API_VERSIONS = 0, 18
 FIRST_WITH_ZSTD = 7
-GENERATOR = ["cargo", "run", "--quiet", "--package", "protocol", "--example", "hostile_fields", "--"]
+# Without --package, cargo uses what it has built for the whole workspace.
+GENERATOR = ["cargo", "run", "--quiet", "--example", "hostile_fields", "--"]
 # Ample, and only there so that a hang becomes a failure.
 END_SECONDS_MAX = 30
 CONNECTIONS = 8

@@ -18,6 +18,7 @@ UNIT = "/usr/lib/systemd/system/millstream.service"
 ENABLED = "/etc/systemd/system/multi-user.target.wants/millstream.service"
 CONFIGURATION = "/etc/millstream/server.properties"
 DATA = "/var/lib/millstream"
+BINARY_BYTES_MAX = 100 << 20
 
 
 def archive(dist):
@@ -26,7 +27,7 @@ def archive(dist):
     (file,) = dist.glob("*.tar.gz")
     root.run("tar", "-xzf", root.add(file), "-C", "/usr/local", "--strip-components=1", "--no-overwrite-dir")
     check_files(root, "/usr/local")
-    passed("stripped binary, completions, man page, licenses; systemd-analyze verify")
+    passed("binary with function names, completions, man page, licenses; systemd-analyze verify")
     command = root.command("millstream", "demo", "--data-dir", "/tmp/demo", user="nobody:nogroup")
     with running(command, lambda: succeeds(root.command("millstream", "health"))):
         usage.check_demo()
@@ -146,8 +147,11 @@ def cargo(home):
 
 
 def check_files(root, prefix):
-    sections = run("readelf", "--sections", "--wide", root / prefix / "bin/millstream")
-    assert ".symtab" not in sections and ".debug_info" not in sections
+    binary = root / prefix / "bin/millstream"
+    sections = run("readelf", "--sections", "--wide", binary)
+    assert ".symtab" in sections, "backtraces would have no function names"
+    assert ".debug_info" not in sections
+    assert binary.stat().st_size <= BINARY_BYTES_MAX, binary.stat().st_size
     share = root / prefix / "share"
     root.run("bash", "-ec", f". {prefix}/share/bash-completion/completions/millstream; complete -p millstream")
     assert next(share.glob("zsh/*/_millstream")).read_text().startswith("#compdef millstream")

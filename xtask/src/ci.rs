@@ -1,10 +1,11 @@
-//! `ci [STAGE…]`: runs the CI stages, ordered so that mistakes are found early and cheaply.
+//! `ci [STAGE…]`: runs the CI stages. The quick checks come first, and the rest is ordered to keep the cores busy.
 //!
 //! Each stage has a timeout of several times its duration on two cores with cold caches. The timeout only detects
 //! hangs. `timeout` also ends the stage's child processes.
 
 use std::path::Path;
 use std::process::Command;
+use std::thread::ScopedJoinHandle;
 use std::time::Instant;
 
 use anyhow::{Context, bail, ensure};
@@ -60,12 +61,6 @@ const STAGES: &[Stage] = &[
         environment: &[],
     },
     Stage {
-        name: "lints",
-        limit_seconds: 1800,
-        command: &["cargo", "build", "--workspace", "--all-targets"],
-        environment: LINTED,
-    },
-    Stage {
         name: "plugins",
         limit_seconds: 900,
         command: &["cargo", "xtask", "plugins"],
@@ -92,24 +87,11 @@ const STAGES: &[Stage] = &[
         ],
         environment: &[],
     },
-    // About 200 s, beside the next stages.
+    // Runs beside the next stages, which mostly wait, and takes only the CPU time that they leave.
     Stage {
-        name: "chaos",
-        limit_seconds: 900,
-        command: &["tests/chaos/run", "--seconds", "180"],
-        environment: &[],
-    },
-    // About 10 s.
-    Stage {
-        name: "simulator",
-        limit_seconds: 600,
-        command: &["sh", "-c", "${CARGO_TARGET_DIR:-target}/release/simulator --seeds 500"],
-        environment: &[],
-    },
-    Stage {
-        name: "tests",
-        limit_seconds: 1200,
-        command: &["cargo", "test", "--workspace"],
+        name: "lints",
+        limit_seconds: 3000,
+        command: &["nice", "-19", "cargo", "build", "--workspace", "--all-targets"],
         environment: LINTED,
     },
     // About 10 s.
@@ -203,11 +185,31 @@ const STAGES: &[Stage] = &[
         command: &["tests/acceptance/fsync-order.py"],
         environment: &[],
     },
+    // About 200 s, beside the next stages.
+    Stage {
+        name: "chaos",
+        limit_seconds: 900,
+        command: &["tests/chaos/run", "--seconds", "180"],
+        environment: &[],
+    },
+    // About 10 s.
+    Stage {
+        name: "simulator",
+        limit_seconds: 600,
+        command: &["sh", "-c", "${CARGO_TARGET_DIR:-target}/release/simulator --seeds 500"],
+        environment: &[],
+    },
+    Stage {
+        name: "tests",
+        limit_seconds: 1200,
+        command: &["cargo", "test", "--workspace"],
+        environment: LINTED,
+    },
     Stage {
         name: "hostile-fields",
         limit_seconds: 300,
         command: &["tests/acceptance/hostile-fields.py"],
-        environment: &[],
+        environment: LINTED,
     },
 ];
 
@@ -254,8 +256,9 @@ const SOAK_STAGES: &[Stage] = &[
     },
 ];
 
-/// This stage mostly waits and has its own network, so the following stages run beside it.
-const BACKGROUND_STAGE: &str = "chaos";
+/// The following stages run beside each of these, until the next of these. The chaos test mostly waits and has its own
+/// network.
+const BACKGROUND_STAGES: [&str; 2] = ["lints", "chaos"];
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     run_stages(STAGES, arguments)
@@ -283,18 +286,25 @@ fn run_stages(stages: &[Stage], arguments: &[String]) -> anyhow::Result<()> {
             .iter()
             .filter(|it| arguments.is_empty() || arguments.iter().any(|name| name == it.name))
         {
-            match stage.name {
-                BACKGROUND_STAGE => background = Some(scope.spawn(|| timed(stage))),
-                _ => summary.push(timed(stage)?),
+            let is_background = BACKGROUND_STAGES.contains(&stage.name);
+            let ended = background.take_if(|thread: &mut StageThread<'_>| is_background || thread.is_finished());
+            summary.extend(ended.map(join).transpose()?);
+            match is_background {
+                true => background = Some(scope.spawn(|| timed(stage))),
+                false => summary.push(timed(stage)?),
             }
         }
-        if let Some(thread) = background {
-            summary.push(thread.join().ok().context("the background stage panicked")??);
-        }
+        summary.extend(background.map(join).transpose()?);
         anyhow::Ok(summary)
     })?;
     console::line(&format!("every stage passed: {}", summary.join(", ")));
     Ok(())
+}
+
+type StageThread<'scope> = ScopedJoinHandle<'scope, anyhow::Result<String>>;
+
+fn join(thread: StageThread<'_>) -> anyhow::Result<String> {
+    thread.join().ok().context("a background stage panicked")?
 }
 
 fn run_stage(root: &Path, stage: &Stage) -> anyhow::Result<()> {

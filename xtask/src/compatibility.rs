@@ -1,8 +1,6 @@
-//! `compatibility`: generates the configuration key tables in `docs/compatibility.md` from the server's key table.
-//!
-//! A test fails if the page is out of date.
+//! Compares the configuration key tables in `docs/compatibility.md` with the server's key table.
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 
 use crate::root;
 
@@ -10,13 +8,16 @@ const PAGE: &str = "docs/compatibility.md";
 const BEGIN: &str = "<!-- keys: written by `cargo xtask compatibility` -->\n";
 const END: &str = "<!-- end of keys -->\n";
 
-pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
-    if let Some(argument) = arguments.first() {
-        bail!("compatibility takes no arguments, got {argument}");
+/// `UPDATE=1` regenerates the tables.
+#[test]
+fn the_page_lists_the_current_keys() {
+    let path = root::path().unwrap().join(PAGE);
+    let read = || std::fs::read_to_string(&path).unwrap();
+    let current = with_tables(&read()).unwrap();
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, &current).unwrap();
     }
-    let path = root::path()?.join(PAGE);
-    let page = std::fs::read_to_string(&path).with_context(|| format!("read {PAGE}"))?;
-    std::fs::write(&path, with_tables(&page)?).with_context(|| format!("write {PAGE}"))
+    assert!(read() == current, "{PAGE} is out of date: cargo xtask compatibility");
 }
 
 /// Returns the page with regenerated tables.
@@ -29,18 +30,4 @@ fn with_tables(page: &str) -> anyhow::Result<String> {
         .with_context(|| format!("{PAGE} has no line {END}"))?;
     let tables = metadata::config_keys::compatibility_table();
     Ok(format!("{before}{BEGIN}\n{}\n\n{END}{after}", tables.trim()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_page_tells_of_the_keys_as_they_are() {
-        let page = std::fs::read_to_string(root::path().unwrap().join(PAGE)).unwrap();
-        assert!(
-            page == with_tables(&page).unwrap(),
-            "{PAGE} is out of date: cargo xtask compatibility"
-        );
-    }
 }

@@ -3,10 +3,11 @@
 mod accept;
 mod bench;
 mod ci;
+#[cfg(test)]
 mod compatibility;
 mod config_keys;
 mod console;
-mod openapi;
+mod generated;
 mod plugins;
 mod root;
 mod schemas;
@@ -36,7 +37,7 @@ const VERBS: &[Verb] = &[
     (
         "compatibility",
         "write the tables of configuration keys in docs/compatibility.md",
-        compatibility::run,
+        generated::compatibility,
     ),
     (
         "config-keys",
@@ -46,7 +47,7 @@ const VERBS: &[Verb] = &[
     (
         "openapi",
         "regenerate openapi/millstream.json from the HTTP API routes",
-        openapi::run,
+        generated::openapi,
     ),
     (
         "plugins",

@@ -3,12 +3,15 @@
 //! - `layers`: dependencies between crates, and the restrictions on deterministic crates.
 //! - `files`: module comments, file names, file sizes and forbidden words.
 //! - `evidence`: the tests named in `docs/compatibility.md` exist.
-//! - `config_keys`: code reads every key that is listed as in effect.
+//! - `unused_dependencies`: every dependency in a manifest is used.
+//! - `config_keys`: code reads every key that is listed as in effect. It needs the key table, so only the test runs it.
 
+#[cfg(test)]
 mod config_keys;
 mod evidence;
 mod files;
 mod layers;
+mod unused_dependencies;
 
 use std::path::Path;
 
@@ -35,7 +38,7 @@ fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut findings = layers::check(root)?;
     findings.extend(files::check(root)?);
     findings.extend(evidence::check(root)?);
-    findings.extend(config_keys::check(root)?);
+    findings.extend(unused_dependencies::check(root)?);
     Ok(findings)
 }
 
@@ -45,7 +48,8 @@ mod tests {
 
     #[test]
     fn the_repository_is_tidy() {
-        let findings = check(&root::path().unwrap()).unwrap();
+        let root = root::path().unwrap();
+        let findings = [check(&root).unwrap(), config_keys::check(&root).unwrap()].concat();
         assert!(findings.is_empty(), "\n{}\n", findings.join("\n"));
     }
 }

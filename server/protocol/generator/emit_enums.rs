@@ -29,10 +29,19 @@ impl MessageEnum<'_> {
         let rows: Vec<(String, String, String)> =
             self.messages.iter().map(|message| self.row(message, is_api)).collect();
         out.line(format!("/// {}", self.doc));
-        out.line("#[derive(Clone, Debug, PartialEq)]");
+        out.line("#[derive(Debug, PartialEq)]");
         out.line(format!("pub enum {name} {{"));
         rows.iter()
             .for_each(|(variant, path, _)| out.line(format!("{variant}({path}),")));
+        out.line("}");
+        // A derived `clone` is inline, so every crate that calls it would compile it again for all messages.
+        out.line(format!("impl Clone for {name} {{"));
+        out.line("fn clone(&self) -> Self {");
+        self.emit_match(
+            out,
+            rows.iter()
+                .map(|(v, ..)| format!("Self::{v}(message) => Self::{v}(message.clone()),")),
+        );
         out.line("}");
         out.line(format!("impl {name} {{"));
         out.line("/// Reads the message of that kind; bytes may follow it.");

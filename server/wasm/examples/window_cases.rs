@@ -1,4 +1,6 @@
-//! Runs recorded window cases against the example components: `window_cases DIR CASE…`. `cargo xtask window-cases` calls it.
+//! Runs recorded window cases: `window_cases DIR CASE…`. `cargo xtask window-cases` calls it.
+//!
+//! `DIR` holds the example components. With `native` in its place, their native equivalents run.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -9,7 +11,7 @@ use model::PartitionIndex;
 use plugin::descriptor::Task;
 use plugin::host::{Host, InstanceLimits, InstanceSettings};
 use plugin::{Logs, Measurements};
-use streams::window_cases::{Case, CaseError, Example, Tally};
+use streams::window_cases::{Case, CaseError, Example, Tally, native};
 use streams::{Definition, Plugin};
 
 fn main() -> anyhow::Result<()> {
@@ -31,6 +33,9 @@ fn main() -> anyhow::Result<()> {
         )?)
     };
     let mut start = |definition: &Definition, example: &Example| {
+        if directory == "native" {
+            return native(definition, example);
+        }
         start(definition, example).map_err(|error| CaseError::Param("plugin", format!("{error:#}")))
     };
     let mut out = std::io::stdout().lock();

@@ -103,8 +103,8 @@ const FORBIDDEN_THERE: &[&str] = &[
     "std::fs::File",
 ];
 
-struct Dependency {
-    name: String,
+pub(super) struct Dependency {
+    pub(super) name: String,
     only_tests: bool,
     of_workspace: bool,
 }
@@ -173,7 +173,7 @@ fn check_lints(folder: &Path, name: &str) -> Vec<String> {
 }
 
 /// The workspace's crates and what they depend on, as cargo understands the manifests.
-fn crates(root: &Path) -> anyhow::Result<BTreeMap<String, Vec<Dependency>>> {
+pub(super) fn crates(root: &Path) -> anyhow::Result<BTreeMap<String, Vec<Dependency>>> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .args(["metadata", "--no-deps", "--format-version=1", "--manifest-path"])

@@ -18,7 +18,9 @@ static COMPONENTS: LazyLock<PathBuf> = LazyLock::new(|| {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let status = Command::new(cargo)
-        .args(["run", "--quiet", "--package", "xtask", "--", "plugins"])
+        .args(["xtask", "plugins"])
+        // CI lints while it builds the tests. With that wrapper, cargo would build xtask a second time.
+        .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .current_dir(&root)
         .status()
         .expect("cargo starts");
