@@ -69,8 +69,8 @@ def batch_of(records, producer=(-1, -1, -1)):
 
 
 def _record(number, key, value):
-    length_and_key = varint(-1) if key is None else varint(len(key)) + key
-    body = b"\0" + varint(0) + varint(number) + length_and_key + varint(len(value)) + value + varint(0)
+    key, value = (varint(-1) if part is None else varint(len(part)) + part for part in (key, value))
+    body = b"\0" + varint(0) + varint(number) + key + value + varint(0)
     return varint(len(body)) + body
 
 

@@ -377,7 +377,7 @@ fn round(cleaner: &Cleaner, job: &Job) -> Result<Tally, RoundError> {
     let (partition, broker) = (&job.partition, &cleaner.broker);
     let now = broker.clock().for_ages();
     let limits = limits(broker);
-    let mut cleaning = partition.with_replica(|replica| replica.log().begin_cleaning(&job.backlog, limits, now));
+    let mut cleaning = partition.with_replica(|replica| replica.begin_cleaning(&job.backlog, limits, now));
     let mut pending = 0;
     let mut pace = |bytes: usize| {
         pending += bytes;

@@ -14,6 +14,7 @@ mod controller_client;
 mod coordinators;
 mod directory_watch;
 mod dispatch;
+mod election_reports;
 mod errors;
 mod faults;
 #[cfg(test)]

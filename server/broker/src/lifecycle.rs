@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use metadata::config_keys::Address;
 use metadata::{Image, mark_millstream_broker};
-use model::{BrokerId, ErrorCode, Uuid};
+use model::{ErrorCode, Uuid};
 use network::Peer;
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
+use crate::election_reports::log_reports;
 use crate::node::Broker;
 
 /// The heartbeat interval until the broker has caught up with the metadata log.
@@ -222,21 +223,22 @@ pub(crate) async fn send_heartbeats(broker: Arc<Broker>, fail: watch::Sender<Opt
             RETRY_WAIT
         };
         sleep(CATCH_UP_BEAT).await;
-        let news = views.wait_for(|view| calls_for_heartbeat(&known, &view.image, broker.id()));
+        let news = views.wait_for(|view| calls_for_heartbeat(&known, &view.image));
         let _is_early = timeout_at(sent_at + interval, news).await.is_ok();
     }
 }
 
-/// Whether a change of the metadata should not wait for the next regular heartbeat: there is a new controller, this
-/// broker's registration has changed, or another broker may stop only after this one has reported the change.
-fn calls_for_heartbeat(before: &Image, now: &Image, id: BrokerId) -> bool {
+/// Whether a change of the metadata should not wait for the next regular heartbeat: there is a new controller, a
+/// registration has changed so that an election may need this broker's logs, or another broker may stop only after this
+/// one has reported the change.
+fn calls_for_heartbeat(before: &Image, now: &Image) -> bool {
     let is_awaited = now
         .cluster
         .brokers
         .values()
         .any(|other| other.in_controlled_shutdown && !other.fenced);
     now.epoch != before.epoch
-        || now.cluster.broker(id) != before.cluster.broker(id)
+        || now.cluster.brokers != before.cluster.brokers
         || is_awaited && now.end_offset > before.end_offset
 }
 
@@ -271,9 +273,10 @@ async fn beat(
     want_shut_down: bool,
 ) -> Result<Option<BrokerHeartbeatResponse>, RegistrationError> {
     let broker_id = broker.id().get();
-    let version = broker.view().image.features.metadata_version();
+    let image = broker.view().image;
+    let version = image.features.metadata_version();
     let has_cordons = version.is_some_and(|version| version.has_cordoned_directories());
-    let request = BrokerHeartbeatRequest {
+    let mut request = BrokerHeartbeatRequest {
         broker_id,
         broker_epoch: broker.epoch(),
         current_metadata_offset: broker.metadata_offset(),
@@ -283,6 +286,7 @@ async fn beat(
         cordoned_log_dirs: (!want_fence && has_cordons).then(Vec::new),
         ..Default::default()
     };
+    log_reports(broker, &image).add_to(&mut request);
     let sent_at = broker.clock().monotonic();
     match broker.controller().call(Request::from(request)).await {
         Ok(Response::BrokerHeartbeat(response)) => match ErrorCode::from_code(response.error_code) {

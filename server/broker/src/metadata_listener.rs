@@ -92,8 +92,11 @@ pub(crate) fn open_unopened(workers: &Workers, attempt: u32) {
     let image = workers.broker.view().image;
     let mut update = Update::new(workers, &image);
     for (id, index) in workers.broker.partitions().unopened() {
-        let has_leader = |topic: &&Arc<TopicImage>| topic.partitions.get(&index).is_some_and(|it| it.leader.is_some());
-        if let Some(topic) = image.topics.by_id(id).filter(has_leader) {
+        let is_needed = |topic: &&Arc<TopicImage>| {
+            let partition = topic.partitions.get(&index);
+            partition.is_some_and(|it| it.needs_open_log(workers.broker.id(), &image.cluster))
+        };
+        if let Some(topic) = image.topics.by_id(id).filter(is_needed) {
             update.visit(topic, [index], false);
         }
     }
@@ -190,8 +193,8 @@ impl<'a> Update<'a> {
                     }
                     self.assign(&running, &assigned);
                 }
-                None if partition.leader.is_none() => opening::look_for_leaderless(self.workers, self.image, &assigned),
-                None => self.unopened.push(assigned),
+                None if partition.needs_open_log(broker.id(), &self.image.cluster) => self.unopened.push(assigned),
+                None => opening::look_for_leaderless(self.workers, self.image, &assigned),
             }
         }
     }
@@ -267,7 +270,7 @@ impl<'a> Update<'a> {
         let has_joined = new.contains(&broker.id()) && !old.contains(&broker.id());
         let is_due = match recorded {
             // If all replicas withdrew at the same time, the last one must return without a leader.
-            LOST_DIRECTORY => running.is_in_sync() || partition.last_known_leaders == [broker.id()],
+            LOST_DIRECTORY => running.is_in_sync() || partition.last_known_eligible.first() == Some(&broker.id()),
             recorded => recorded.is_reserved(),
         };
         if (has_joined || is_due)

@@ -12,6 +12,7 @@ use tracing::{info, warn};
 
 use crate::assignments;
 use crate::directory_watch;
+use crate::election_reports::watch_truncated_records;
 use crate::housekeeping;
 use crate::in_sync_changes;
 use crate::lifecycle::{self, Registration, RegistrationError};
@@ -81,6 +82,7 @@ pub async fn start(
         workers.assignments.clone(),
     ));
     tasks.spawn(withdraw_unwritable(broker.clone(), workers.assignments.clone()));
+    tasks.spawn(watch_truncated_records(broker.clone()));
     housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
     workers.cleaner.start();
     workers.scrubber.start();

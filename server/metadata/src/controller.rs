@@ -1,8 +1,8 @@
 //! The active controller. It validates operations against the image and generates metadata records.
 //!
 //! Each operation has its own file and returns an [`Outcome`]. The caller appends its records as one batch, passes them
-//! to [`Controller::replay`] and sends the response after the commit. Only broker sessions and the state of
-//! maintenance are kept outside the image. The next controller starts them again.
+//! to [`Controller::replay`] and sends the response after the commit. Only broker sessions, the reported logs and
+//! the state of maintenance are kept outside the image. The next controller starts them again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,6 +28,7 @@ mod features;
 mod in_sync_changes;
 mod internal_topics;
 mod leader_election;
+mod log_comparison;
 mod maintenance;
 mod partition_change;
 mod partition_creation;
@@ -40,6 +41,7 @@ pub use activation::bootstrap_records;
 pub use broker_sessions::BrokerHeartbeats;
 pub use features::mark_millstream_broker;
 pub use internal_topics::complete_internal_topic;
+use log_comparison::ReportedLogs;
 use maintenance::Maintenance;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 
@@ -166,6 +168,7 @@ pub struct Controller {
     options: ControllerOptions,
     replay: Replay,
     heartbeats: BrokerHeartbeats,
+    reported_logs: ReportedLogs,
     maintenance: Maintenance,
 }
 
@@ -175,6 +178,7 @@ impl Controller {
     pub fn new(options: ControllerOptions, replay: Replay, now: Monotonic) -> Self {
         Controller {
             heartbeats: BrokerHeartbeats::inherit(replay.image(), options.session_timeout, now),
+            reported_logs: ReportedLogs::default(),
             maintenance: Maintenance::new(&options.static_configs, now),
             options,
             replay,
@@ -227,6 +231,7 @@ impl Controller {
     ) -> Result<(), ReplayError> {
         for sealed in records {
             self.heartbeats.note(&sealed.record, self.replay.image(), now);
+            self.reported_logs.note(&sealed.record);
             self.maintenance.note(&sealed.record, self.replay.image());
             self.replay.record(&sealed.record)?;
         }

@@ -238,7 +238,7 @@ impl Delta {
             .filter(|topic| name.is_empty() || topic.name.as_str() == name)
         {
             let changed = topic.partitions.iter().filter(|(_, partition)| {
-                !partition.eligible_leader_replicas.is_empty() || !partition.last_known_leaders.is_empty()
+                !partition.eligible_leader_replicas.is_empty() || !partition.last_known_eligible.is_empty()
             });
             let changed: Vec<PartitionIndex> = changed.map(|(index, _)| *index).collect();
             if !changed.is_empty()

@@ -21,7 +21,9 @@ pub use cluster::{BrokerEpoch, BrokerRegistration, ClusterImage, ControllerRegis
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
 pub use features::FeaturesImage;
 pub use security::SecurityImage;
-pub use topics::{LOST_DIRECTORY, LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage};
+pub use topics::{
+    LOST_DIRECTORY, LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage, UncleanElection,
+};
 
 pub(crate) const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";
 

@@ -18,6 +18,7 @@ pub mod controller;
 pub mod delta;
 mod forwarding;
 pub mod image;
+mod log_report;
 pub mod placement;
 mod record;
 
@@ -25,4 +26,5 @@ pub use controller::{Controller, ControllerOptions, Entropy, OpContext, Outcome,
 pub use delta::{Delta, Replay, TopicDelta};
 pub use forwarding::FORWARDED_APIS;
 pub use image::{Image, ReplayError};
+pub use log_report::{LogReports, LogSummary};
 pub use record::{MetadataVersion, RecordError, SealedRecord, seal};

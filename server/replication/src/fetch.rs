@@ -7,6 +7,9 @@ use protocol::messages::fetch_request::{FetchPartition, FetchRequest};
 use protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use storage::EpochEnd;
 
+/// The tagged field of a partition in a response that holds `tombstones_removed_to`. Kafka ignores it.
+const TOMBSTONES_TAG: u32 = 0x4d54;
+
 /// The sender of a follower fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FollowerIdentity {
@@ -83,6 +86,8 @@ pub enum Fetched {
     Records {
         records: Bytes,
         ends: LogEnds,
+        /// The offset below which the leader may lack tombstones. It is 0 unless the follower's log ends below it.
+        tombstones_removed_to: Offset,
     },
     /// The logs differ after this point at the latest (KIP-595).
     Diverged(EpochEnd),
@@ -94,6 +99,16 @@ pub enum Fetched {
 }
 
 impl Fetched {
+    /// An answer for a follower that has passed every tombstone that the leader has removed.
+    #[must_use]
+    pub fn records(records: Bytes, ends: LogEnds) -> Self {
+        Fetched::Records {
+            records,
+            ends,
+            tombstones_removed_to: Offset::ZERO,
+        }
+    }
+
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         match self {
@@ -113,6 +128,11 @@ impl Fetched {
         match LeaderEpoch::from_wire(diverging.epoch).zip(Offset::from_wire(diverging.end_offset)) {
             Some((epoch, end_offset)) => Fetched::Diverged(EpochEnd { epoch, end_offset }),
             None => Fetched::Records {
+                tombstones_removed_to: data
+                    .unknown_tagged_fields
+                    .get(TOMBSTONES_TAG)
+                    .and_then(|field| Offset::from_wire(i64::from_be_bytes(*field.first_chunk()?)))
+                    .unwrap_or_default(),
                 records: data.records.unwrap_or_default(),
                 ends: LogEnds {
                     log_start_offset: log_start_offset.unwrap_or_default(),
@@ -131,7 +151,15 @@ impl Fetched {
             ..PartitionData::default()
         };
         match self {
-            Fetched::Records { records, ends } => {
+            Fetched::Records {
+                records,
+                ends,
+                tombstones_removed_to,
+            } => {
+                if tombstones_removed_to > Offset::ZERO {
+                    let field = Bytes::copy_from_slice(&tombstones_removed_to.get().to_be_bytes());
+                    data.unknown_tagged_fields.push(TOMBSTONES_TAG, field);
+                }
                 data.records = Some(records);
                 data.high_watermark = ends.high_watermark.get();
                 data.last_stable_offset = ends.high_watermark.get();

@@ -4,6 +4,7 @@
 //!   its log is synced.
 //! - A follower truncates only where the leader's epochs differ from its own, never to its high watermark, which may be
 //!   behind the leader's (KIP-101, KIP-279).
+//! - It copies the log again from the start if the leader has removed tombstones that it lacks.
 //! - It takes the leader's high watermark only from an answer that confirms its log.
 
 use std::io;
@@ -68,7 +69,7 @@ impl Follower {
     pub(crate) fn on_fetched<D: Disk>(
         &mut self,
         log: &mut PartitionLog<D>,
-        high_watermark: Offset,
+        committed: Offset,
         asked: FetchPosition,
         fetched: &Fetched,
         now: Timestamp,
@@ -78,7 +79,14 @@ impl Follower {
             return Ok(());
         }
         match fetched {
-            Fetched::Records { records, ends } => {
+            Fetched::Records {
+                records,
+                ends,
+                tombstones_removed_to,
+            } => {
+                if !records.is_empty() && has_missed_tombstones(log, *tombstones_removed_to)? {
+                    return Ok(restart(log, ends.log_start_offset, now, lower)?);
+                }
                 self.append(log, records, ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;
                 let committed = ends.high_watermark.min(log.log_end_offset());
@@ -88,7 +96,7 @@ impl Follower {
             Fetched::Diverged(leader_end) => {
                 let target = common_end(log, *leader_end);
                 // After an unclean election, this may be the last copy of acknowledged records.
-                if target < high_watermark {
+                if target < committed {
                     log.save_tail(target, self.leader_epoch)?;
                 }
                 lower(target)?;
@@ -147,6 +155,21 @@ fn common_end<D: Disk>(log: &PartitionLog<D>, leader_end: EpochEnd) -> Offset {
     let own = log.reader().end_of_epoch(leader_end.epoch);
     let own_end = own.map_or(log.log_end_offset(), |own| own.end_offset);
     own_end.min(leader_end.end_offset)
+}
+
+/// Whether the log may have records whose tombstones the leader no longer has. Otherwise the log is about to lack the same
+/// tombstones as the leader's, and notes that.
+fn has_missed_tombstones<D: Disk>(log: &mut PartitionLog<D>, leader_removed_to: Offset) -> io::Result<bool> {
+    let (removed_to, end) = (log.reader().tombstones_removed_to(), log.log_end_offset());
+    if leader_removed_to > end.max(removed_to) && !is_empty(log) {
+        return Ok(true);
+    }
+    // Beyond its end, the log may have noted more for an earlier leader than holds for this one.
+    let next = removed_to.min(end).max(leader_removed_to);
+    if next != removed_to {
+        log.set_tombstones_removed_to(next)?;
+    }
+    Ok(false)
 }
 
 fn is_empty<D: Disk>(log: &PartitionLog<D>) -> bool {

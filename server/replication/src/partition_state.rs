@@ -20,6 +20,8 @@ pub struct PartitionState {
     pub in_sync_min: usize,
     /// The leader was elected uncleanly and has not yet reported its recovery (KIP-704).
     pub is_recovering: bool,
+    /// The leader epoch that the latest unclean election began, if this broker knows of one.
+    pub unclean_epoch: Option<LeaderEpoch>,
 }
 
 impl PartitionState {
@@ -40,6 +42,7 @@ impl PartitionState {
             eligible,
             in_sync_min: configured_min.min(established),
             is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,
+            unclean_epoch: partition.last_unclean_election.0,
         }
     }
 

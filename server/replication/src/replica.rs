@@ -9,6 +9,7 @@
 mod following;
 mod leading;
 mod torn_tail;
+mod upkeep;
 
 use std::io;
 
@@ -56,6 +57,8 @@ pub struct Replica<D: Disk> {
     high_watermark: Offset,
     /// The start of corruption that may or may not have hit committed records.
     torn_from: Option<Offset>,
+    /// Since when this replica has led with that corruption.
+    torn_leader_since: Option<Monotonic>,
     /// Wait for the high watermark to pass their records.
     producers: Waiters,
     /// Wait for the high watermark to move.
@@ -88,6 +91,7 @@ impl<D: Disk> Replica<D> {
             high_watermark: high_watermark.min(log.log_end_offset()).max(log.log_start_offset()),
             log,
             torn_from,
+            torn_leader_since: None,
             state: PartitionState::default(),
             role: Role::Idle,
             producers: Waiters::default(),

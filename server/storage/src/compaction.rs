@@ -19,6 +19,7 @@
 //!   for data loss.
 //! - Groups are swapped in offset order, and each swap is durable before the next. A crash therefore never drops a
 //!   tombstone while the records it deletes remain.
+//! - A tombstone is removed in a later round than the records it deletes, so no follower copies one without the other.
 //! - The last batch of each producer is kept, even if empty, so its sequence number outlives the producer snapshots.
 //! - Batches keep their producer, epoch, sequence, leader epoch, timestamp type and compression.
 
@@ -26,6 +27,7 @@ mod batch_filter;
 mod cleaner;
 mod key_map;
 mod plan;
+mod removed_tombstones;
 mod repair;
 mod swap;
 mod transactions;
@@ -37,6 +39,7 @@ use model::Offset;
 
 pub use cleaner::{CleanedSegment, Cleaning, Tally};
 pub use plan::{Backlog, View};
+pub(crate) use removed_tombstones::read_removed_tombstones;
 pub use repair::{PeerCopies, Repair, RepairedSegment};
 pub use swap::SwapError;
 pub(crate) use swap::complete_swaps;

@@ -7,6 +7,8 @@ use model::Offset;
 pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 /// See [`crate::epoch_files`]. Kafka ignores this file.
 pub(crate) const LEADER_EPOCH_COPY: &str = "leader-epoch-checkpoint.copy";
+/// See [`crate::LogReader::tombstones_removed_to`]. Kafka ignores this file.
+pub(crate) const REMOVED_TOMBSTONES: &str = "removed-tombstones-checkpoint";
 
 /// The kinds of files whose names are offsets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -26,6 +28,8 @@ pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
 /// Marks files that are about to replace others.
 pub(crate) const SWAP_SUFFIX: &str = ".swap";
+/// Marks the copies of [`crate::PartitionLog::save_tail`].
+pub(crate) const TRUNCATED_SUFFIX: &str = ".truncated";
 /// Marks files of [`crate::disk::replace_file`] that were not finished.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 

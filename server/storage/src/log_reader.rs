@@ -118,6 +118,9 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) offline: AtomicBool,
     /// The log is or was compacted, so its offsets may have gaps.
     pub(crate) has_gaps: AtomicBool,
+    pub(crate) tombstones_removed_to: AtomicI64,
+    /// Whether [`crate::PartitionLog::save_tail`] has left files that may still exist.
+    pub(crate) has_saved_tails: AtomicBool,
     pub(crate) quarantine: Quarantine<D>,
 }
 
@@ -234,6 +237,12 @@ impl<D: Disk> LogReader<D> {
     #[must_use]
     pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.shared.with_epochs(|epochs| epochs.epoch_of(offset))
+    }
+
+    /// Returns a copy of all leader epochs.
+    #[must_use]
+    pub fn epochs(&self) -> LeaderEpochs {
+        self.shared.with_epochs(LeaderEpochs::clone)
     }
 
     /// The latest leader epoch, and where it began.

@@ -22,9 +22,9 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use tracing::warn;
 
 use crate::batch_bases::BatchBases;
-use crate::compaction::complete_swaps;
+use crate::compaction::{complete_swaps, read_removed_tombstones};
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, is_full, remove_file_if_there};
-use crate::file_names::{CLEANED_SUFFIX, DELETED_SUFFIX, Kind, TEMPORARY_SUFFIX};
+use crate::file_names::{CLEANED_SUFFIX, DELETED_SUFFIX, Kind, REMOVED_TOMBSTONES, TEMPORARY_SUFFIX, TRUNCATED_SUFFIX};
 use crate::log_reader::{DamagedRange, Shared};
 use crate::options::{Durability, LogOptions};
 use crate::partition_log::{Active, PartitionLog, Parts, rewrite_index_files};
@@ -116,6 +116,11 @@ impl<D: Disk> PartitionLog<D> {
             true => read_recorded(&disk, directory)?,
             false => Recorded::default(),
         };
+        let tombstones_removed_to = match names.iter().any(|entry| entry.name == REMOVED_TOMBSTONES) {
+            true => read_removed_tombstones(&disk, directory)?,
+            false => Some(Offset::ZERO),
+        };
+        let has_saved_tails = names.iter().any(|entry| entry.name.ends_with(TRUNCATED_SUFFIX));
         let bases = opening.tidy(names)?;
         let opened = if bases.is_empty() {
             opening.create(now)?
@@ -161,6 +166,9 @@ impl<D: Disk> PartitionLog<D> {
             damage: ArcSwap::default(),
             offline: AtomicBool::new(false),
             has_gaps: AtomicBool::new(options.compact),
+            // A value that is too high only makes a follower copy the log again.
+            tombstones_removed_to: AtomicI64::new(tombstones_removed_to.unwrap_or(opened.end).get()),
+            has_saved_tails: AtomicBool::new(has_saved_tails),
             quarantine: Quarantine::new(disk.clone(), directory.to_owned(), lost, &recorded),
         };
         shared.refresh_damage();

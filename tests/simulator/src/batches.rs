@@ -16,7 +16,7 @@ pub(crate) fn read(reader: &LogReader<SimDisk>, range: Range<Offset>) -> Result<
     })
 }
 
-/// Visits the batches in `range` that have not been deleted. Fails if any offset is missing.
+/// Visits the batches in `range` that have not been deleted. Fails if any offset is missing, unless the log is compacted.
 pub(crate) fn for_each_batch(
     log: &PartitionLog<SimDisk>,
     range: Range<Offset>,
@@ -29,8 +29,11 @@ pub(crate) fn for_each_batch(
         anyhow::ensure!(!found.bytes.is_empty(), "offset {next} is missing");
         for batch in Batches::new(&found.bytes) {
             let batch = batch?;
+            if batch.header.first_offset() > next {
+                anyhow::ensure!(next >= range.end || log.options().compact, "offset {next} is missing");
+                next = batch.header.first_offset();
+            }
             if next < range.end {
-                anyhow::ensure!(batch.header.first_offset() <= next, "offset {next} is missing");
                 next = batch.header.next_offset();
                 visit(batch)?;
             }

@@ -104,7 +104,7 @@ impl BrokerHalf {
                 self.keep_logs(around)?;
             }
             BrokerInput::Client => self.act_as_client(around)?,
-            BrokerInput::ApplyImage => self.apply_image(&mut around.world)?,
+            BrokerInput::ApplyImage => self.apply_image(around)?,
             BrokerInput::Synced(key) => {
                 if let Some(hosted) = self.hosted.get_mut(&key)
                     && let Some(sync) = hosted.sync.take()
@@ -139,11 +139,11 @@ impl BrokerHalf {
         (registration.incarnation_id == self.incarnation).then(|| registration.epoch.get())
     }
 
-    fn apply_image(&mut self, world: &mut World) -> Step {
+    fn apply_image(&mut self, around: &mut Surroundings) -> Step {
         let (image, id) = (self.next_image.take().expect("an image is waiting"), self.process.node);
         // A delayed registration of an earlier process has replaced this one. The server exits too.
         if self.epoch().is_some() && self.epoch() != image.cluster.broker(id).map(|it| it.epoch.get()) {
-            world.schedule(Duration::ZERO, Event::Exit(self.process));
+            around.world.schedule(Duration::ZERO, Event::Exit(self.process));
             return Ok(());
         }
         self.image = image;
@@ -153,23 +153,30 @@ impl BrokerHalf {
         for (index, partition) in &topic.partitions {
             let key = (topic.id, *index);
             if partition.replicas.contains(&self.process.node) {
-                self.assign(key, partition, world)?;
+                self.assign(key, partition, &mut around.world)?;
             } else if self.hosted.remove(&key).is_some() {
-                self.follow(key, None, world);
+                self.follow(key, None, &mut around.world);
+                around.readers.remove(&(*index, self.process.node));
                 self.directory.forget(&[name_of(*index)])?;
                 self.directory
-                    .delete_partition(&name_of(*index), metadata::Entropy::uuid(&mut world.random))?;
+                    .delete_partition(&name_of(*index), metadata::Entropy::uuid(&mut around.world.random))?;
             }
         }
         Ok(())
     }
 
     fn assign(&mut self, key: PartitionKey, partition: &PartitionImage, world: &mut World) -> Step {
-        if !self.hosted.contains_key(&key) && partition.leader.is_some() {
+        if !self.hosted.contains_key(&key) && partition.needs_open_log(self.process.node, &self.image.cluster) {
             let name = name_of(key.1);
             let path = self.directory.create_partition(&name, key.0)?;
             let (disk, start) = (self.directory.disk().clone(), self.directory.start_of(&name));
-            let (log, _) = PartitionLog::open(disk, &path, self.scenario.log_options(), start, world.moment().wall)?;
+            let (log, _) = PartitionLog::open(
+                disk,
+                &path,
+                self.scenario.log_options(key.1),
+                start,
+                world.moment().wall,
+            )?;
             let hosted = Hosted {
                 replica: Replica::open(self.process.node, log, self.directory.high_watermark_of(&name))?,
                 effects: Vec::new(),

@@ -3,9 +3,12 @@
 mod acknowledged_metadata;
 mod committed_prefix;
 mod committed_records;
+pub(crate) mod complete_leader;
 mod electable_replicas;
 mod group_offset;
 mod high_watermark;
+mod kept_tombstones;
+mod latest_values;
 pub(crate) mod liveness;
 mod metadata_high_watermark;
 mod one_leader;
@@ -29,6 +32,7 @@ use committed_records::CommittedRecords;
 pub(crate) struct Checkers {
     pub(crate) acknowledged_metadata: acknowledged_metadata::AcknowledgedMetadata,
     pub(crate) committed_prefix: committed_prefix::CommittedPrefix,
+    pub(crate) complete_leader: complete_leader::CompleteLeader,
     pub(crate) one_vote: one_vote::OneVote,
     pub(crate) group_offset: group_offset::GroupOffset,
     /// The newest image that any node has seen committed.
@@ -41,9 +45,10 @@ pub(crate) struct Checkers {
 }
 
 impl Checkers {
-    pub(crate) fn on_image(&mut self, node: BrokerId, image: &Arc<Image>) {
+    pub(crate) fn on_image(&mut self, node: BrokerId, image: &Arc<Image>, running: &complete_leader::Logs) {
         self.committed_prefix.on_image(node, image);
         if image.end_offset > self.image.end_offset {
+            self.complete_leader.check((&self.image, image), &self.records, running);
             self.image = image.clone();
         }
     }
@@ -68,12 +73,20 @@ impl Checkers {
         replica: &Replica<SimDisk>,
         checked: &mut Offset,
     ) -> anyhow::Result<()> {
+        self.complete_leader
+            .last_logs
+            .insert((index, replica.broker()), replica.log().reader());
         let records = self.records.entry(index).or_default();
         let before = std::mem::replace(checked, replica.high_watermark());
         let read = records.check(replica, before);
         high_watermark::check(replica, before, records);
         self.electable.check(index, replica, records.end, &self.image);
         read
+    }
+
+    /// Checks a replica after a round of compaction in which it removed tombstones.
+    pub(crate) fn after_tombstone_removal(&self, index: PartitionIndex, replica: &Replica<SimDisk>) {
+        kept_tombstones::check(index, replica, &self.image, &self.complete_leader.last_logs);
     }
 
     /// Checks a quorum node after an input.

@@ -65,6 +65,7 @@ impl Cluster {
             checkers: Checkers::default(),
             workload: Workload::default(),
             readers: BTreeMap::new(),
+            dead: None,
             world,
         };
         Cluster {
@@ -78,9 +79,16 @@ impl Cluster {
 
     fn run_for(&mut self, duration: Duration) {
         let end = self.around.world.now.plus(duration);
-        while let Some(event) = self.around.world.next_until(end) {
+        while !self.has_lost_records()
+            && let Some(event) = self.around.world.next_until(end)
+        {
             self.handle(event);
         }
+    }
+
+    /// Whether an election has lost records that no running replica had. That ends the run.
+    fn has_lost_records(&self) -> bool {
+        self.around.checkers.complete_leader.has_lost_records
     }
 
     fn handle(&mut self, event: Event) {
@@ -141,11 +149,15 @@ impl Cluster {
         let before = self.around.checkers.acknowledgements();
         loop {
             self.run_for(RECOVERY_CHECK_INTERVAL);
+            if self.has_lost_records() {
+                return;
+            }
+            let (scenario, dead) = (&self.scenario, self.around.dead);
             let nodes: Vec<_> = self.nodes.values().filter_map(Node::quorum).collect();
             let has_new_write = self.around.checkers.acknowledged_metadata != acknowledged;
             let now = self.around.checkers.acknowledgements();
-            let partitions = liveness::check_partitions(&self.around.checkers.image, &before, &now);
-            match liveness::check(&nodes, &self.scenario, committed, has_new_write).and(partitions) {
+            let partitions = liveness::check_partitions(&self.around.checkers.image, scenario, dead, &before, &now);
+            match liveness::check(&nodes, scenario, dead, committed, has_new_write).and(partitions) {
                 Ok(()) => return nodes.iter().for_each(|node| acknowledged.check(node)),
                 Err(problem) => assert!(self.around.world.now < deadline, "no recovery: {problem}"),
             }

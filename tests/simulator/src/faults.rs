@@ -21,12 +21,15 @@ enum Fault {
     PowerLossAtDiskCall,
     PowerLossEverywhere,
     ReplaceDisk,
+    RestoreSnapshot,
+    /// The node never returns.
+    Death,
     Isolate,
     CutOneWay,
     Split,
 }
 
-const FAULTS: [Fault; 12] = [
+const FAULTS: [Fault; 14] = [
     Fault::Kill,
     Fault::Shutdown,
     Fault::Pause,
@@ -35,6 +38,8 @@ const FAULTS: [Fault; 12] = [
     Fault::PowerLossAtDiskCall,
     Fault::PowerLossEverywhere,
     Fault::ReplaceDisk,
+    Fault::RestoreSnapshot,
+    Fault::Death,
     Fault::Isolate,
     Fault::Isolate,
     Fault::CutOneWay,
@@ -43,7 +48,7 @@ const FAULTS: [Fault; 12] = [
 
 #[derive(Default)]
 pub(crate) struct Faults {
-    has_replaced_disk: bool,
+    has_lost_voter: bool,
 }
 
 impl Faults {
@@ -69,6 +74,10 @@ impl Faults {
         );
         world.note(format_args!("fault: {fault:?} at node {id}"));
         let node = nodes.get_mut(&id).expect("every id has a node");
+        if world.random.percent(30) {
+            node.take_snapshot(around);
+        }
+        let world = &mut around.world;
         match (fault, &mut node.process) {
             (Fault::Kill, Some(_)) => node.kill(around),
             (Fault::Shutdown, Some(process)) => {
@@ -90,9 +99,24 @@ impl Faults {
             (Fault::PowerLossAtDiskCall, _) => node
                 .disk
                 .crash_at_call(node.disk.calls() + 1 + world.random.next_u64() % 150),
-            (Fault::PowerLossEverywhere, _) => nodes.values_mut().for_each(|node| node.lose_power(around)),
-            (Fault::ReplaceDisk, _) if self.may_replace_disk(scenario) => {
-                self.has_replaced_disk = true;
+            (Fault::PowerLossEverywhere, _) => {
+                nodes.values_mut().for_each(|node| node.lose_power(around));
+                // The worst time to lose a disk or a node is while no replica is trusted.
+                let node = nodes.get_mut(&id).expect("every id has a node");
+                match around.world.random.below(3) {
+                    0 => restore(node, around),
+                    1 => self.end_for_good(node, scenario, around),
+                    _ => {}
+                }
+            }
+            (Fault::RestoreSnapshot, _) => restore(node, around),
+            (Fault::Death, _) if world.random.percent(20) => self.end_for_good(node, scenario, around),
+            (Fault::ReplaceDisk, _)
+                if self.may_lose_voter(scenario)
+                    && scenario.in_sync_min > 1
+                    && !around.checkers.complete_leader.has_lost_disk =>
+            {
+                self.has_lost_voter = true;
                 node.replace_disk(scenario, around);
             }
             (Fault::Isolate, _) => cut(&ids, around, |from, to| (from == id) != (to == id)),
@@ -106,16 +130,29 @@ impl Faults {
                 let side = [id, world.random.pick(&ids)];
                 cut(&ids, around, |from, to| side.contains(&from) != side.contains(&to));
             }
-            (Fault::Kill | Fault::Shutdown | Fault::Pause | Fault::ReplaceDisk, _) => {}
+            (Fault::Kill | Fault::Shutdown | Fault::Pause | Fault::ReplaceDisk | Fault::Death, _) => {}
         }
     }
 
-    /// A quorum survives the loss of a minority of its disks only, and a record needs a second copy.
-    fn may_replace_disk(&self, scenario: &Scenario) -> bool {
-        !self.has_replaced_disk
-            && scenario.membership == Membership::AutoJoin
-            && scenario.founders >= 3
-            && scenario.in_sync_min > 1
+    /// A quorum survives the loss of a minority of its disks only.
+    fn may_lose_voter(&self, scenario: &Scenario) -> bool {
+        !self.has_lost_voter && scenario.membership == Membership::AutoJoin && scenario.founders >= 3
+    }
+
+    /// Founding needs every voter, and the topic three brokers.
+    fn end_for_good(&mut self, node: &mut Node, scenario: &Scenario, around: &mut Surroundings) {
+        if self.may_lose_voter(scenario) && !around.checkers.image.topics.is_empty() {
+            around.world.note(format_args!("node {} never returns", node.key.id));
+            (self.has_lost_voter, around.dead) = (true, Some(node.key.id));
+            node.lose_power(around);
+        }
+    }
+}
+
+/// A run loses the contents of one disk at most.
+fn restore(node: &mut Node, around: &mut Surroundings) {
+    if !around.checkers.complete_leader.has_lost_disk {
+        node.restore_snapshot(around);
     }
 }
 

@@ -15,6 +15,7 @@ mod node;
 mod quorum_half;
 mod random;
 mod scenario;
+mod snapshot;
 mod surroundings;
 mod topic_admin;
 mod workload;

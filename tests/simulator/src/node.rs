@@ -14,6 +14,7 @@ use crate::broker_half::{BrokerHalf, Step};
 use crate::event::{BrokerInput, Event, Input, Part, ProcessId, QuorumInput};
 use crate::quorum_half::QuorumHalf;
 use crate::scenario::{CLUSTER_ID, LISTENER, LOG_DIRECTORY, Scenario, address_of};
+use crate::snapshot::Snapshot;
 use crate::surroundings::Surroundings;
 use crate::world::World;
 
@@ -23,6 +24,7 @@ pub(crate) struct Node {
     pub(crate) process: Option<Process>,
     /// A machine with power refuses connections when no process runs. One without is silent.
     pub(crate) has_power: bool,
+    snapshot: Option<Snapshot>,
     runs: u32,
 }
 
@@ -57,7 +59,7 @@ impl Process {
         }
         anyhow::ensure!(!self.quorum.disk.has_crashed(), "the power has failed");
         for (_, image) in self.quorum.flush(around) {
-            around.checkers.on_image(self.id.node, &image);
+            around.checkers.on_image(self.id.node, &image, &around.readers);
             self.broker.on_image(image, &mut around.world);
         }
         self.broker.controller = self.quorum.node.raft().leader().map(|(id, _)| id);
@@ -97,6 +99,7 @@ impl Node {
             disk,
             process: None,
             has_power: true,
+            snapshot: None,
             runs: 0,
         }
     }
@@ -106,7 +109,7 @@ impl Node {
     }
 
     pub(crate) fn start(&mut self, scenario: &Scenario, around: &mut Surroundings) {
-        if self.process.is_some() {
+        if self.process.is_some() || around.dead == Some(self.key.id) {
             return;
         }
         let world = &mut around.world;
@@ -188,11 +191,29 @@ impl Node {
     }
 
     pub(crate) fn replace_disk(&mut self, scenario: &Scenario, around: &mut Surroundings) {
+        around.checkers.complete_leader.has_lost_disk = true;
         self.kill(around);
         *self = Node {
             runs: self.runs,
             ..Node::new(self.key.id, scenario, &mut around.world)
         };
+    }
+
+    pub(crate) fn take_snapshot(&mut self, around: &mut Surroundings) {
+        let taken = Snapshot::take(&self.disk).map(|snapshot| self.snapshot = Some(snapshot));
+        self.check(taken.map_err(Into::into), around);
+    }
+
+    /// Replaces the node's partitions with those of its last snapshot, if it has one.
+    pub(crate) fn restore_snapshot(&mut self, around: &mut Surroundings) {
+        let Some(snapshot) = self.snapshot.take() else { return };
+        around
+            .world
+            .note(format_args!("node {} is restored from a snapshot", self.key.id));
+        around.checkers.complete_leader.has_lost_disk = true;
+        self.kill(around);
+        self.disk.crash_at_call(u64::MAX);
+        snapshot.restore(&self.disk).expect("the disk has no faults");
     }
 
     fn start_later(&self, world: &mut World) {

@@ -8,6 +8,7 @@ use model::{BrokerId, PartitionIndex, Uuid};
 use quorum::NodeOptions;
 use raft::{Address, ReplicaKey};
 use replication::FetcherOptions;
+use storage::compaction::CompactionOptions;
 use storage::{Durability, LogOptions};
 
 use crate::random::Random;
@@ -19,6 +20,8 @@ pub(crate) const TOPIC: &str = "events";
 pub(crate) const PARTITIONS: i32 = 3;
 /// This partition holds a group coordinator's records. Producers write to the others.
 pub(crate) const GROUPS_PARTITION: PartitionIndex = PartitionIndex::new(2);
+/// Some runs compact this partition.
+const COMPACTED_PARTITION: PartitionIndex = PartitionIndex::new(1);
 /// These two are shorter than the defaults, so that many faults outlast them.
 pub(crate) const LAG_MAX: Duration = Duration::from_millis(1800);
 const SESSION_TIMEOUT: Duration = Duration::from_millis(2500);
@@ -42,6 +45,7 @@ pub(crate) struct Scenario {
     pub(crate) in_sync_min: usize,
     pub(crate) durability: Durability,
     pub(crate) deletes_records: bool,
+    compacts: bool,
     snapshot_after_bytes: u64,
     fetch_bytes_max: usize,
 }
@@ -61,6 +65,7 @@ impl Scenario {
                 Durability::Replicated
             },
             deletes_records: random.percent(40),
+            compacts: random.percent(50),
             snapshot_after_bytes: random.pick(&[1500, 6000, 1 << 20]),
             fetch_bytes_max: random.pick(&[300, 1 << 20]),
         }
@@ -70,10 +75,17 @@ impl Scenario {
         (1..=self.nodes).map(BrokerId::new).collect()
     }
 
-    pub(crate) fn log_options(&self) -> LogOptions {
+    pub(crate) fn log_options(&self, partition: PartitionIndex) -> LogOptions {
+        let compact = self.compacts && partition == COMPACTED_PARTITION;
         LogOptions {
             durability: self.durability,
-            segment_size_bytes: 2048,
+            compact,
+            delete: !compact,
+            compaction: CompactionOptions {
+                delete_retention_ms: 200,
+                ..CompactionOptions::default()
+            },
+            segment_size_bytes: if compact { 400 } else { 2048 },
             index_interval_bytes: 256,
             ..LogOptions::default()
         }

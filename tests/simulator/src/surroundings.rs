@@ -1,11 +1,9 @@
 //! Everything outside a node.
 
-use std::collections::BTreeMap;
-
-use model::{BrokerId, Offset, PartitionIndex};
-use storage::{LogReader, SimDisk};
+use model::{BrokerId, Offset};
 
 use crate::checkers::Checkers;
+use crate::checkers::complete_leader::Logs;
 use crate::network::Network;
 use crate::workload::{Workload, Write};
 use crate::world::World;
@@ -16,7 +14,9 @@ pub(crate) struct Surroundings {
     pub(crate) checkers: Checkers,
     pub(crate) workload: Workload,
     /// The logs of running brokers. A repair blocks on its peers, so it reads them directly.
-    pub(crate) readers: BTreeMap<(PartitionIndex, BrokerId), LogReader<SimDisk>>,
+    pub(crate) readers: Logs,
+    /// The node that never returns.
+    pub(crate) dead: Option<BrokerId>,
 }
 
 impl Surroundings {

@@ -10,6 +10,8 @@ use model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timesta
 use crate::random::Random;
 
 const PRODUCERS: usize = 3;
+/// The keys of a compacted partition. With this many, a deleted key stays deleted for some seconds.
+const KEYS: usize = 24;
 pub(crate) const RECORDS_PER_BATCH: i32 = 2;
 
 /// One batch of one producer.
@@ -56,7 +58,8 @@ impl Workload {
 }
 
 /// Builds a batch with unique values, for a write or for a producer that uses acks=1 and never retries.
-pub(crate) fn batch(write: Option<Write>, random: &mut Random, now: Timestamp) -> Bytes {
+/// Records with keys may be tombstones.
+pub(crate) fn batch(write: Option<Write>, has_keys: bool, random: &mut Random, now: Timestamp) -> Bytes {
     let producer = write.map(|write| BatchProducer {
         id: ProducerId::new(write.producer),
         epoch: ProducerEpoch::ZERO,
@@ -68,7 +71,11 @@ pub(crate) fn batch(write: Option<Write>, random: &mut Random, now: Timestamp) -
     });
     for _ in 0..write.map_or(1, |_| RECORDS_PER_BATCH) {
         let value = random.next_u64().to_be_bytes();
-        batch.append(now, None, Some(&value), &[]).expect("the record is small");
+        let key = has_keys.then(|| [random.below(KEYS) as u8]);
+        let value = (!has_keys || random.percent(60)).then_some(&value[..]);
+        batch
+            .append(now, key.as_ref().map(|it| &it[..]), value, &[])
+            .expect("the record is small");
     }
     batch.build().expect("the batch has records")
 }

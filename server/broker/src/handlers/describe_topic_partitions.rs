@@ -151,7 +151,7 @@ fn render_partition(
         replica_nodes: ids(&partition.replicas),
         isr_nodes: ids(&partition.in_sync_replicas),
         eligible_leader_replicas: Some(ids(&partition.eligible_leader_replicas)),
-        last_known_elr: Some(ids(&partition.last_known_leaders)),
+        last_known_elr: Some(ids(&partition.last_known_eligible)),
         offline_replicas: partition
             .replicas
             .iter()

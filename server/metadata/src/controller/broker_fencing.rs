@@ -70,11 +70,10 @@ impl Controller {
             }
             let directory = change.next.directory_of(id);
             let is_unassigned = directory.is_reserved() && directory != LOST_DIRECTORY;
-            let is_intact = clean && (is_unassigned || directories.contains(&directory));
-            let log = if is_intact {
-                ReplicaLog::Intact
-            } else {
-                ReplicaLog::Suspect
+            let log = match (is_unassigned || directories.contains(&directory), clean) {
+                (true, true) => ReplicaLog::Intact,
+                (true, false) => ReplicaLog::Crashed,
+                (false, _) => ReplicaLog::Suspect,
             };
             change.without(id, log).into_record()
         });

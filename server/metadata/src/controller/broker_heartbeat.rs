@@ -15,8 +15,8 @@ use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 
 use super::broker_fencing::registration_change;
 use super::{Controller, OpContext, Outcome, Refusal};
-use crate::MetadataVersion;
 use crate::image::BrokerRegistration;
+use crate::{LogReports, MetadataVersion};
 
 /// The state transition caused by a heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,6 +38,9 @@ impl Controller {
         context: &OpContext<'_>,
     ) -> Result<Outcome<BrokerHeartbeatResponse>, Refusal> {
         let broker = self.registered(request.broker_id, request.broker_epoch)?.clone();
+        if self.reported_logs.set(broker.id, LogReports::of(request)) {
+            self.maintenance.invalidate();
+        }
         // The registration record is at the epoch's offset or later in the same batch.
         let caught_up = request.current_metadata_offset >= broker.epoch.get();
         let step = match self.next_step(&broker, request, caught_up) {

@@ -123,7 +123,7 @@ impl Controller {
                     partition_id: index.get(),
                     topic_id: topic.id,
                     eligible_leader_replicas: Some(wire_ids(&partition.eligible_leader_replicas)),
-                    last_known_elr: Some(wire_ids(&partition.last_known_leaders)),
+                    last_known_elr: Some(wire_ids(&partition.last_known_eligible)),
                     ..PartitionChangeRecord::default()
                 }));
             }

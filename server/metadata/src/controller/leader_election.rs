@@ -8,6 +8,7 @@ use protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use protocol::messages::elect_leaders_response::{ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
 
 use super::config_layers::ElectionSettings;
+use super::log_comparison::Comparison;
 use super::{Controller, Outcome, Refusal};
 
 #[derive(Clone, Copy)]
@@ -108,9 +109,15 @@ impl Controller {
             Election::Unclean if change.next.leader.is_none() => {
                 change.settings.unclean_allowed = true;
                 let record = change.decide().filter(|_| change.next.leader.is_some());
-                record
-                    .map(Into::into)
-                    .ok_or(Refusal::bare(ErrorCode::EligibleLeadersNotAvailable))
+                record.map(Into::into).ok_or_else(|| match change.compare_logs() {
+                    Comparison::AwaitsReport(broker) => Refusal::new(
+                        ErrorCode::LeaderNotAvailable,
+                        format!(
+                            "Broker {broker} has not yet reported its log, which may be the most complete. Try again."
+                        ),
+                    ),
+                    _ => Refusal::bare(ErrorCode::EligibleLeadersNotAvailable),
+                })
             }
             _ => Err(Refusal::bare(ErrorCode::ElectionNotNeeded)),
         }

@@ -1,5 +1,5 @@
-//! What the controller does without a request: unclean elections where they are enabled, more replicas for internal
-//! topics, and the periodic return of leadership to preferred replicas.
+//! What the controller does without a request: elections for partitions that have no leader, more replicas for
+//! internal topics, and the periodic return of leadership to preferred replicas.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -70,7 +70,7 @@ impl Maintenance {
         self.has_changes = true;
     }
 
-    /// Makes the next call search again, after a rollback.
+    /// Makes the next call search again, after a rollback or a report.
     pub(super) fn invalidate(&mut self) {
         self.has_changes = true;
     }
@@ -79,9 +79,16 @@ impl Maintenance {
 impl Controller {
     /// Returns the next batch of maintenance. Call it on every tick, and replay its records before the next call.
     pub fn maintain(&mut self, context: &mut OpContext<'_>) -> Vec<MetadataRecord> {
+        let (cluster, heartbeats) = (&self.replay.image().cluster, &self.heartbeats);
+        let has_session = |id| {
+            cluster
+                .broker(id)
+                .is_some_and(|it| heartbeats.session(it, context.now).is_some())
+        };
+        self.maintenance.has_changes |= self.reported_logs.retain(has_session);
         if self.maintenance.has_changes {
             // Elections concern partitions without a leader, and growth those with one, so none changes twice.
-            let mut records = self.unclean_elections();
+            let mut records = self.elections();
             for (topic, factor) in self.internal_replication_targets() {
                 records.extend(self.grow(topic, factor, context.entropy));
             }
@@ -108,10 +115,9 @@ impl Controller {
         records
     }
 
-    fn unclean_elections(&self) -> Vec<MetadataRecord> {
+    fn elections(&self) -> Vec<MetadataRecord> {
         let leaderless = self.changes_where(|partition| partition.leader.is_none());
-        let allowed = leaderless.filter(|change| change.settings.unclean_allowed);
-        allowed
+        leaderless
             .filter_map(PartitionChange::into_record)
             .take(CHANGES_MAX)
             .collect()

@@ -6,8 +6,12 @@
 //!
 //! 1. The current leader, then the in-sync replicas in replica order.
 //! 2. The eligible replicas in replica order.
-//! 3. The last known leader, if no in-sync or eligible replica is left to wait for. This election is unclean.
-//! 4. The last known leader, then all replicas, if unclean elections are allowed.
+//! 3. The replica with the most complete log, by the rules of [`super::log_comparison`].
+//!
+//! If the logs cannot be compared, Kafka's rules take the place of the third. Both elections are unclean:
+//!
+//! 3. The last leader, if no in-sync or eligible replica is left to wait for.
+//! 4. The last leader, then all replicas, if unclean elections are allowed.
 //!
 //! A replica whose directory is not registered is on a failed or replaced disk. It never leads.
 
@@ -16,12 +20,14 @@ use protocol::internal_records::metadata::{MetadataRecord, PartitionChangeRecord
 
 use super::Controller;
 use super::config_layers::ElectionSettings;
+use super::log_comparison::{Answer, Candidate, Comparison, ReportedLogs, compare};
 use crate::MetadataVersion;
 use crate::image::{BrokerRegistration, Image, LeaderRecoveryState, PartitionImage, TopicImage, wire_ids};
 
 /// A change to one partition that is being decided.
 pub(super) struct PartitionChange<'a> {
     image: &'a Image,
+    reported_logs: &'a ReportedLogs,
     topic_id: TopicId,
     index: PartitionIndex,
     current: &'a PartitionImage,
@@ -37,7 +43,9 @@ pub(super) struct PartitionChange<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReplicaLog {
     Intact,
-    /// It may have lost records, so the replica is not eligible.
+    /// The broker did not stop cleanly. The replica is not eligible, but it is a witness when logs are compared.
+    Crashed,
+    /// It may have lost records, so the replica is neither.
     Suspect,
 }
 
@@ -51,6 +59,7 @@ impl Controller {
     ) -> PartitionChange<'a> {
         PartitionChange {
             image: self.image(),
+            reported_logs: &self.reported_logs,
             topic_id: topic.id,
             index,
             current,
@@ -127,14 +136,13 @@ impl PartitionChange<'_> {
     pub(super) fn decide(&mut self) -> Option<PartitionChangeRecord> {
         self.complete_reassignment();
         self.update_eligible();
+        self.update_witnesses();
         self.elect();
-        if self.image.features.has_eligible_leader_replicas() {
-            match (self.current.leader, self.next.leader) {
-                (_, Some(_)) => self.next.last_known_leaders.clear(),
-                (Some(last), None) => self.next.last_known_leaders = vec![last],
-                (None, None) => {}
-            }
-        } else if self.next.in_sync_replicas.is_empty() {
+        if self.next.leader.is_some() {
+            let witnesses = self.next.last_known_eligible.iter().copied();
+            let still_needed = witnesses.filter(|id| !self.has_minimum(&self.next) && self.is_outside(*id));
+            self.next.last_known_eligible = still_needed.collect();
+        } else if self.next.in_sync_replicas.is_empty() && !self.image.features.has_eligible_leader_replicas() {
             // Nothing else records which replica has all committed records.
             self.next.in_sync_replicas.clone_from(&self.current.in_sync_replicas);
         }
@@ -175,52 +183,135 @@ impl PartitionChange<'_> {
         }
     }
 
+    /// Whether a leader can commit. Leaders use the same minimum. Replicas that are being added do not raise it.
+    fn has_minimum(&self, partition: &PartitionImage) -> bool {
+        let established = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
+        partition.in_sync_replicas.len() >= self.settings.min_in_sync_replicas.min(established)
+    }
+
+    /// Whether the replica has its disk, and is neither in sync nor eligible.
+    fn is_outside(&self, id: BrokerId) -> bool {
+        let next = &self.next;
+        self.has_directory(id) && !next.in_sync_replicas.contains(&id) && !next.eligible_leader_replicas.contains(&id)
+    }
+
     fn update_eligible(&mut self) {
-        let (current, next) = (self.current, &mut self.next);
-        // Leaders use the same minimum. Replicas that are being added do not raise it.
-        let established = next.replicas.len().saturating_sub(next.adding_replicas.len());
-        let enough = self.settings.min_in_sync_replicas.min(established);
-        if next.in_sync_replicas.len() >= enough || !self.image.features.has_eligible_leader_replicas() {
-            next.eligible_leader_replicas.clear();
+        if self.has_minimum(&self.next) || !self.image.features.has_eligible_leader_replicas() {
+            self.next.eligible_leader_replicas.clear();
             return;
         }
+        let (current, next) = (self.current, &mut self.next);
         let mut eligible = [&current.eligible_leader_replicas[..], &current.in_sync_replicas].concat();
         eligible.retain(|id| next.replicas.contains(id) && !next.in_sync_replicas.contains(id));
-        eligible.retain(|id| self.leaving != Some((*id, ReplicaLog::Suspect)));
+        eligible.retain(|id| {
+            self.leaving
+                .is_none_or(|(leaving, log)| leaving != *id || log == ReplicaLog::Intact)
+        });
         if eligible != current.eligible_leader_replicas {
             eligible.sort_unstable();
         }
         next.eligible_leader_replicas = eligible;
     }
 
+    /// Remembers a replica that only its crash keeps from being eligible. The last leader stays first in any case.
+    fn update_witnesses(&mut self) {
+        let current = self.current;
+        let mut witnesses = current.last_known_eligible.clone();
+        let last_leader = witnesses.first().copied().filter(|_| current.leader.is_none());
+        // A Kafka controller does not clear the list when commits resume.
+        if self.has_minimum(current) || self.has_minimum(&self.next) {
+            witnesses = Vec::from_iter(last_leader);
+        }
+        match self.leaving {
+            Some((id, ReplicaLog::Suspect)) if Some(id) != last_leader => witnesses.retain(|other| *other != id),
+            Some((id, ReplicaLog::Crashed))
+                if current.relies_on(id)
+                    && !witnesses.contains(&id)
+                    && !self.has_minimum(&self.next)
+                    && self.image.features.has_eligible_leader_replicas() =>
+            {
+                witnesses.push(id);
+            }
+            _ => {}
+        }
+        witnesses.retain(|id| self.next.replicas.contains(id));
+        self.next.last_known_eligible = witnesses;
+    }
+
     fn elect(&mut self) {
         if let Some(leader) = self.first_available(&self.next.in_sync_replicas) {
             self.next.leader = Some(leader);
-        } else if let Some(leader) = self.first_available(&self.next.eligible_leader_replicas) {
-            self.next.leader = Some(leader);
-            self.next.in_sync_replicas = vec![leader];
-            self.update_eligible();
-        } else if let Some(leader) = self.unclean_candidate() {
+            return;
+        }
+        if let Some(leader) = self.first_available(&self.next.eligible_leader_replicas) {
+            return self.elect_complete(leader);
+        }
+        if let Some(last) = self.next.leader.take()
+            && self.image.features.has_eligible_leader_replicas()
+        {
+            self.next.last_known_eligible.retain(|id| *id != last);
+            self.next.last_known_eligible.insert(0, last);
+        }
+        let unclean = match self.compare_logs() {
+            // The best log may be on a broker that is not unfenced yet. The election waits for it.
+            Comparison::Complete { leader, incomplete } if self.is_available(leader) => {
+                self.next.last_known_eligible.retain(|id| !incomplete.contains(id));
+                return self.elect_complete(leader);
+            }
+            Comparison::Best(best) if self.settings.unclean_allowed => best.filter(|id| self.is_available(*id)),
+            Comparison::Impossible => self.candidate_without_comparison(),
+            Comparison::Complete { .. } | Comparison::Best(_) | Comparison::AwaitsReport(_) => None,
+        };
+        if let Some(leader) = unclean {
             self.next.leader = Some(leader);
             self.next.in_sync_replicas = vec![leader];
             self.next.eligible_leader_replicas.clear();
+            self.next.last_known_eligible.clear();
             self.next.leader_recovery_state = LeaderRecoveryState::Recovering;
-        } else {
-            self.next.leader = None;
         }
     }
 
-    fn unclean_candidate(&self) -> Option<BrokerId> {
+    /// Elects a replica that is out of sync, but has all committed records.
+    fn elect_complete(&mut self, leader: BrokerId) {
+        self.next.leader = Some(leader);
+        self.next.in_sync_replicas = vec![leader];
+        self.update_eligible();
+    }
+
+    pub(super) fn compare_logs(&self) -> Comparison {
+        let (next, key) = (&self.next, (self.topic_id, self.index));
+        if next.replicas.len() == 1 {
+            return Comparison::Impossible;
+        }
+        let candidates = next.replicas.iter().filter(|id| self.has_directory(**id)).map(|&id| {
+            let answer = match self.reported_logs.answer(self.image, id, key, self.current) {
+                // The broker may be restarting. Maintenance looks again once this change is applied.
+                Answer::Log(_) | Answer::Absent if self.leaving.is_some_and(|(leaving, _)| leaving == id) => {
+                    Answer::Pending
+                }
+                answer => answer,
+            };
+            Candidate {
+                id,
+                answer,
+                is_witness: next.last_known_eligible.contains(&id),
+                is_new: next.adding_replicas.contains(&id) && !next.relies_on(id),
+            }
+        });
+        compare(&candidates.collect::<Vec<_>>())
+    }
+
+    fn candidate_without_comparison(&self) -> Option<BrokerId> {
         let next = &self.next;
-        let last_known = match (&next.last_known_leaders[..], &next.replicas[..]) {
-            ([only], _) | ([], [only]) => self.first_available(&[*only]),
+        let last_leader = match (&next.last_known_eligible[..], &next.replicas[..]) {
+            ([last, ..], _) | ([], [last]) => self.first_available(&[*last]),
             _ => None,
         };
         if self.settings.unclean_allowed {
-            return last_known.or_else(|| self.first_available(&next.replicas));
+            return last_leader.or_else(|| self.first_available(&next.replicas));
         }
         let may_return = next.eligible_leader_replicas.iter().any(|id| self.has_directory(*id));
-        last_known.filter(|_| next.in_sync_replicas.is_empty() && !may_return)
+        last_leader.filter(|_| next.in_sync_replicas.is_empty() && !may_return)
     }
 
     /// The leader if it is among `candidates` and available, otherwise the first such replica.
@@ -259,7 +350,7 @@ impl PartitionChange<'_> {
             adding_replicas: changed(|it| &it.adding_replicas),
             removing_replicas: changed(|it| &it.removing_replicas),
             eligible_leader_replicas: changed(|it| &it.eligible_leader_replicas),
-            last_known_elr: changed(|it| &it.last_known_leaders),
+            last_known_elr: changed(|it| &it.last_known_eligible),
             ..PartitionChangeRecord::default()
         };
         if version.has_directories() && (record.replicas.is_some() || next.directories != current.directories) {

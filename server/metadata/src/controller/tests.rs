@@ -19,6 +19,7 @@ mod elections;
 mod golden;
 mod in_sync;
 mod internal_topics;
+mod log_comparison;
 mod partitions;
 mod reassignment;
 mod replaying;
@@ -203,7 +204,7 @@ impl Cluster {
             partition.leader,
             partition.in_sync_replicas,
             partition.eligible_leader_replicas,
-            partition.last_known_leaders,
+            partition.last_known_eligible,
             partition.leader_recovery_state,
             partition.leader_epoch,
             partition.partition_epoch,

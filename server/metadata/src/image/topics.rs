@@ -9,7 +9,7 @@ use protocol::internal_records::metadata::{
     ClearElrRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
 };
 
-use super::{ReplayError, broker_ids, wire_ids};
+use super::{ClusterImage, ReplayError, broker_ids, wire_ids};
 
 /// Counts changes to a partition's state. Each proposed change names the epoch that it is based on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -65,12 +65,25 @@ pub struct PartitionImage {
     pub adding_replicas: Vec<BrokerId>,
     /// Out-of-sync replicas that have all committed records (KIP-966).
     pub eligible_leader_replicas: Vec<BrokerId>,
-    /// The last leader, used when no replica is known to have all committed records.
-    pub last_known_leaders: Vec<BrokerId>,
+    /// The replicas that would be eligible if they had not crashed (KIP-966). While the partition has no leader, the
+    /// last leader comes first. Kafka 4 lists only that one.
+    pub last_known_eligible: Vec<BrokerId>,
     pub leader: Option<BrokerId>,
     pub leader_recovery_state: LeaderRecoveryState,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
+    pub last_unclean_election: UncleanElection,
+}
+
+/// The leader epoch that the latest unclean election began. Snapshots have no field for it, so a node knows it only if
+/// it has replayed that record. It therefore takes no part in comparing images.
+#[derive(Clone, Copy, Eq, Debug, Default)]
+pub struct UncleanElection(pub Option<LeaderEpoch>);
+
+impl PartialEq for UncleanElection {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl PartitionImage {
@@ -88,7 +101,7 @@ impl PartitionImage {
             removing_replicas: broker_ids(&record.removing_replicas)?,
             adding_replicas: broker_ids(&record.adding_replicas)?,
             eligible_leader_replicas: broker_ids(record.eligible_leader_replicas.as_deref().unwrap_or_default())?,
-            last_known_leaders: broker_ids(record.last_known_elr.as_deref().unwrap_or_default())?,
+            last_known_eligible: broker_ids(record.last_known_elr.as_deref().unwrap_or_default())?,
             leader: leader(record.leader)?,
             leader_recovery_state: recovery_state(record.leader_recovery_state)?,
             leader_epoch: LeaderEpoch::from_wire(record.leader_epoch).ok_or(ReplayError::Value {
@@ -96,6 +109,7 @@ impl PartitionImage {
                 value: record.leader_epoch.into(),
             })?,
             partition_epoch: PartitionEpoch(record.partition_epoch),
+            last_unclean_election: UncleanElection::default(),
         };
         partition.check(record.topic_id, record.partition_id)
     }
@@ -117,7 +131,7 @@ impl PartitionImage {
             partition_epoch: self.partition_epoch.get(),
             directories: self.directories.clone(),
             eligible_leader_replicas: unless_empty(&self.eligible_leader_replicas),
-            last_known_elr: unless_empty(&self.last_known_leaders),
+            last_known_elr: unless_empty(&self.last_known_eligible),
             ..PartitionRecord::default()
         }
     }
@@ -144,7 +158,7 @@ impl PartitionImage {
         set(&mut next.removing_replicas, &record.removing_replicas)?;
         set(&mut next.adding_replicas, &record.adding_replicas)?;
         set(&mut next.eligible_leader_replicas, &record.eligible_leader_replicas)?;
-        set(&mut next.last_known_leaders, &record.last_known_elr)?;
+        set(&mut next.last_known_eligible, &record.last_known_elr)?;
         if let Some(directories) = &record.directories {
             next.directories.clone_from(directories);
         }
@@ -157,6 +171,9 @@ impl PartitionImage {
         }
         if record.leader_recovery_state != -1 {
             next.leader_recovery_state = recovery_state(record.leader_recovery_state)?;
+        }
+        if next.leader_recovery_state == LeaderRecoveryState::Recovering && next.leader != self.leader {
+            next.last_unclean_election = UncleanElection(Some(next.leader_epoch));
         }
         next.partition_epoch = PartitionEpoch(self.partition_epoch.0.wrapping_add(1));
         next.check(record.topic_id, record.partition_id)
@@ -188,12 +205,20 @@ impl PartitionImage {
         self.replicas.len().saturating_sub(self.removing_replicas.len())
     }
 
+    /// Whether `replica` opens its log, or creates it. Without a leader it does so only to report the log for an election,
+    /// in which a replica whose disk is gone takes no part.
+    #[must_use]
+    pub fn needs_open_log(&self, replica: BrokerId, cluster: &ClusterImage) -> bool {
+        self.leader.is_some()
+            || (self.replicas.len() > 1 && cluster.has_online_directory(replica, self.directory_of(replica)))
+    }
+
     /// Whether an election could count on `replica` for the committed records.
     pub(crate) fn relies_on(&self, replica: BrokerId) -> bool {
         let sets = [
             &self.in_sync_replicas,
             &self.eligible_leader_replicas,
-            &self.last_known_leaders,
+            &self.last_known_eligible,
         ];
         sets.iter().any(|set| set.contains(&replica))
     }
@@ -351,12 +376,12 @@ impl TopicsImage {
         for id in ids {
             let topic = self.topic_mut(id)?;
             for partition in topic.partitions.values_mut() {
-                if partition.eligible_leader_replicas.is_empty() && partition.last_known_leaders.is_empty() {
+                if partition.eligible_leader_replicas.is_empty() && partition.last_known_eligible.is_empty() {
                     continue;
                 }
                 let partition = Arc::make_mut(partition);
                 partition.eligible_leader_replicas.clear();
-                partition.last_known_leaders.clear();
+                partition.last_known_eligible.clear();
                 partition.partition_epoch = PartitionEpoch(partition.partition_epoch.0.wrapping_add(1));
             }
         }

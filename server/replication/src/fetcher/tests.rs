@@ -64,7 +64,7 @@ impl Link {
                 log_start_offset: Offset::ZERO,
                 high_watermark: Offset::ZERO,
             };
-            Some((Fetched::Records { records, ends }, behind > read.bytes_max))
+            Some((Fetched::records(records, ends), behind > read.bytes_max))
         });
         let answers = self.fetcher.on_response(self.session.respond()).unwrap();
         for ((_, index), _, fetched) in &answers {

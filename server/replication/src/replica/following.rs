@@ -44,14 +44,15 @@ impl<D: Disk> Replica<D> {
         let (Role::Follower(follower), false) = (&mut self.role, self.offline) else {
             return Ok(None);
         };
-        let applied = follower.on_fetched(
-            &mut self.log,
-            self.high_watermark,
-            asked,
-            fetched,
-            now,
-            lower_checkpoints,
-        );
+        // The high watermark of a replica lags, after a crash by seconds. Only an unclean election can discard committed
+        // records, so after one any record may have been committed.
+        let predates_unclean_election = asked.last_epoch < self.state.unclean_epoch;
+        let committed = if predates_unclean_election {
+            asked.offset
+        } else {
+            self.high_watermark
+        };
+        let applied = follower.on_fetched(&mut self.log, committed, asked, fetched, now, lower_checkpoints);
         let log_end = self.log.log_end_offset();
         self.high_watermark = self.high_watermark.min(log_end).max(self.log.log_start_offset());
         self.advance(effects);

@@ -215,8 +215,14 @@ impl FollowerRead {
         };
         let refusal = match reader.read(request) {
             Ok(found) => {
-                let (records, ends) = (found.bytes, self.ends);
-                return Some((Fetched::Records { records, ends }, found.next_offset < self.log_end));
+                // It is read after the records, because the cleaner may have removed a tombstone meanwhile.
+                let removed_to = Some(reader.tombstones_removed_to()).filter(|it| *it > read.position.offset);
+                let fetched = Fetched::Records {
+                    records: found.bytes,
+                    ends: self.ends,
+                    tombstones_removed_to: removed_to.unwrap_or_default(),
+                };
+                return Some((fetched, found.next_offset < self.log_end));
             }
             Err(ReadError::WouldBlock) => return None,
             Err(ReadError::OutOfRange { log_start_offset, .. }) => Fetched::OutOfRange {
@@ -233,14 +239,14 @@ impl FollowerRead {
     pub fn with_records(&self, records: bytes::Bytes) -> (Fetched, bool) {
         let last = Batches::new(&records).flatten().last();
         let (ends, has_more) = (self.ends, last.is_none_or(|it| it.header.next_offset() < self.log_end));
-        (Fetched::Records { records, ends }, has_more)
+        (Fetched::records(records, ends), has_more)
     }
 
     /// Like [`FollowerRead::read`], but leaves all records for later.
     #[must_use]
     pub fn without_records(&self, read: &SessionRead) -> (Fetched, bool) {
         let (records, ends) = (bytes::Bytes::new(), self.ends);
-        (Fetched::Records { records, ends }, self.has_records(read))
+        (Fetched::records(records, ends), self.has_records(read))
     }
 
     /// Whether the log has records that the follower lacks.

@@ -5,10 +5,12 @@
 //! - A follower truncates. It left the in-sync replicas with its crash, and its leader has all committed records.
 //!   After a clean restart it may still be an eligible leader replica, and must withdraw first.
 //! - A leader admits no follower until the range is repaired, or until all followers have shown that they lack it too.
-//!   A commit that needs two replicas then never covered it, and the leader truncates.
+//!   A commit that needs two replicas then never covered it, and the leader truncates. If a follower stays away, a
+//!   majority decides. The leader keeps a copy of what it truncates.
 //! - A leader that commits alone passes the range at once. It is ordinary corruption from then on.
 
 use std::io;
+use std::time::Duration;
 
 use model::{ErrorCode, Monotonic, Offset, Timestamp};
 use storage::{Disk, PartitionLog};
@@ -16,6 +18,9 @@ use storage::{Disk, PartitionLog};
 use super::{Effect, Replica, Role, fail};
 use crate::follower::LowerCheckpoints;
 use crate::leader::Leader;
+
+/// How long a leader waits for all followers before a majority decides.
+const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Returns the start of the first corrupt range of a newly opened log that is not known to be committed.
 pub(super) fn find<D: Disk>(log: &PartitionLog<D>, high_watermark: Offset) -> Option<Offset> {
@@ -41,7 +46,8 @@ impl<D: Disk> Replica<D> {
         let Some(torn_from) = self.torn_from().filter(|_| !self.offline) else {
             return Ok(());
         };
-        if let Some(end) = self.safe_end(torn_from) {
+        self.torn_leader_since = self.is_leader().then(|| self.torn_leader_since.unwrap_or(now));
+        if let Some(end) = self.safe_end(torn_from, now) {
             if self.is_leader() {
                 self.log.save_tail(end, self.state.leader_epoch)?;
             }
@@ -87,7 +93,7 @@ impl<D: Disk> Replica<D> {
         self.state.eligible.contains(&self.broker)
     }
 
-    fn epochs_lost_from(&self) -> Option<Offset> {
+    pub(super) fn epochs_lost_from(&self) -> Option<Offset> {
         let (reader, start) = (self.log.reader(), self.log.log_start_offset());
         self.log
             .damage()
@@ -100,14 +106,20 @@ impl<D: Disk> Replica<D> {
         self.torn_from.filter(|from| *from >= self.high_watermark)
     }
 
-    fn safe_end(&self, torn_from: Offset) -> Option<Offset> {
+    fn safe_end(&self, torn_from: Offset, now: Monotonic) -> Option<Offset> {
         let replicated_end = match self.role {
             Role::Idle => return None,
             Role::Follower(_) if self.is_eligible() => return None,
             Role::Follower(_) => torn_from,
-            Role::Leader(_) => self
-                .followers()
-                .try_fold(torn_from, |end, it| Some(end.max(it.last_fetch?.0.offset)))?,
+            Role::Leader(_) => {
+                let ends = self.followers().filter_map(|it| Some(it.last_fetch?.0.offset));
+                let (ends, replicas) = (ends.collect::<Vec<_>>(), self.state.replicas.len());
+                let has_waited = now.since(self.torn_leader_since?) >= FOLLOWER_WAIT_MAX;
+                if 1 + ends.len() < if has_waited { replicas / 2 + 1 } else { replicas } {
+                    return None;
+                }
+                ends.into_iter().fold(torn_from, Offset::max)
+            }
         };
         self.log
             .damage()

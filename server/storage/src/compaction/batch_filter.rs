@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use model::record_batch::{
-    Batch, BatchBuilder, BatchError, BatchOptions, BatchProducer, DecompressionLimit, RecordReader, TimestampType,
+    Batch, BatchBuilder, BatchError, BatchHeader, BatchOptions, BatchProducer, DecompressionLimit, RecordReader,
+    TimestampType,
 };
 use model::{Offset, Timestamp};
 
@@ -16,6 +17,8 @@ pub(super) struct BatchFilter {
     pub(super) map: KeyMap,
     /// The key map covers the dirty part up to this offset.
     pub(super) mapped_to: Offset,
+    /// Tombstones and markers from this offset on are kept, whatever their delete horizon.
+    pub(super) removable_to: Offset,
     pub(super) now: Timestamp,
     pub(super) delete_retention_ms: i64,
     pub(super) producers: BTreeMap<i64, LastOfProducer>,
@@ -85,8 +88,7 @@ impl BatchFilter {
         if circumstances.aborted {
             return Ok(all(false));
         }
-        // Consumers rely on tombstones and markers being kept until the delete horizon.
-        let is_over = header.delete_horizon().is_some_and(|horizon| horizon <= self.now);
+        let is_over = self.is_expired(header);
         if header.attributes.is_control() {
             return Ok(RetainedRecords {
                 needs_horizon: circumstances.bare_marker,
@@ -116,6 +118,11 @@ impl BatchFilter {
             kept.needs_horizon |= keep && record.value.is_none() && record.offset < self.mapped_to;
         }
         Ok(kept)
+    }
+
+    /// Whether the batch's tombstones or marker may go. Consumers rely on them being kept until the delete horizon.
+    pub(super) fn is_expired(&self, header: &BatchHeader) -> bool {
+        header.next_offset() <= self.removable_to && header.delete_horizon().is_some_and(|horizon| horizon <= self.now)
     }
 
     fn is_last_of_producer(&self, batch: &Batch<'_>) -> bool {

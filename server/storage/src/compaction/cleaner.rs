@@ -61,6 +61,8 @@ pub struct Cleaning<D: Disk> {
     /// The ids of the producers in the log's producer state, ascending.
     active_producers: Vec<i64>,
     filter: BatchFilter,
+    /// The end of the last batch that has lost a tombstone or marker in this round.
+    tombstones_removed_to: Offset,
     tally: Tally,
 }
 
@@ -69,6 +71,7 @@ pub struct CleanedSegment<D: Disk> {
     pub(super) segment: Arc<Segment<D::File>>,
     /// The segments it replaces.
     pub(super) replaced: Vec<Arc<Segment<D::File>>>,
+    pub(super) tombstones_removed_to: Offset,
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -101,17 +104,24 @@ impl<D: Disk> PartitionLog<D> {
             filter: BatchFilter {
                 map: KeyMap::new(0, limits.map_load_factor, 0),
                 mapped_to: backlog.first_dirty,
+                removable_to: backlog.first_dirty,
                 now,
                 delete_retention_ms: self.options().compaction.delete_retention_ms,
                 producers: BTreeMap::new(),
                 limit: self.options().decompression_limit,
             },
+            tombstones_removed_to: Offset::ZERO,
             tally: Tally::default(),
         }
     }
 }
 
 impl<D: Disk> Cleaning<D> {
+    /// Makes this round keep all tombstones and transaction markers.
+    pub fn keep_tombstones(&mut self) {
+        self.filter.removable_to = Offset::ZERO;
+    }
+
     /// The first dirty offset of the next round, once all groups of this round are swapped in.
     #[must_use]
     pub fn end(&self) -> Offset {
@@ -208,8 +218,12 @@ impl<D: Disk> Cleaning<D> {
             {
                 output.active.segment.log.set_modified(modified);
             }
-            let segment = output.finish(&self.disk, &self.directory)?;
-            return Ok(Some(CleanedSegment { segment, replaced }));
+            let segment = output.finish(&self.disk, &self.directory, Some(self.segments[self.done - 1].1))?;
+            return Ok(Some(CleanedSegment {
+                segment,
+                replaced,
+                tombstones_removed_to: self.tombstones_removed_to,
+            }));
         }
     }
 
@@ -254,6 +268,9 @@ impl<D: Disk> Cleaning<D> {
                     .map_err(|_| CleanError::Damaged(batch.header.first_offset()))?;
                 self.tally.records_before += count(&batch.header);
                 changed |= verdict != BatchAction::KeepWhole;
+                if verdict != BatchAction::KeepWhole && self.filter.is_expired(&batch.header) {
+                    self.tombstones_removed_to = batch.header.next_offset();
+                }
                 match verdict {
                     BatchAction::Drop => {}
                     BatchAction::KeepWhole => {
@@ -402,6 +419,8 @@ pub(super) struct Output<F> {
     buffer_bytes: usize,
     /// The bytes in the file plus the bytes in the buffer.
     size: u64,
+    /// The offset after the last batch.
+    end: Offset,
     bases: batch_bases::Writer,
 }
 
@@ -426,6 +445,7 @@ impl<F: File> Output<F> {
             buffer: Vec::with_capacity(buffer_bytes),
             buffer_bytes,
             size: 0,
+            end: base,
             bases: batch_bases::Writer::default(),
         })
     }
@@ -447,6 +467,7 @@ impl<F: File> Output<F> {
         self.bases.note(header, relative);
         self.active.note(header, self.size, options);
         self.size += bytes.len() as u64;
+        self.end = header.next_offset();
         if bytes.len() > self.buffer_bytes {
             self.write(bytes, pace)
         } else {
@@ -475,23 +496,30 @@ impl<F: File> Output<F> {
     }
 
     /// Syncs all files and the directory.
+    ///
+    /// The segment gets a `.bases` file if its last batch ends at `next_base`. That file makes a gap before the next
+    /// segment count as a loss, and a follower has such gaps where it copied a compacted log.
     pub(super) fn finish<D: Disk<File = F>>(
         mut self,
         disk: &D,
         directory: &std::path::Path,
+        next_base: Option<Offset>,
     ) -> io::Result<Arc<Segment<F>>> {
         let [offsets, times] = self.active.finish_indexes(disk, directory)?;
         let segment = self.active.segment;
-        let list = disk.open(
-            &cleaned_path(Kind::Bases, directory, segment.base_offset),
-            OpenMode::Replace,
-        )?;
-        list.write_all_at(&[IoSlice::new(&self.bases.finish(segment.size()))], 0)?;
-        for file in [&segment.log, &offsets, &times, &list] {
+        let list_path = cleaned_path(Kind::Bases, directory, segment.base_offset);
+        if next_base == Some(self.end) {
+            let list = disk.open(&list_path, OpenMode::Replace)?;
+            list.write_all_at(&[IoSlice::new(&self.bases.finish(segment.size()))], 0)?;
+            list.sync()?;
+            segment.set_bases(BatchBases::open(list, segment.size())?);
+        } else {
+            remove_file_if_there(disk, &list_path)?;
+        }
+        for file in [&segment.log, &offsets, &times] {
             file.sync()?;
         }
         disk.sync_directory(directory)?;
-        segment.set_bases(BatchBases::open(list, segment.size())?);
         segment.with_indexes(|indexes| *indexes = Indexes::Files { offsets, times });
         Ok(segment)
     }

@@ -16,8 +16,7 @@ use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::cleaner::{CleanedSegment, Output, remove_cleaned};
 use super::{CleanError, Pace, SwapError};
-use crate::disk::{Disk, remove_file_if_there};
-use crate::file_names::Kind;
+use crate::disk::Disk;
 use crate::log_reader::{LogReader, ReadError, ReadRequest};
 use crate::options::LogOptions;
 use crate::partition_log::PartitionLog;
@@ -47,8 +46,6 @@ pub struct Repair<D: Disk> {
 pub struct RepairedSegment<D: Disk> {
     cleaned: CleanedSegment<D>,
     end: Offset,
-    /// A list of base offsets vouches for gaps between batches, but a gap after the last one would count as a loss.
-    needs_bases: bool,
     /// The epochs that begin earlier than the log lists them.
     earlier_starts: BTreeMap<LeaderEpoch, Offset>,
 }
@@ -104,10 +101,6 @@ impl<D: Disk> PartitionLog<D> {
             }
         }
         let removed = self.swap_in(repaired.cleaned)?;
-        if !repaired.needs_bases {
-            segment.set_bases(None);
-            remove_file_if_there(self.disk(), &Kind::Bases.path(self.directory(), segment.base_offset))?;
-        }
         self.shared().forget_lost(segment.base_offset, repaired.end);
         Ok(removed)
     }
@@ -155,12 +148,12 @@ impl<D: Disk> Repair<D> {
         output.flush(pace)?;
         Ok(RepairedSegment {
             cleaned: CleanedSegment {
-                segment: output.finish(&self.disk, &self.directory)?,
+                segment: output.finish(&self.disk, &self.directory, has_gaps.then_some(self.end))?,
                 replaced: vec![self.segment.clone()],
+                tombstones_removed_to: Offset::ZERO,
             },
             end: self.end,
             earlier_starts,
-            needs_bases: has_gaps && written_end == self.end,
         })
     }
 

@@ -46,7 +46,11 @@ impl<D: Disk> PartitionLog<D> {
         if self.is_offline() {
             return Err(io::Error::other("the log is offline").into());
         }
-        let CleanedSegment { segment, replaced } = cleaned;
+        let CleanedSegment {
+            segment,
+            replaced,
+            tombstones_removed_to,
+        } = cleaned;
         let segments = self.segments();
         let at = segments
             .iter()
@@ -64,6 +68,9 @@ impl<D: Disk> PartitionLog<D> {
             remove_cleaned(self.disk(), self.directory(), segment.base_offset)?;
             return Err(SwapError::Changed);
         };
+        if tombstones_removed_to > self.reader().tombstones_removed_to() {
+            self.set_tombstones_removed_to(tombstones_removed_to)?;
+        }
         let mut removed = Removed::default();
         let bases: Vec<Offset> = replaced.iter().map(|old| old.base_offset).collect();
         let log = Kind::Log.path(self.directory(), segment.base_offset);
@@ -91,7 +98,12 @@ fn exchange<D: Disk>(disk: &D, directory: &Path, bases: &[Offset], files: &mut V
     };
     for kind in LOG_LAST.into_iter().filter(|kind| *kind != Kind::Log) {
         let path = kind.path(directory, base);
-        disk.rename(&suffixed(&path, CLEANED_SUFFIX), &suffixed(&path, SWAP_SUFFIX))?;
+        rename(
+            disk,
+            kind,
+            &suffixed(&path, CLEANED_SUFFIX),
+            &suffixed(&path, SWAP_SUFFIX),
+        )?;
     }
     disk.sync_directory(directory)?;
     for old in bases {
@@ -102,9 +114,17 @@ fn exchange<D: Disk>(disk: &D, directory: &Path, bases: &[Offset], files: &mut V
     }
     for kind in LOG_LAST {
         let path = kind.path(directory, base);
-        disk.rename(&suffixed(&path, SWAP_SUFFIX), &path)?;
+        rename(disk, kind, &suffixed(&path, SWAP_SUFFIX), &path)?;
     }
     disk.sync_directory(directory)
+}
+
+/// Renames a file of the new segment. Not every segment has a `.bases` file.
+fn rename<D: Disk>(disk: &D, kind: Kind, from: &Path, to: &Path) -> io::Result<()> {
+    match disk.rename(from, to) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound && kind == Kind::Bases => Ok(()),
+        renamed => renamed,
+    }
 }
 
 /// Completes swaps that a crash interrupted, and removes orphaned `.swap` files. Call this before anything else reads

@@ -749,3 +749,25 @@ fn records_without_timestamps_are_as_old_as_their_file_before_and_after_compacti
     assert_eq!(bench.rows(), "1:a=2");
     assert_eq!(bench.log.segments()[0].log.modified().unwrap(), Some(written));
 }
+
+#[test]
+fn a_gap_that_a_follower_copied_between_two_segments_is_no_loss_after_cleaning() {
+    let mut bench = Bench::new(LogOptions {
+        segment_size_bytes: 200,
+        ..options()
+    });
+    for (offset, row) in [(0, "k1=v1"), (1, "k1=v2"), (5, "k2=v3")] {
+        let options = BatchOptions {
+            base_offset: Offset::new(offset),
+            ..BatchOptions::default()
+        };
+        let now = Timestamp::from_millis(NOW);
+        bench
+            .log
+            .append(&batch(options, row, NOW), AppendAs::Follower, now)
+            .unwrap();
+    }
+    bench.log.sync_now().unwrap();
+    assert_eq!(bench.clean().records_after, 1);
+    assert_eq!(bench.rows(), "1:k1=v2 5:k2=v3");
+}

@@ -1,6 +1,7 @@
 //! Truncates uncommitted records from the end of the log.
 
 use std::io::{self, IoSlice};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -8,7 +9,7 @@ use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::{Active, PartitionLog};
 use crate::disk::{Disk, File, OpenMode, read_exact_at, remove_file_if_there};
-use crate::file_names::{Kind, suffixed};
+use crate::file_names::{Kind, TRUNCATED_SUFFIX, suffixed};
 use crate::recovery;
 use crate::segment::{Segment, Wait};
 
@@ -80,7 +81,10 @@ impl<D: Disk> PartitionLog<D> {
     pub fn save_tail(&self, from: Offset, epoch: LeaderEpoch) -> io::Result<()> {
         for segment in self.segments().iter().filter(|it| it.end_max() > from) {
             let first = from.max(segment.base_offset);
-            let path = suffixed(&Kind::Log.path(&self.directory, first), &format!(".{epoch}.truncated"));
+            let path = suffixed(
+                &Kind::Log.path(&self.directory, first),
+                &format!(".{epoch}{TRUNCATED_SUFFIX}"),
+            );
             let file = self.disk.open(&path, OpenMode::Create)?;
             let start = segment
                 .find(first, Wait::Allowed)
@@ -94,7 +98,25 @@ impl<D: Disk> PartitionLog<D> {
             }
             file.sync()?;
         }
+        self.shared.has_saved_tails.store(true, Ordering::Release);
         self.disk.sync_directory(&self.directory)
+    }
+
+    /// Lists the files of [`PartitionLog::save_tail`] that the operator has not removed. Reads the directory only if
+    /// there may be some.
+    ///
+    /// # Errors
+    /// Returns any I/O error.
+    pub fn saved_tails(&self) -> io::Result<Vec<PathBuf>> {
+        if !self.shared.has_saved_tails.load(Ordering::Acquire) {
+            return Ok(Vec::new());
+        }
+        let mut entries = self.disk.list(&self.directory)?;
+        entries.retain(|entry| entry.name.ends_with(TRUNCATED_SUFFIX));
+        self.shared
+            .has_saved_tails
+            .store(!entries.is_empty(), Ordering::Release);
+        Ok(entries.iter().map(|entry| self.directory.join(&entry.name)).collect())
     }
 
     /// Deletes all records and restarts the log at `start`. Used when the leader's log starts above this log's end.

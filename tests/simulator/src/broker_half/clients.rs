@@ -29,7 +29,8 @@ impl BrokerHalf {
                 ..
             } = hosted;
             let (now, random) = (around.world.moment().wall, &mut around.world.random);
-            if random.percent(2) && self.scenario.deletes_records {
+            let is_compacted = replica.log().options().compact;
+            if random.percent(2) && self.scenario.deletes_records && !is_compacted {
                 let offset =
                     random.below(around.workload.deletable(*index).min(replica.high_watermark()).get() as usize + 1);
                 replica
@@ -39,7 +40,7 @@ impl BrokerHalf {
             }
             let wait = random.percent(75) && replica.state().has_enough_in_sync();
             let write = wait.then(|| around.workload.next_write(*index, random));
-            let batch = workload::batch(write, random, now);
+            let batch = workload::batch(write, is_compacted, random, now);
             let produced = Produced {
                 batch: batch[..].into(),
                 wait,

@@ -1,5 +1,6 @@
 //! The broker's requests to the controller: registration, heartbeats, directories and in-sync replicas.
 
+use metadata::LogReports;
 use metadata::image::{FeaturesImage, LOST_DIRECTORY};
 use model::Uuid;
 use protocol::Response;
@@ -24,13 +25,15 @@ impl BrokerHalf {
         if self.image.cluster.is_active(self.process.node) && !self.wants_shutdown && around.world.random.percent(50) {
             return;
         }
-        let heartbeat = BrokerHeartbeatRequest {
+        let mut heartbeat = BrokerHeartbeatRequest {
             broker_id: self.process.node.get(),
             broker_epoch,
             current_metadata_offset: self.image.end_offset.get() - 1,
             want_shut_down: self.wants_shutdown,
             ..Default::default()
         };
+        let summary = |topic, index| self.hosted.get(&(topic, index))?.replica.summary();
+        LogReports::collect(&self.image, self.process.node, summary).add_to(&mut heartbeat);
         self.send(BrokerCall::Lifecycle, controller, heartbeat, around);
         let directories = [self.directory_id(), LOST_DIRECTORY];
         for request in directories
@@ -80,7 +83,7 @@ impl BrokerHalf {
                 return hosted.is_some_and(|it| it.replica.must_withdraw());
             }
             let recorded = it.directory_of(broker);
-            let withdrew_last = recorded == LOST_DIRECTORY && it.last_known_leaders == [broker];
+            let withdrew_last = recorded == LOST_DIRECTORY && it.last_known_eligible.first() == Some(&broker);
             withdrew_last || (it.in_sync_replicas.contains(&broker) && recorded != id)
         });
         let partitions: Vec<_> = due

@@ -1,9 +1,11 @@
-//! Checkpoints, retention, repairs and the clean shutdown.
+//! Checkpoints, retention, compaction, repairs and the clean shutdown.
 
 use std::ops::ControlFlow;
 
-use model::Offset;
-use storage::compaction::CleanError;
+use model::{Offset, Timestamp, TopicPartition};
+use replication::Replica;
+use storage::compaction::{CleanError, CleaningLimits};
+use storage::{Disk, LogDirectory, SimDisk};
 
 use super::{BrokerHalf, Hosted, Step, name_of};
 use crate::batches::read;
@@ -19,6 +21,14 @@ impl BrokerHalf {
             if is_due {
                 let high_watermark = replica.high_watermark();
                 replica.log_mut().enforce_retention(now.wall, high_watermark)?;
+            }
+            if replica.log().options().compact && around.world.random.percent(40) {
+                around.checkers.records(*index).check_values(replica)?;
+                let removed_to = replica.log().reader().tombstones_removed_to();
+                compact(replica, &mut self.directory, &name_of(*index), now.wall)?;
+                if replica.log().reader().tombstones_removed_to() > removed_to {
+                    around.checkers.after_tombstone_removal(*index, replica);
+                }
             }
             if replica.log().damage().is_empty() {
                 continue;
@@ -77,4 +87,34 @@ impl BrokerHalf {
         self.write_checkpoints()?;
         Ok(self.directory.mark_clean(Some(epoch))?)
     }
+}
+
+fn compact(
+    replica: &mut Replica<SimDisk>,
+    directory: &mut LogDirectory<SimDisk>,
+    name: &TopicPartition,
+    now: Timestamp,
+) -> Step {
+    let Some(view) = replica.log().compaction_view(replica.high_watermark()) else {
+        return Ok(());
+    };
+    let backlog = view.backlog(directory.cleaned_to(name), now)?;
+    if backlog.cleanable_bytes == 0 {
+        return Ok(());
+    }
+    let limits = CleaningLimits {
+        buffer_bytes: 1024,
+        ..CleaningLimits::default()
+    };
+    let (mut cleaning, pace) = (replica.begin_cleaning(&backlog, limits, now), &mut |_| {
+        ControlFlow::Continue(())
+    });
+    cleaning.map_keys(pace)?;
+    while let Some(cleaned) = cleaning.clean_group(pace)? {
+        for file in replica.log_mut().swap_in(cleaned)?.files {
+            directory.disk().remove_file(&file)?;
+        }
+    }
+    directory.set_cleaned_to(name, cleaning.end());
+    Ok(directory.write_cleaned_to()?)
 }

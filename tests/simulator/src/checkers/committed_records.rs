@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use model::record_batch::BatchHeader;
 use model::{LeaderEpoch, Offset};
 use replication::Replica;
-use storage::SimDisk;
+use storage::{LogReader, SimDisk};
 
+use super::latest_values::LatestValues;
 use crate::batches::for_each_batch;
 use crate::workload::{RECORDS_PER_BATCH, Write};
 
@@ -16,6 +17,7 @@ use crate::workload::{RECORDS_PER_BATCH, Write};
 pub(crate) struct CommittedRecords {
     /// A header includes the checksum of the records.
     batches: BTreeMap<Offset, BatchHeader>,
+    values: LatestValues,
     next_sequences: BTreeMap<i64, i32>,
     /// Below `end` if the power failed while the batches were read.
     read_to: Offset,
@@ -36,10 +38,15 @@ impl CommittedRecords {
         for_each_batch(replica.log(), from..replica.high_watermark(), |batch| {
             let (header, offset) = (batch.header, batch.header.first_offset());
             if offset < self.read_to {
-                assert_eq!(
-                    self.batches.get(&offset),
-                    Some(&header),
-                    "broker {broker} has another committed batch"
+                // Compaction rewrites batches. The values are compared instead.
+                let identity =
+                    |it: &BatchHeader| (it.leader_epoch(), it.last_offset(), it.producer_id, it.base_sequence);
+                let is_same = |it: &BatchHeader| {
+                    *it == header || (replica.log().options().compact && identity(it) == identity(&header))
+                };
+                assert!(
+                    self.batches.get(&offset).is_some_and(is_same),
+                    "broker {broker} has another committed batch at {offset}"
                 );
                 return Ok(());
             }
@@ -51,8 +58,26 @@ impl CommittedRecords {
             }
             self.batches.insert(offset, header);
             self.read_to = header.next_offset();
-            Ok(())
+            self.values.apply(batch)
         })
+    }
+
+    pub(crate) fn check_values(&self, replica: &Replica<SimDisk>) -> anyhow::Result<()> {
+        match replica.high_watermark() == self.end && self.read_to == self.end {
+            true => self.values.check(replica),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether a log has all committed records, except those that were deleted.
+    pub(crate) fn are_in(&self, log: Option<&LogReader<SimDisk>>) -> bool {
+        let Some(log) = log else {
+            return self.end == Offset::ZERO;
+        };
+        let has = |last: &BatchHeader| {
+            last.next_offset() <= log.log_start_offset() || log.epoch_of(last.last_offset()) == last.leader_epoch()
+        };
+        log.log_end_offset() >= self.end && self.batches.values().next_back().is_none_or(has)
     }
 
     pub(crate) fn on_acknowledged(&mut self, write: Write, offset: Offset) {

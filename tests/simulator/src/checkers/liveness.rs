@@ -1,8 +1,9 @@
 //! After the faults have ended, the quorum commits again and every node follows it. Every partition takes writes and
-//! has all its replicas in sync.
+//! has all its replicas in sync, except for a node that is dead.
 
 use metadata::Image;
-use model::Offset;
+use model::{BrokerId, Offset};
+use replication::PartitionState;
 use storage::SimDisk;
 
 use crate::scenario::{Membership, Scenario, TOPIC};
@@ -11,10 +12,11 @@ use crate::scenario::{Membership, Scenario, TOPIC};
 pub(crate) fn check(
     running: &[&quorum::Node<SimDisk>],
     scenario: &Scenario,
+    dead: Option<BrokerId>,
     committed: Offset,
     has_new_write: bool,
 ) -> Result<(), String> {
-    if running.len() < scenario.ids().len() {
+    if running.len() + usize::from(dead.is_some()) < scenario.ids().len() {
         return Err("a node is down".to_owned());
     }
     if !has_new_write {
@@ -34,20 +36,23 @@ pub(crate) fn check(
 }
 
 /// Returns what is still missing, given each partition's acknowledgements at the time of healing and now.
-pub(crate) fn check_partitions(image: &Image, before: &[u64], now: &[u64]) -> Result<(), String> {
+pub(crate) fn check_partitions(
+    image: &Image,
+    scenario: &Scenario,
+    dead: Option<BrokerId>,
+    before: &[u64],
+    now: &[u64],
+) -> Result<(), String> {
     let topic = image.topics.by_name(TOPIC).ok_or("the topic is not created")?;
     for ((index, partition), (before, now)) in topic.partitions.iter().zip(before.iter().zip(now)) {
-        // If the last leader lost its disk and all others crashed, only an operator may choose the next (KIP-966).
-        let has_lost_disk = |id: &_| !image.cluster.has_online_directory(*id, partition.directory_of(*id));
-        let mut candidates = partition
-            .eligible_leader_replicas
-            .iter()
-            .chain(&partition.last_known_leaders)
-            .peekable();
-        if partition.leader.is_none() && candidates.peek().is_some() && candidates.all(has_lost_disk) {
+        let live: Vec<_> = partition.replicas.iter().filter(|id| Some(**id) != dead).collect();
+        // A replica that has withdrawn cannot lead, not even at an operator's command.
+        let has_disk = |id: &&BrokerId| image.cluster.has_online_directory(**id, partition.directory_of(**id));
+        if partition.leader.is_none() && !live.iter().any(has_disk) {
             continue;
         }
-        if before == now || partition.in_sync_replicas.len() < partition.replicas.len() {
+        let can_commit = live.len() >= PartitionState::of(partition, scenario.in_sync_min).in_sync_min;
+        if (can_commit && before == now) || !live.iter().all(|id| partition.in_sync_replicas.contains(id)) {
             return Err(format!("partition {index} does not recover: {partition:?}"));
         }
     }

@@ -73,7 +73,11 @@ impl Partition {
         if let Err(code) = assignment.check_leader_epoch(Some(leader_epoch)) {
             return Some((Fetched::Refused(code), false));
         }
-        if let Fetched::Records { records, .. } = &answer.0
+        if let Fetched::Records {
+            records,
+            tombstones_removed_to: Offset::ZERO,
+            ..
+        } = &answer.0
             && !records.is_empty()
             && assignment.in_sync.contains(&fetch.follower.id)
         {
@@ -136,11 +140,15 @@ impl Partition {
             .fetch_add(fetched.size_bytes() as u64, Ordering::AcqRel);
         self.carry_out(state);
         let (topic, partition) = (&self.topic, self.index);
-        if offset < committed {
+        if offset < old_end && matches!(fetched, Fetched::Records { .. }) {
+            warn!(%topic, %partition, %old_end, "the leader has removed tombstones that this replica lacks; copying the log again");
+        } else if offset < committed {
             warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks; a copy is in the partition's *.truncated files");
-            self.cleaning_state().cleaned_to = None;
         } else if offset < old_end {
             info!(%topic, %partition, %offset, %old_end, "truncated the log to match the leader's epochs");
+        }
+        if offset < committed {
+            self.cleaning_state().cleaned_to = None;
         }
         synced
     }

@@ -121,7 +121,7 @@ fn dump(sink: &mut Sink<'_>, path: &Path) -> anyhow::Result<()> {
         "partition.metadata" => properties(sink, path),
         META_PROPERTIES => meta_properties(sink, path),
         _ => match plain.rsplit_once('.').map(|(_, ending)| ending) {
-            Some("log" | "checkpoint") => dump_batches(sink, path),
+            Some("log" | "checkpoint" | "truncated") => dump_batches(sink, path),
             Some("index") => offset_index(sink, path),
             Some("timeindex") => time_index(sink, path),
             Some("txnindex") => transaction_index(sink, path),

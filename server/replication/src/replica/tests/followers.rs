@@ -10,7 +10,7 @@ use crate::{FollowerIdentity, ProposalOutcome, SessionRead};
 
 const LAG_MAX: Duration = Duration::from_secs(30);
 
-fn state(leader: i32, leader_epoch: i32, partition_epoch: i32, in_sync: &[i32]) -> PartitionState {
+pub(super) fn state(leader: i32, leader_epoch: i32, partition_epoch: i32, in_sync: &[i32]) -> PartitionState {
     PartitionState {
         leader: Some(BrokerId::new(leader)),
         leader_epoch: LeaderEpoch::new(leader_epoch),
@@ -19,17 +19,17 @@ fn state(leader: i32, leader_epoch: i32, partition_epoch: i32, in_sync: &[i32]) 
         in_sync: in_sync.iter().copied().map(BrokerId::new).collect(),
         eligible: Vec::new(),
         in_sync_min: 2,
-        is_recovering: false,
+        ..PartitionState::default()
     }
 }
 
-fn tell(replica: &mut Replica<SimDisk>, state: PartitionState) -> Vec<Effect> {
+pub(super) fn tell(replica: &mut Replica<SimDisk>, state: PartitionState) -> Vec<Effect> {
     let mut effects = Vec::new();
     replica.on_state(state, Monotonic::default(), &mut effects);
     effects
 }
 
-fn replicas(durability: Durability, in_sync: &[i32]) -> [Replica<SimDisk>; 3] {
+pub(super) fn replicas(durability: Durability, in_sync: &[i32]) -> [Replica<SimDisk>; 3] {
     [1, 2, 3].map(|id| {
         let mut replica = idle(id, &SimDisk::new(1), durability);
         tell(&mut replica, state(1, 0, 0, in_sync));
@@ -38,7 +38,7 @@ fn replicas(durability: Durability, in_sync: &[i32]) -> [Replica<SimDisk>; 3] {
 }
 
 /// Runs one fetch and returns the leader's effects.
-fn fetch(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDisk>) -> Vec<Effect> {
+pub(super) fn fetch(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDisk>) -> Vec<Effect> {
     let read = SessionRead {
         key: (Uuid::ZERO, PartitionIndex::new(0)),
         position: follower.fetch_position(leader.broker).unwrap(),
@@ -273,4 +273,21 @@ fn a_log_that_diverged_below_the_leaders_start_is_replaced() {
         (a.log().log_start_offset().get(), a.log().log_end_offset().get()),
         (1, 2)
     );
+}
+
+#[test]
+fn after_an_unclean_election_records_above_the_known_high_watermark_are_kept_too() {
+    for (unclean_epoch, files) in [(None, 0), (Some(LeaderEpoch::new(1)), 1)] {
+        let [mut a, _, mut c] = replicas(Durability::Replicated, &[1, 2]);
+        append(&mut a, &["committed, as far as anyone knows"], false);
+        for replica in [&mut a, &mut c] {
+            let state = PartitionState {
+                unclean_epoch,
+                ..state(3, 1, 1, &[3])
+            };
+            tell(replica, state);
+        }
+        fetch(&mut a, &mut c);
+        assert_eq!((a.log().size_bytes(), a.log().saved_tails().unwrap().len()), (0, files));
+    }
 }

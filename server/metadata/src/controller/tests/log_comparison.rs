@@ -1,0 +1,148 @@
+//! Elections that compare logs. Topic `t` has replicas 0, 1 and 2, and needs two in sync.
+
+use model::LeaderEpoch;
+
+use super::elections::{UNCLEAN, elect};
+use super::in_sync::{set_in_sync, three};
+use super::*;
+use crate::{LogReports, LogSummary};
+
+/// A synced log with these epochs and start offsets.
+fn log(epochs: &[(i32, i64)], end: i64) -> LogSummary {
+    LogSummary {
+        end: Offset::new(end),
+        epochs: Vec::from_iter(epochs.iter().map(|it| (LeaderEpoch::new(it.0), Offset::new(it.1)))),
+        is_durable: true,
+        ..LogSummary::default()
+    }
+}
+
+fn ending(end: i64) -> LogSummary {
+    log(&[(0, 0)], end)
+}
+
+fn report(cluster: &mut Cluster, id: i32, log: &LogSummary) {
+    let mut heartbeat = cluster.alive(id);
+    LogReports::collect(cluster.image(), BrokerId::new(id), |_, _| Some(log.clone())).add_to(&mut heartbeat);
+    cluster.heartbeat(&heartbeat).unwrap();
+    cluster.maintain();
+}
+
+fn leader(cluster: &Cluster) -> Option<i32> {
+    cluster.partition("t", 0).leader.map(BrokerId::get)
+}
+
+/// All brokers crash, and these register again. The others are fenced.
+fn crash(mut cluster: Cluster, returning: &[i32]) -> Cluster {
+    cluster.pass(9_000);
+    for id in returning {
+        cluster.register(&registration(*id, 2)).unwrap();
+    }
+    while let Some(fencing) = cluster.controller.fence_stale_broker(cluster.now) {
+        cluster.append(fencing);
+    }
+    cluster.maintain();
+    assert_eq!(leader(&cluster), None);
+    cluster
+}
+
+#[test]
+fn two_of_three_replicas_elect_the_longer_log_after_a_crash_of_all() {
+    for (ends, expected) in [([10, 12], 1), ([12, 10], 0), ([10, 10], 0)] {
+        let mut cluster = crash(three(), &[0, 1]);
+        report(&mut cluster, 1, &ending(ends[1]));
+        assert_eq!(leader(&cluster), None, "broker 0 runs and has not reported");
+        report(&mut cluster, 0, &ending(ends[0]));
+        assert_eq!(leader(&cluster), Some(expected));
+        let partition = cluster.partition("t", 0);
+        assert_eq!(partition.eligible_leader_replicas, [BrokerId::new(2)]);
+        assert_eq!(partition.last_unclean_election.0, None);
+    }
+}
+
+#[test]
+fn the_last_leader_needs_a_second_opinion_and_loses_to_a_longer_log() {
+    let mut cluster = three();
+    set_in_sync(&mut cluster, &[0, 1]);
+    cluster.fence(1);
+    let mut cluster = crash(cluster, &[0]);
+    report(&mut cluster, 0, &ending(100));
+    assert_eq!(leader(&cluster), None);
+    cluster.register(&registration(1, 2)).unwrap();
+    report(&mut cluster, 1, &ending(1000));
+    assert_eq!(leader(&cluster), Some(1));
+}
+
+#[test]
+fn replicas_that_were_out_of_sync_wait_for_an_operator() {
+    let mut cluster = three();
+    configs::alter(&mut cluster, (2, "t"), configs::SET, "min.insync.replicas", Some("1"));
+    set_in_sync(&mut cluster, &[0]);
+    let mut cluster = crash(cluster, &[1, 2]);
+    report(&mut cluster, 1, &ending(5));
+    assert_eq!(elect(&mut cluster, UNCLEAN, None), [ErrorCode::LeaderNotAvailable]);
+    report(&mut cluster, 2, &ending(7));
+    assert_eq!(leader(&cluster), None);
+    assert_eq!(elect(&mut cluster, UNCLEAN, None), [ErrorCode::None]);
+    let partition = cluster.partition("t", 0);
+    assert_eq!(partition.leader, Some(BrokerId::new(2)));
+    assert_eq!(partition.last_unclean_election.0, Some(partition.leader_epoch));
+}
+
+#[test]
+fn logs_that_are_not_synced_must_all_be_compared() {
+    let unsynced = |end| LogSummary {
+        is_durable: false,
+        ..ending(end)
+    };
+    let mut cluster = crash(three(), &[0, 1]);
+    report(&mut cluster, 0, &unsynced(5));
+    report(&mut cluster, 1, &unsynced(6));
+    assert_eq!(leader(&cluster), None);
+    cluster.register(&registration(2, 2)).unwrap();
+    report(&mut cluster, 2, &unsynced(4));
+    assert_eq!(leader(&cluster), Some(1));
+}
+
+#[test]
+fn a_later_epoch_wins_over_a_witness_only_if_it_continues_its_log_or_was_committed() {
+    let later = |start, high_watermark| LogSummary {
+        high_watermark: Offset::new(high_watermark),
+        ..log(&[(0, 0), (1, start)], 12)
+    };
+    for (other, expected) in [(later(10, 0), 1), (later(11, 0), 0), (later(10, 11), 0)] {
+        let mut cluster = crash(three(), &[0, 1]);
+        report(&mut cluster, 0, &other);
+        report(&mut cluster, 1, &ending(11));
+        assert_eq!(leader(&cluster), Some(expected), "{other:?}");
+    }
+}
+
+#[test]
+fn a_report_does_not_outlive_its_process_or_its_controller() {
+    for fails_over in [false, true] {
+        let mut cluster = crash(three(), &[0, 1]);
+        report(&mut cluster, 1, &ending(9));
+        match fails_over {
+            true => cluster.fail_over(),
+            false => {
+                cluster.pass(9_000);
+                cluster.register(&registration(1, 3)).unwrap();
+            }
+        }
+        report(&mut cluster, 0, &ending(5));
+        assert_eq!(leader(&cluster), None);
+        report(&mut cluster, 1, &ending(1));
+        assert_eq!(leader(&cluster), Some(0));
+    }
+}
+
+#[test]
+fn with_a_broker_that_cannot_report_the_last_leader_leads_as_in_kafka() {
+    let mut cluster = crash(three(), &[0, 1, 2]);
+    cluster.unfence(0);
+    report(&mut cluster, 1, &ending(9));
+    assert_eq!(leader(&cluster), None);
+    report(&mut cluster, 2, &ending(1));
+    assert_eq!(leader(&cluster), Some(2));
+}

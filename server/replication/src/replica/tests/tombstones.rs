@@ -1,0 +1,102 @@
+//! A follower that was away while the leader compacted its log.
+
+use std::ops::ControlFlow;
+
+use model::record_batch::BatchHeader;
+use storage::compaction::CleaningLimits;
+use storage::{ReadRequest, Wait};
+
+use super::followers::{fetch, replicas, state, tell};
+use super::*;
+
+const DAY_MS: i64 = 24 * 3_600_000;
+
+fn write(leader: &mut Replica<SimDisk>, key: &str, value: Option<&str>) {
+    let mut batch = BatchBuilder::new(BatchOptions::default());
+    batch
+        .append(NOW, Some(key.as_bytes()), value.map(str::as_bytes), &[])
+        .unwrap();
+    let bytes = batch.build().unwrap();
+    let produced = Produced {
+        batch: bytes[..].into(),
+        wait: false,
+    };
+    leader
+        .append_all(&[produced], Origin::Client, NOW, &mut Vec::new())
+        .unwrap();
+    leader.log_mut().roll(NOW).unwrap();
+}
+
+fn catch_up(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDisk>) {
+    (0..8).for_each(|_| drop(fetch(follower, leader)));
+}
+
+/// Runs two rounds, far enough apart to remove the tombstones below offset 2.
+fn compact(replica: &mut Replica<SimDisk>) {
+    for (cleaned_to, days) in [(None, 0), (Some(Offset::new(2)), 2)] {
+        let now = Timestamp::from_millis(NOW.millis() + days * DAY_MS);
+        let view = replica.log().compaction_view(replica.high_watermark()).unwrap();
+        let backlog = view.backlog(cleaned_to, now).unwrap();
+        let mut cleaning = replica.begin_cleaning(&backlog, CleaningLimits::default(), now);
+        let pace = &mut |_| ControlFlow::Continue(());
+        cleaning.map_keys(pace).unwrap();
+        while let Some(cleaned) = cleaning.clean_group(pace).unwrap() {
+            replica.log_mut().swap_in(cleaned).unwrap();
+        }
+    }
+}
+
+/// The offset of the first record.
+fn first_offset(replica: &Replica<SimDisk>) -> i64 {
+    let has_record = |offset: &i64| {
+        let request = ReadRequest {
+            from: Offset::new(*offset),
+            max_bytes: 1,
+            up_to: Offset::MAX,
+            min_one: true,
+            wait: Wait::Allowed,
+        };
+        let header = BatchHeader::parse(&replica.log().reader().read(request).unwrap().bytes).unwrap();
+        header.first_offset().get() == *offset && header.record_count > 0
+    };
+    (0..4).find(has_record).unwrap()
+}
+
+/// Replica 3 has the value at offset 0, and lacks its tombstone at offset 1.
+fn with_missed_tombstone() -> [Replica<SimDisk>; 3] {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2, 3]);
+    let compacted = LogOptions {
+        compact: true,
+        ..options(Durability::Replicated)
+    };
+    a.set_options(compacted, &mut Vec::new());
+    write(&mut a, "deleted", Some("value"));
+    catch_up(&mut c, &mut a);
+    tell(&mut a, state(1, 0, 1, &[1, 2]));
+    write(&mut a, "deleted", None);
+    write(&mut a, "other", Some("value"));
+    write(&mut a, "last", Some("value"));
+    catch_up(&mut b, &mut a);
+    [a, b, c]
+}
+
+#[test]
+fn a_tombstone_stays_until_all_replicas_are_in_sync() {
+    let [mut a, _, _] = with_missed_tombstone();
+    compact(&mut a);
+    assert_eq!(first_offset(&a), 1);
+    tell(&mut a, state(1, 0, 2, &[1, 2, 3]));
+    compact(&mut a);
+    assert_eq!(first_offset(&a), 2);
+}
+
+#[test]
+fn a_follower_that_has_missed_a_tombstone_copies_the_log_again() {
+    let [mut a, _, mut c] = with_missed_tombstone();
+    tell(&mut a, state(1, 0, 2, &[1, 2, 3]));
+    compact(&mut a);
+    catch_up(&mut c, &mut a);
+    assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (2, 4));
+    let restarted = idle(3, c.log().disk(), Durability::Replicated);
+    assert_eq!(restarted.log().reader().tombstones_removed_to().get(), 2);
+}

@@ -1,0 +1,70 @@
+"""A deleted key of a compacted topic stays deleted, also on a replica that was away."""
+
+import shutil
+
+import wire
+from cluster import until
+from steps.scenario import contains, equal, scenario
+
+COMPACTED = {
+    "cleanup.policy": "compact",
+    "delete.retention.ms": 1,
+    "segment.ms": 1,
+    "min.cleanable.dirty.ratio": 0,
+}
+
+
+def users(cluster, admin):
+    """Returns a compacted topic with the key `erased`, its leader, and its follower, which is stopped."""
+    leader, follower, _ = cluster.form(controllers=1, brokers=2, settings={"log.cleaner.backoff.ms": 20})
+    topic = admin.create("users", [1, 2], configs=COMPACTED)
+    topic.write("personal data", key="erased")
+    follower.stop()
+    return topic, leader, follower
+
+
+def churn(topic, node):
+    """Gives the cleaner work. Returns the offset of the node's first record, or None while a file is being replaced."""
+    topic.append(wire.batch_of([(b"other", b"value")]))
+    try:
+        return next(offset for each in wire.batches(topic.stored_bytes(node)) for offset, _, _ in each.records)
+    except (ValueError, StopIteration):
+        return None
+
+
+def lead(topic, admin, node):
+    topic.wait_in_sync()
+    admin.reassign(topic, [node.id, 3 - node.id])
+    topic.expect(replicas=[node.id, 3 - node.id])
+    admin.elect(topic, "preferred")
+    topic.expect(leader=node.id)
+
+
+@scenario
+def tombstone_is_kept_until_an_absent_replica_has_it(cluster, admin):
+    topic, leader, follower = users(cluster, admin)
+    offset = topic.append(wire.batch_of([(b"erased", None)]))
+    until(lambda: churn(topic, leader), "the value is removed", lambda first: first == offset)
+    rounds = leader.log().count("log cleaned")
+    until(lambda: churn(topic, leader) and leader.log().count("log cleaned") > rounds + 3, "more rounds have run")
+    equal(offset, until(lambda: churn(topic, leader), "the log can be read"), "the first offset")
+    follower.start()
+    for node in (leader, follower):
+        until(lambda: (churn(topic, node) or 0) > offset, f"{node} has removed the value and the tombstone")
+
+
+@scenario
+def replica_from_a_snapshot_does_not_bring_back_a_deleted_key(cluster, admin):
+    topic, leader, follower = users(cluster, admin)
+    snapshot = shutil.copytree(follower.data_directory, follower.directory / "snapshot")
+    follower.start()
+    topic.wait_in_sync()
+    offset = topic.append(wire.batch_of([(b"erased", None)]))
+    until(lambda: (churn(topic, leader) or 0) > offset, "the tombstone is removed")
+    follower.stop()
+    follower.wipe()
+    shutil.copytree(snapshot, follower.data_directory)
+    follower.start()
+    lead(topic, admin, follower)
+    equal({"value"}, set(topic.read()), "the values")
+    contains(follower.log(), "copying the log again")
