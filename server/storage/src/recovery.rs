@@ -155,7 +155,9 @@ impl<D: Disk> PartitionLog<D> {
             }
         }
         let is_whole = segments.last().is_none_or(|last| last.holes().is_empty());
-        let appends_here = is_whole && opened.reached == opened.end;
+        // A crash can leave a cleaned segment as the last. Its `.bases` file would not list the new batches.
+        let is_cleaned = segments.last().is_some_and(|last| last.bases().is_some());
+        let appends_here = is_whole && !is_cleaned && opened.reached == opened.end;
         let shared = Shared {
             segments: ArcSwap::from_pointee(segments),
             log_start: AtomicI64::new(log_start.get()),

@@ -39,8 +39,7 @@ impl Admin {
             .filter_map(Node::quorum)
             .filter(|it| it.raft().role() == RoleName::Leader)
         {
-            let has_lost_disk = around.checkers.complete_leader.has_lost_disk;
-            let forced = topic_admin::unclean_election(leader.image(), scenario, around.dead, has_lost_disk);
+            let forced = topic_admin::unclean_election(leader.image(), scenario, around.dead, &mut around.checkers);
             let forced = forced.filter(|_| world.is_healed);
             if let Some(request) = forced.or_else(|| topic_admin::next_request(leader.image(), scenario, world)) {
                 around.network.send(

@@ -1,7 +1,7 @@
 //! The operator's requests about the topic: creation, reassignments and elections.
 
 use metadata::{Entropy, Image};
-use model::BrokerId;
+use model::{BrokerId, Offset};
 use protocol::Request;
 use protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -10,18 +10,19 @@ use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequ
 use protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
 use storage::Durability;
 
+use crate::checkers::Checkers;
 use crate::scenario::{PARTITIONS, Scenario, TOPIC};
 use crate::world::World;
 
 /// Forces leaders for the partitions that may need an operator, once all nodes are back that ever will be.
 ///
 /// A partition must recover by itself if no node is dead and no disk lost. It must also do so from a dead node alone, if
-/// it has three replicas and commits to two disks.
+/// it has three replicas and has committed to two disks.
 pub(crate) fn unclean_election(
     image: &Image,
     scenario: &Scenario,
     dead: Option<BrokerId>,
-    has_lost_disk: bool,
+    checkers: &mut Checkers,
 ) -> Option<Request> {
     let all_are_back = scenario
         .ids()
@@ -29,9 +30,10 @@ pub(crate) fn unclean_election(
         .all(|id| image.cluster.is_active(*id) != (dead == Some(*id)));
     let topic = image.topics.by_name(TOPIC).filter(|_| all_are_back)?;
     let commits_to_two_disks = scenario.in_sync_min > 1 && scenario.durability == Durability::Fsync;
-    let stuck = topic.partitions.iter().filter(|(_, it)| {
-        let survives_death = commits_to_two_disks && it.replicas.len() - it.adding_replicas.len() >= 3;
-        it.leader.is_none() && (has_lost_disk || (dead.is_some() && !survives_death))
+    let stuck = topic.partitions.iter().filter(|(index, it)| {
+        let has_commits = checkers.records(**index).end > Offset::ZERO;
+        let survives_death = commits_to_two_disks && has_commits && it.replicas.len() - it.adding_replicas.len() >= 3;
+        it.leader.is_none() && (checkers.complete_leader.has_lost_disk || (dead.is_some() && !survives_death))
     });
     let partitions: Vec<i32> = stuck.map(|(index, _)| index.get()).collect();
     (!partitions.is_empty()).then(|| {

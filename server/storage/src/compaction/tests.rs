@@ -771,3 +771,15 @@ fn a_gap_that_a_follower_copied_between_two_segments_is_no_loss_after_cleaning()
     assert_eq!(bench.clean().records_after, 1);
     assert_eq!(bench.rows(), "1:k1=v2 5:k2=v3");
 }
+
+#[test]
+fn records_can_be_read_that_follow_a_crash_with_an_empty_active_segment() {
+    let mut bench = Bench::new(options());
+    bench.write("k1=v1 k1=v2");
+    bench.roll();
+    bench.clean();
+    bench.disk.restart();
+    bench.log = open(&bench.disk, options());
+    bench.write("k2=v3");
+    assert_eq!(bench.rows(), "1:k1=v2 2:k2=v3");
+}
