@@ -12,7 +12,7 @@ use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use plugin::calendar::parse_millis;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::cursor::{self, PARTITIONS_MAX, Positions, number};
 use crate::gateway::Gateway;
@@ -31,6 +31,11 @@ const RECORD_BYTES_GUESS: usize = 1024;
 const GATHER_WAIT_MAX: Duration = Duration::from_secs(20);
 /// Maximum time the leader holds a long-poll fetch.
 const POLL_WAIT: Duration = Duration::from_secs(1);
+
+/// How long a read waits for an election before it calls a partition offline, and how often it looks.
+const ELECTION_WAIT_MAX: Duration = Duration::from_secs(2);
+const ELECTION_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const OFFLINE_NAMED_MAX: usize = 10;
 
 /// The start position of a read.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -101,6 +106,25 @@ pub(crate) struct RecordPage {
     pub(crate) next: Cursor,
 }
 
+/// The partitions that a read covers.
+pub(crate) struct Selected {
+    /// Whether they are all partitions of the topic.
+    pub(crate) all: bool,
+    pub(crate) online: Vec<PartitionIndex>,
+    pub(crate) offline: Vec<PartitionIndex>,
+}
+
+impl Selected {
+    /// The positions that a cursor has for the offline partitions. The next cursor keeps them.
+    pub(crate) fn offline_positions(&self, from: &From) -> Positions {
+        let From::Cursor(cursor) = from else {
+            return Positions::new();
+        };
+        let position = |index: &PartitionIndex| Some((*index, *cursor.positions.get(index)?));
+        self.offline.iter().filter_map(position).collect()
+    }
+}
+
 /// Reads a topic on behalf of a caller.
 pub(crate) struct Reader<'a> {
     pub(crate) gateway: &'a Gateway,
@@ -142,12 +166,45 @@ impl<'a> Reader<'a> {
         Err(Problem::new(axum::http::StatusCode::GONE, "topic_replaced", detail))
     }
 
-    /// Returns whether a read covers the whole topic, and its partitions.
-    pub(crate) async fn select(
-        &self,
-        only: Option<PartitionIndex>,
-        from: &From,
-    ) -> Result<(bool, Vec<PartitionIndex>), Problem> {
+    /// Returns the partitions of a read that needs all of them.
+    pub(crate) async fn select(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Problem> {
+        let selected = self.select_online(only, from).await?;
+        self.check_none_offline(&selected.offline)?;
+        Ok(selected)
+    }
+
+    /// Returns the partitions of a read that can go on without the offline ones.
+    pub(crate) async fn select_online(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Problem> {
+        let deadline = Instant::now() + ELECTION_WAIT_MAX;
+        loop {
+            let selected = self.select_now(only, from).await?;
+            if selected.offline.is_empty() || Instant::now() >= deadline {
+                return Ok(selected);
+            }
+            sleep(ELECTION_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// A read that has left out partitions ends with this error, so that no client takes it for complete.
+    pub(crate) fn check_none_offline(&self, offline: &[PartitionIndex]) -> Result<(), Problem> {
+        let named = offline.iter().take(OFFLINE_NAMED_MAX);
+        let names: Vec<String> = named.map(|index| self.partition(*index).to_string()).collect();
+        let subject = match offline.len() {
+            0 => return Ok(()),
+            1 => format!("{} is", names[0]),
+            count => format!("{count} partitions, among them {}, are", names.join(", ")),
+        };
+        let detail =
+            format!("{subject} offline; select another partition with `partition`, or see /api/v1/cluster/health");
+        Err(Problem::new(
+            axum::http::StatusCode::SERVICE_UNAVAILABLE,
+            "leader_not_available",
+            detail,
+        )
+        .retryable())
+    }
+
+    async fn select_now(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Problem> {
         let topic = self.client().describe_topic(self.context, self.topic).await?;
         let there: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
         let (all, wanted) = wanted(&there, only, from)?;
@@ -170,12 +227,14 @@ impl<'a> Reader<'a> {
                 wanted.len()
             )));
         }
-        Ok((all, wanted))
+        let has_leader = |index: &PartitionIndex| topic.partition(*index).is_some_and(|it| it.leader.is_some());
+        let (online, offline) = wanted.into_iter().partition(has_leader);
+        Ok(Selected { all, online, offline })
     }
 
-    /// Resolves `from` to offsets for one partition or all partitions.
-    pub(crate) async fn resolve(&self, only: Option<PartitionIndex>, from: &From) -> Result<Cursor, Problem> {
-        let (all, wanted) = self.select(only, from).await?;
+    /// Resolves `from` to offsets in the online partitions.
+    pub(crate) async fn resolve(&self, selected: &Selected, from: &From) -> Result<Cursor, Problem> {
+        let (all, wanted) = (selected.all, &selected.online);
         if matches!(from, From::Offset(_)) && wanted.len() > 1 {
             let detail = format!(
                 "`from=offset:N` requires `partition` because topic {} has {} partitions",
@@ -185,14 +244,18 @@ impl<'a> Reader<'a> {
             return Err(Problem::invalid(detail));
         }
         let positions = match from {
-            From::Earliest => self.list(&wanted, OffsetSpec::Earliest).await?,
-            From::Latest => self.list(&wanted, OffsetSpec::Latest).await?,
-            From::Time(time) => self.list_time(&wanted, *time).await?,
+            From::Earliest => self.list(wanted, OffsetSpec::Earliest).await?,
+            From::Latest => self.list(wanted, OffsetSpec::Latest).await?,
+            From::Time(time) => self.list_time(wanted, *time).await?,
             From::Offset(offset) => {
                 let positions = wanted.iter().map(|index| (*index, *offset)).collect();
-                self.within_logs(&wanted, positions).await?
+                self.within_logs(wanted, positions).await?
             }
-            From::Cursor(cursor) => self.within_logs(&wanted, cursor.positions.clone()).await?,
+            From::Cursor(cursor) => {
+                let mut positions = cursor.positions.clone();
+                positions.retain(|index, _| !selected.offline.contains(index));
+                self.within_logs(wanted, positions).await?
+            }
         };
         Ok(Cursor { all, positions })
     }

@@ -18,12 +18,13 @@ use std::time::Duration;
 
 use client::admin::OffsetSpec;
 use model::record_batch::Record;
-use model::{PartitionIndex, Timestamp, TopicId};
+use model::{Offset, PartitionIndex, Timestamp, TopicId};
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
+use crate::cursor::Positions;
 use crate::problem::Problem;
 use crate::read::{Cursor, From, Reader};
 pub(crate) use matcher::{Conditions, Matcher, invalid_filter};
@@ -83,6 +84,9 @@ pub(crate) struct Remaining {
     topic_id: TopicId,
     is_whole_topic: bool,
     scans: Vec<PartitionScan>,
+    /// The partitions that are left out, and where the cursor continues in them once they have a leader.
+    pub(crate) offline: Vec<PartitionIndex>,
+    offline_positions: Positions,
 }
 
 impl Search {
@@ -92,7 +96,16 @@ impl Search {
             Order::Newest => From::Latest,
             Order::Oldest => From::Earliest,
         });
-        let (is_whole_topic, partitions) = reader.select(self.partition, &from).await?;
+        let selected = reader.select_online(self.partition, &from).await?;
+        let offline_positions = match (&from, self.order) {
+            (From::Latest, Order::Newest) => selected.offline.iter().map(|index| (*index, Offset::MAX)).collect(),
+            (From::Earliest | From::Cursor(_), _) => selected.offline_positions(&from),
+            // These need an offset from each leader.
+            _ => reader
+                .check_none_offline(&selected.offline)
+                .map(|()| Positions::new())?,
+        };
+        let partitions = selected.online;
         let topic_id = reader.topic_id().await?;
         let ends = reader.list(&partitions, OffsetSpec::Latest).await?;
         let starts = match self.matcher.since() {
@@ -116,12 +129,17 @@ impl Search {
             };
             PartitionScan::new(reader.partition(index), self.order, offsets)
         });
-        let scans = scans.collect();
-        Ok(Remaining {
+        let remaining = Remaining {
             topic_id,
-            is_whole_topic,
-            scans,
-        })
+            is_whole_topic: selected.all,
+            scans: scans.collect(),
+            offline: selected.offline,
+            offline_positions,
+        };
+        if remaining.offsets() == 0 {
+            reader.check_none_offline(&remaining.offline)?;
+        }
+        Ok(remaining)
     }
 
     /// Searches until it has `limit` matches or has used up `wait`.
@@ -167,7 +185,7 @@ impl Search {
         }
         reader.check_same_topic(remaining.topic_id).await?;
         page.offsets_remaining = remaining.offsets();
-        page.next = (page.offsets_remaining > 0).then(|| remaining.cursor());
+        page.next = (page.offsets_remaining > 0 || !remaining.offline.is_empty()).then(|| remaining.cursor());
         // An export keeps the rest for as long as its client stalls.
         remaining.scans.iter_mut().for_each(PartitionScan::release);
         Ok(page)
@@ -183,9 +201,10 @@ impl Remaining {
     }
 
     fn cursor(&self) -> Cursor {
+        let positions = self.scans.iter().map(|it| (it.index(), it.position()));
         Cursor {
             all: self.is_whole_topic,
-            positions: self.scans.iter().map(|it| (it.index(), it.position())).collect(),
+            positions: positions.chain(self.offline_positions.clone()).collect(),
         }
     }
 }

@@ -2840,6 +2840,8 @@ export interface components {
         Records: {
             /** @description The cursor for the next request. Present even if the page is empty. */
             next: string;
+            /** @description The partitions that were left out because they have no leader. Once the others are read, the request fails. */
+            offline_partitions?: number[];
             records: components["schemas"]["ReadRecord"][];
         };
         /** @description A request to redrive dead letters. */
@@ -2984,6 +2986,8 @@ export interface components {
         SearchPage: {
             /** @description The cursor for the next request, or null if the search is complete. A page can be empty before that. */
             next: string | null;
+            /** @description The partitions that were left out because they have no leader. Once the others are searched, the request fails. */
+            offline_partitions?: number[];
             progress: components["schemas"]["SearchProgress"];
             records: components["schemas"]["ReadRecord"][];
         };

@@ -69,6 +69,9 @@ pub(crate) struct Records {
     records: Vec<ReadRecord>,
     /// The cursor for the next request. Present even if the page is empty.
     next: String,
+    /// The partitions that were left out because they have no leader. Once the others are read, the request fails.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    offline_partitions: Vec<i32>,
 }
 
 /// A stored record.
@@ -226,7 +229,7 @@ pub(crate) async fn consume(
             Some(id) => last_event(id.to_str().ok())?,
             None => wanted.from()?,
         };
-        let start = reader.resolve(partition, &from).await?;
+        let start = reader.resolve(&reader.select(partition, &from).await?, &from).await?;
         let matcher = match is_filtered {
             true => Some(Matcher::new(wanted.conditions()).await?),
             false => None,
@@ -238,15 +241,26 @@ pub(crate) async fn consume(
         return Err(Problem::invalid(detail));
     }
     let (limit, wait) = page_bounds(wanted.limit, Duration::from_millis(wanted.wait.unwrap_or(0)))?;
-    let start = reader.resolve(partition, &wanted.from()?).await?;
-    let gathered = reader.gather(start, limit, wait).await?;
-    if accepts(&headers, NDJSON) && !accepts(&headers, JSON) {
+    let (from, wants_lines) = (wanted.from()?, accepts(&headers, NDJSON) && !accepts(&headers, JSON));
+    let selected = reader.select_online(partition, &from).await?;
+    // Other start positions need an offset from each leader, and lines have no place to name what they leave out.
+    if wants_lines || selected.online.is_empty() || !matches!(from, From::Earliest | From::Cursor(_)) {
+        reader.check_none_offline(&selected.offline)?;
+    }
+    let start = reader.resolve(&selected, &from).await?;
+    let mut gathered = reader.gather(start, limit, wait).await?;
+    if gathered.records.is_empty() {
+        reader.check_none_offline(&selected.offline)?;
+    }
+    gathered.next.positions.extend(selected.offline_positions(&from));
+    if wants_lines {
         let headers = [(CONTENT_TYPE, NDJSON.to_owned()), (NEXT_CURSOR, gathered.next.text())];
         return Ok((headers, formats.lines(&gateway, &topic, &gathered.records).await).into_response());
     }
     let answer = Records {
         records: formats.show(&gateway, &topic, &gathered.records).await,
         next: gathered.next.text(),
+        offline_partitions: selected.offline.iter().map(|index| index.get()).collect(),
     };
     Ok(Json(answer).into_response())
 }

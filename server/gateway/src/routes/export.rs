@@ -99,6 +99,7 @@ pub(crate) async fn export(
     let (format, columns) = (file.format.unwrap_or(ExportFormat::Ndjson), file.check()?);
     let reader = Reader::new(&gateway, &context, &topic);
     let (search, remaining, formats) = selection.start(&reader, Order::Oldest).await?;
+    reader.check_none_offline(&remaining.offline)?;
     let (mut first, content_type, extension) = match format {
         ExportFormat::Ndjson => (String::new(), NDJSON, "ndjson"),
         ExportFormat::Csv => (csv_head(&columns), "text/csv; charset=utf-8", "csv"),

@@ -66,6 +66,9 @@ pub(crate) struct SearchPage {
     #[schema(required)]
     next: Option<String>,
     progress: SearchProgress,
+    /// The partitions that were left out because they have no leader. Once the others are searched, the request fails.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    offline_partitions: Vec<i32>,
 }
 
 /// What one request has searched.
@@ -141,6 +144,7 @@ pub(crate) async fn search(
     Ok(Json(SearchPage {
         records: formats.show(&gateway, &topic, &page.records).await,
         next: page.next.as_ref().map(Cursor::text),
+        offline_partitions: remaining.offline.iter().map(|index| index.get()).collect(),
         progress: SearchProgress {
             records_read: page.tally.records,
             bytes_read: page.tally.bytes,

@@ -77,9 +77,10 @@ pub(crate) async fn timeline(
         )));
     }
     let reader = Reader::new(&gateway, &context, &topic);
-    let (_, partitions) = reader
+    let partitions = reader
         .select(positions::partition(wanted.partition)?, &From::Earliest)
-        .await?;
+        .await?
+        .online;
     let ends = reader.list(&partitions, OffsetSpec::Latest).await?;
     let at = |millis: i64| reader.list_some(&partitions, OffsetSpec::Time(Timestamp::from_millis(millis)));
     let first = at(0).await?.into_values().filter_map(|it| it?.timestamp).min();

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
+use std::pin::pin;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use client::group_member::Reset;
-use client::{GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, Tail, TailOptions};
+use client::{Chunk, GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, Tail, TailOptions};
 use model::record_batch::Record;
 use model::{GroupId, TopicName, TopicPartition};
 
@@ -135,39 +136,54 @@ impl ConsumeArgs {
     }
 }
 
-/// Looks up the partitions and their start offsets.
-async fn open(session: &Session, args: &ConsumeArgs) -> anyhow::Result<(Tail, BTreeSet<TopicPartition>)> {
-    let Session { client, context } = session;
-    let mut starts = Vec::new();
+/// Returns the chosen partitions that have a leader, and those that have none.
+async fn partitions(session: &Session, args: &ConsumeArgs) -> anyhow::Result<[BTreeSet<TopicPartition>; 2]> {
+    let (mut online, mut offline) = (BTreeSet::new(), BTreeSet::new());
     for name in &args.topics {
-        let topic = client.describe_topic(context, name).await?;
-        let partitions = chosen_partitions(&topic, &args.partitions)?;
-        let is_offline = |name: &&TopicPartition| topic.partition(name.partition).is_some_and(|it| it.leader.is_none());
-        if let Some(offline) = partitions.iter().find(is_offline) {
-            tell(&format!(
-                "warning: {offline} is offline; choose other partitions with -p, or see `millstream cluster health`"
-            ));
+        let topic = session.client.describe_topic(&session.context, name).await?;
+        for chosen in chosen_partitions(&topic, &args.partitions)? {
+            match topic.partition(chosen.partition).and_then(|it| it.leader) {
+                Some(_) => online.insert(chosen),
+                None => offline.insert(chosen),
+            };
         }
-        starts.extend(
-            partitions
-                .into_iter()
-                .map(|partition| (partition, args.position().start())),
-        );
     }
-    let partitions = starts.iter().map(|(partition, _)| partition.clone()).collect();
-    Ok((client.tail(context, starts, args.tail_options()).await?, partitions))
+    Ok([online, offline])
 }
 
+/// Reads the partitions that have a leader. The others are read by a second tail, once they all have one.
 async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Printer) -> anyhow::Result<()> {
-    let (mut tail, mut unfinished) = tokio::select! {
+    let Session { client, context } = session;
+    let [online, offline] = tokio::select! {
         () = printer.stop.requested() => return Ok(()),
-        opened = open(session, args) => opened?,
+        found = partitions(session, args) => found?,
     };
+    for partition in &offline {
+        tell(&format!(
+            "warning: {partition} is offline; see `millstream cluster health`"
+        ));
+    }
+    let open = |partitions: &BTreeSet<TopicPartition>| {
+        let starts = partitions.iter().map(|name| (name.clone(), args.position().start()));
+        client.tail(context, starts.collect(), args.tail_options())
+    };
+    let (mut opening, mut late) = (pin!(open(&offline)), None);
+    let mut tail = tokio::select! {
+        () = printer.stop.requested() => return Ok(()),
+        opened = open(&online) => opened?,
+    };
+    let mut unfinished = &online | &offline;
     loop {
         let chunk = tokio::select! {
             biased;
             () = printer.stop.requested() => return Ok(()),
-            chunk = tail.next() => chunk.context("the reader has stopped")?,
+            Some(chunk) = next_chunk(&mut late) => chunk,
+            chunk = tail.next(), if !online.is_empty() => chunk.context("the reader has stopped")?,
+            // The wait for a leader can time out, which must not cut the other partitions short.
+            opened = &mut opening, if late.is_none() && !offline.is_empty() && (!args.exit || unfinished == offline) => {
+                late = Some(opened?);
+                continue;
+            }
         };
         let chunk = chunk.inspect_err(|error| args.position().explain(error))?;
         printer.print(&chunk.partition, &chunk.records).await?;
@@ -178,6 +194,10 @@ async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Print
             return Ok(());
         }
     }
+}
+
+async fn next_chunk(tail: &mut Option<Tail>) -> Option<Result<Chunk, client::Error>> {
+    tail.as_mut()?.next().await
 }
 
 async fn consume_in_group(

@@ -1,0 +1,47 @@
+"""Reads of a topic that has an offline partition."""
+
+import json
+import subprocess
+import urllib.parse
+
+import server as harness
+from cluster import WAIT_SECONDS, until
+from steps.scenario import contains, equal, scenario
+from steps.topic import NO_LEADER
+
+
+def values(page):
+    return [record["value"] for record in page["records"]]
+
+
+@scenario
+def other_partitions_are_read_and_the_offline_one_is_named(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1)
+    topic = admin.create("orders", [1], [2])
+    topic.write('"here"', partition=0)
+    topic.write('"away"', partition=1)
+    second.stop()
+    until(lambda: topic.seen_by(first)[1].leader == NO_LEADER, "partition 1 is offline")
+
+    paths = {}
+    for route in ("records?", "search?text=a&", "search?"):
+        page = first.api("GET", f"topics/orders/{route}".rstrip("?&"))
+        equal(([] if "text" in route else ["here"], [1]), (values(page), page["offline_partitions"]), route)
+        paths[route] = f"topics/orders/{route}cursor={urllib.parse.quote(page['next'])}"
+    for path in (paths["records?"], paths["search?"], "topics/orders/export"):
+        status, text = first.request("GET", path)
+        equal((503, "leader_not_available"), (status, json.loads(text)["code"]), path)
+        contains(text, "orders-1 is offline")
+
+    command = [harness.binary(), "--bootstrap", first.bootstrap, "--timeout", "600", "topic", "consume", "orders", "-e"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as consumer:
+        try:
+            contains(consumer.stdout.readline(), "orders-1 is offline")
+            equal('"here"\n', consumer.stdout.readline(), "the first record")
+            second.start()
+            equal(('"away"\n', 0), (consumer.communicate(timeout=WAIT_SECONDS)[0], consumer.returncode), "the rest")
+        finally:
+            consumer.kill()
+    topic.wait(lambda it: it.leader != NO_LEADER, "has its leaders")
+    for path in paths.values():
+        equal(["away"], values(first.api("GET", path)), path)
