@@ -13,7 +13,7 @@ from node import TIMEOUT_SECONDS
 
 OPTION = re.compile(r"^ {2,6}(?:(-\w), )?(--[\w-]+)(?: <(\S+)>)?(.*(?:\n {8,}.*)*)", re.MULTILINE)
 # A flag without a default or a list of values is recorded with the first of these that it accepts.
-SAMPLES = ("1", "10s", "a=b", "earliest", "tumbling:10s", "0" * 64)
+SAMPLES = ("1", "10s", "a=b", "earliest", "tumbling:10s", "0" * 64, "record")
 
 
 def run(*arguments, environment=None):
@@ -33,11 +33,12 @@ def _parses(*arguments):
 
 def record(aliases, command=()):
     """Maps each command to its probes. Help does not list `aliases`, so each is tried everywhere."""
-    text = run(*command, "-h").stdout
+    text = run(*command, "-h").stdout.partition("\nExamples:")[0]
     probes = [f"--{alias}" for alias in aliases if _parses(*command, f"--{alias}")]
     for short, long, value_name, description in OPTION.findall(text):
         values = [f"={value}" for value in _values(command, long, description)] if value_name else [""]
-        probes += [flag + value for flag in (short, long) if flag for value in values]
+        flags = short, long, *re.findall(r"\[alias: (--[\w-]+)\]", description)
+        probes += [flag + value for flag in flags if flag for value in values]
     commands = {" ".join(command): probes}
     if listed := re.search(r"^Commands:\n((?:.+\n)+)", text, re.MULTILINE):
         names = re.findall(r"^  (\S+)", listed[1], re.MULTILINE)

@@ -94,6 +94,14 @@ def problems(node):
         "unknown input": ("PUT", "processors/new", {**body, "input": "nothing"}),
         "empty window": ("PUT", "processors/new", {**body, "window": {**plugins.TUMBLING, "size_ms": 0}}),
         "changed window": ("PUT", "processors/counts", {**body, "window": plugins.HOPPING}),
+        "unknown record": ("GET", "topics/flights/partitions/0/records/999"),
+        "bad filter": ("GET", "topics/flights/search?filter=%28"),
+        "unknown group": ("GET", "groups/nothing"),
+        "unknown consumer": ("GET", "groups/nothing/consumers/nobody"),
+        "unknown broker": ("DELETE", "cluster/brokers/99"),
+        "unknown store": ("GET", "processors/counts/state?store=nothing"),
+        "no shadow": ("GET", "processors/counts/shadow"),
+        "no previous version": ("POST", "processors/counts/rollback", {}),
     }
     responses = {name: node.request(*request) for name, request in requests.items()}
     return {name: f"{status} {json.loads(text or '{}').get('code')}" for name, (status, text) in responses.items()}
@@ -112,8 +120,11 @@ def literals(checkout):
 
 
 def documented_problem_codes(checkout):
-    """The OpenAPI document does not list the codes. docs/http.md does, in a table."""
+    """The OpenAPI document does not list the codes. docs/http.md has a table, and the manual names more."""
     table = (checkout / "docs" / "http.md").read_text().partition("| Area | Codes |")[2].partition("\n\n")[0]
     runs = re.findall(r"`[a-z_]+`", table)
     assert runs, "docs/http.md has no table of problem codes"
-    return sorted(set(re.findall(r"[a-z_]+", " ".join(runs))))
+    manual = "".join(page.read_text() for page in (checkout / "docs").glob("*.md"))
+    # The names of Kafka's errors are derived, so the source code does not spell them out.
+    named = set(re.findall(r"\b[45]\d\d `([a-z_]+)`", manual)) & literals(checkout)
+    return sorted(named | {run.strip("`") for run in runs})

@@ -9,6 +9,7 @@ import tempfile
 from unittest import mock
 
 import server as harness
+from cluster import claim_port
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 TIMEOUT_SECONDS = 60
@@ -28,6 +29,10 @@ class Node(harness.Millstream):
     def start(self, environment=()):
         with mock.patch.dict(os.environ, environment):
             super().start()
+        return self.connect()
+
+    def connect(self):
+        """Waits until the node serves all topics."""
         for path in ("/health/ready", "/api/v1/modules"):
             harness.wait_for(lambda path=path: self.request("GET", path)[0] == 200, f"{path} returns 200")
         self.client_config = {"bootstrap.servers": self.bootstrap, "log_level": 0}
@@ -48,8 +53,8 @@ class Node(harness.Millstream):
             response = connection.getresponse()
             return response.status, response.read().decode()
 
-    def call(self, method, path, body=None):
-        status, text = self.request(method, path, body)
+    def call(self, method, path, body=None, headers=None):
+        status, text = self.request(method, path, body, headers)
         if status >= 300 or status == http.HTTPStatus.MULTI_STATUS:
             raise harness.ServerError(f"{method} {path} returned {status}: {text}")
         return json.loads(text) if text else None
@@ -74,11 +79,19 @@ class Node(harness.Millstream):
     def partitions(self, topic):
         return sorted(self.get(f"topics/{topic}")["partitions"], key=lambda partition: partition["partition"])
 
+    def ends(self, topic):
+        return [partition["end"] for partition in self.partitions(topic)]
+
+    def leader_port(self, topic):
+        """The Kafka port of the broker that leads partition 0."""
+        metadata = self.admin.list_topics(timeout=TIMEOUT_SECONDS)
+        return metadata.brokers[self.partitions(topic)[0]["leader"]].port
+
     def write(self, topic, records, value_format="json"):
         return self.call("POST", f"topics/{topic}/records?value_format={value_format}", {"records": records})["offsets"]
 
     def read(self, topic, value_format="json"):
-        """Reads a topic with one partition over HTTP."""
+        """Reads a topic over HTTP."""
         records, position = [], "from=earliest"
         while (page := self.get(f"topics/{topic}/records?value_format={value_format}&{position}"))["records"]:
             records += page["records"]
@@ -86,7 +99,7 @@ class Node(harness.Millstream):
         return records
 
     def broker_id(self):
-        return str(self.get("cluster")["brokers"][0]["id"])
+        return str(min(broker["id"] for broker in self.get("cluster")["brokers"]))
 
     def configs(self, kind, name):
         """The entries of DescribeConfigs by key."""
@@ -94,15 +107,19 @@ class Node(harness.Millstream):
         return future.result(TIMEOUT_SECONDS)
 
 
+def unpack(archive, directory, without=None):
+    with tarfile.open(archive) as files:
+        files.extraction_filter = getattr(tarfile, "data_filter", None)
+        files.extractall(directory, (member for member in files if member.name != without))
+
+
 @contextlib.contextmanager
 def running(archive=None, settings=None, without=None):
     """Runs a node in a temporary directory, which is empty or unpacked from `archive` except for one file."""
     with tempfile.TemporaryDirectory(prefix="millstream-released-") as directory:
-        node = Node(directory, {**SETTINGS, **(settings or {})})
+        node = Node(directory, {**SETTINGS, **(settings or {})}, ports=[claim_port() for _ in range(3)])
         if archive:
-            with tarfile.open(archive) as files:
-                files.extraction_filter = getattr(tarfile, "data_filter", None)
-                files.extractall(node.data_directory, [member for member in files if member.name != without])
+            unpack(archive, node.data_directory, without)
         try:
             yield node.start()
         except Exception as error:

@@ -36,12 +36,19 @@ PROCESSORS = {
     PAUSED: Processor("window-aggregates", TUMBLING, "final", {"aggregate": "list", "value_field": "delay"}, list),
     "counts": Processor("evil", TUMBLING, "final", {}, len),
 }
+MODULES = ("delay-statistics", "evil", "json-binary-serde", "key-partitioner", "window-aggregates")
 
 
-def deploy(node, archive):
+def upload(node, archive, names=None):
+    """Uploads the named modules, or all, and returns their descriptions by name."""
     with tarfile.open(archive) as files:
-        modules = [node.call("POST", "modules", files.extractfile(member).read()) for member in files]
-    digests = {module["name"]: module["sha256"] for module in modules}
+        members = [member for member in files if names is None or member.name.removesuffix(".wasm") in names]
+        modules = [node.call("POST", "modules", files.extractfile(member).read()) for member in members]
+    return {module["name"]: module for module in modules}
+
+
+def deploy(node, modules):
+    digests = {name: module["sha256"] for name, module in modules.items()}
     keep = {"retention.ms": -1}
     node.create_topic("encoded", 1, keep)
     node.call("PUT", "topics/encoded/plugins", {"value_serde": digests["json-binary-serde"]})
@@ -58,7 +65,6 @@ def deploy(node, archive):
         node.call("PUT", f"processors/{name}", {**body, "window": window, "emit": emit, "config": config})
     wait_until_processed(node)
     node.call("POST", f"processors/{PAUSED}/pause", {})
-    return {module["name"]: module for module in modules}
 
 
 def _record(key, minute, delay):

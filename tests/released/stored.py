@@ -3,6 +3,7 @@
 import contextlib
 import time
 
+import command_line
 import server as harness
 import wire
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -34,6 +35,9 @@ def fill(node):
     entry = ConfigEntry("message.max.bytes", "3000000", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource("broker", node.broker_id(), incremental_configs=[entry])
     node.admin.incremental_alter_configs([resource])[resource].result(TIMEOUT_SECONDS)
+    # librdkafka cannot name all brokers.
+    setting = "log.cleaner.min.cleanable.ratio=0.4"
+    command_line.run("--bootstrap", node.bootstrap, "config", "set", "--all-brokers", setting).check_returncode()
     for number, group in enumerate(GROUPS):
         with _consumer(node, group) as consumer:
             for offset in (1, 2 + number):
@@ -55,8 +59,8 @@ def _fill_with_codec(node, codec):
                 timestamp = START_MS + 2 * HOUR_MS * batch + number
                 producer.produce(topic, value, key, partition, timestamp=timestamp, headers=headers)
         producer.flush(TIMEOUT_SECONDS)
-    assert [partition["end"] for partition in node.partitions(topic)] == [8, 8]
-    with contextlib.closing(wire.Connection(node.port)) as connection:
+    assert node.ends(topic) == [8, 8]
+    with contextlib.closing(wire.Connection(node.leader_port(topic))) as connection:
         assert connection.fetch(topic, 0, 0)[CODEC_BYTE] & 7 == CODECS.index(codec), f"the producer did not use {codec}"
 
 
@@ -75,7 +79,7 @@ def _consumer(node, group):
     return contextlib.closing(Consumer({**node.client_config, "group.id": group, **settings}))
 
 
-def snapshot(node):
+def snapshot(node, changing_topics=()):
     topics = node.topics()
     # The node may rewrite its own topics. Their content is compared as offsets, modules, processors and windows.
     user_topics = [name for name in topics if not name.startswith("__") and not name.endswith("-changelog")]
@@ -87,10 +91,11 @@ def snapshot(node):
         "cluster": {
             "id": node.get("cluster")["id"],
             "configs": _overrides(node, "broker", node.broker_id(), ConfigSource.DYNAMIC_BROKER_CONFIG),
+            "shared_configs": _overrides(node, "broker", node.broker_id(), ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG),
             "user_topics": user_topics,
         },
         "topics": {name: _topic(node, name) for name in topics},
-        "records": _records(node, user_topics),
+        "records": _records(node, [name for name in user_topics if name not in changing_topics]),
         "groups": group_offsets(node),
         "modules": {module["name"]: module for module in node.get("modules")["modules"]},
         "processors": {each["name"]: {**each, "progress": _progress(node, each)} for each in processors},
@@ -112,8 +117,10 @@ def _topic(node, name):
 def _progress(node, processor):
     if processor["state"] == "paused":
         return None
-    (task,) = node.get(f"processors/{processor['name']}/status")["tasks"]
-    return {field: task[field] for field in ("position", "stream_time", "processed", "late", "rejected", "null_keys")}
+    fields = "position", "stream_time", "processed", "late", "rejected", "null_keys"
+    tasks = node.get(f"processors/{processor['name']}/status")["tasks"]
+    progress = [{field: task[field] for field in fields} for task in tasks]
+    return progress[0] if len(progress) == 1 else progress
 
 
 def _records(node, topics):
