@@ -1,0 +1,122 @@
+"""A rolling upgrade from a release. The scenario exists only if $OLD_MILLSTREAM names that release's binary.
+
+tests/released/README.md explains how to build one.
+"""
+
+import collections
+import json
+import os
+import tarfile
+import threading
+
+import server as harness
+from cluster import Node, until, until_equal
+from steps.load import LibrdkafkaLoad
+from steps.operator import CommandLine
+from steps.scenario import equal, extended_scenario
+from steps.topic import all_topics, batch, new_producer_id
+
+OLD_BINARY = os.environ.get("OLD_MILLSTREAM")
+MODULES = harness.TESTS / "released" / "dd51b38" / "plugins.tar.xz"
+SETTINGS = {"default.replication.factor": 3, "min.insync.replicas": 2}
+PARTITIONS = range(3)
+# A row's event time is its number. Windows overlap, so a task always has open state when it moves.
+SIZE_MS, ADVANCE_MS = 10, 5
+PAUSE_SECONDS = 0.02
+
+
+class Windows:
+    """Feeds a processor that lists the numbers in each window, so that a lost, repeated or reordered row shows."""
+
+    def __init__(self, cluster, admin):
+        self.cluster, self.count, self.error = cluster, 0, None
+        self.input = admin.create("numbers", partitions=len(PARTITIONS))
+        with tarfile.open(MODULES) as files:
+            module = cluster[1].api("POST", "modules", files.extractfile("window-aggregates.wasm").read())
+        window = {"type": "hopping", "size_ms": SIZE_MS, "advance_ms": ADVANCE_MS, "grace_ms": 0}
+        body = {"module": module["sha256"], "input": "numbers", "from": "earliest", "output": "lists"}
+        body |= {"window": window, "emit": "final", "time": "field:number"}
+        cluster[1].api("PUT", "processors/lists", {**body, "config": {"aggregate": "list", "value_field": "number"}})
+        self._stops = threading.Event()
+        self._feeder = threading.Thread(target=self._feed, args=[new_producer_id(cluster[1])], daemon=True)
+        self._feeder.start()
+
+    def _feed(self, producer_id):
+        try:
+            while not self._stops.wait(PAUSE_SECONDS):
+                for partition in PARTITIONS:
+                    row = batch(json.dumps({"number": self.count}), producer_id, self.count, f"key-{partition}")
+                    equal(self.count, self.input.append(row, partition=partition), "the offset of a row")
+                self.count += 1
+        except Exception as error:
+            self.error = error
+
+    def _tasks(self, node):
+        if self.error:
+            raise self.error
+        return [(it["state"], it["processed"]) for it in node.api("GET", "processors/lists/status")["tasks"]]
+
+    def wait_for_progress(self):
+        """Waits until every broker reports that every task has closed another window."""
+        goal = self.count + SIZE_MS
+        for node in self.cluster.brokers:
+            until(
+                lambda: self._tasks(node),
+                f"the tasks have processed {goal} rows, according to {node}",
+                lambda tasks: [processed >= goal for _, processed in tasks] == [True] * len(PARTITIONS),
+            )
+
+    def expect_results(self):
+        """A result may repeat when its task moves, but never with another value."""
+        self._stops.set()
+        self._feeder.join()
+        node = self.cluster[1]
+        until_equal([("running", self.count)] * len(PARTITIONS), lambda: self._tasks(node), "the tasks")
+        found, position = collections.defaultdict(set), "from=earliest"
+        while (page := node.api("GET", f"topics/lists/records?{position}"))["records"]:
+            for record in page["records"]:
+                found[record["key"]].add(tuple(record["value"]))
+            position = f"cursor={page['next']}"
+        closed = {tuple(range(start, start + SIZE_MS)) for start in range(0, self.count - SIZE_MS, ADVANCE_MS)}
+        for partition in PARTITIONS:
+            equal(set(), closed ^ found[f"key-{partition}"], f"wrong or missing results of partition {partition}")
+
+
+def wait_until_healthy(cluster):
+    """Asks the current command line, and the HTTP API of each old and new node."""
+    until_equal([], lambda: CommandLine(cluster[1]).health()["faults"], "the list of faults")
+    for node in cluster.brokers:
+        until_equal([], lambda: node.api("GET", "cluster/health")["faults"], f"the list of faults on {node}")
+
+
+def rolling_upgrade_loses_and_repeats_nothing(cluster, admin):
+    nodes = cluster.define(combined=3, settings=SETTINGS)
+    for node in nodes:
+        node.command = lambda node=node: [OLD_BINARY, *Node.command(node)[1:]]
+    cluster.start()
+    topic, windows = admin.create("rolling", partitions=len(PARTITIONS)), Windows(cluster, admin)
+    with LibrdkafkaLoad(topic) as load:
+        windows.wait_for_progress()
+        for node in nodes:
+            node.stop()
+            load.wait_for_progress()
+            windows.wait_for_progress()
+            del node.command
+            node.start()
+            wait_until_healthy(cluster)
+            # The new node now leads partitions, coordinates groups and runs a task beside the old nodes.
+            for each in all_topics(cluster):
+                each.wait_in_sync()
+                admin.elect(each, "preferred")
+                each.wait(lambda it: it.leader == it.replicas[0], "has its preferred leaders")
+            load.wait_for_progress()
+            windows.wait_for_progress()
+    windows.expect_results()
+    for each in (topic, windows.input):
+        for partition in PARTITIONS:
+            each.expect_stored(nodes, each.read(partition), partition)
+    wait_until_healthy(cluster)
+
+
+if OLD_BINARY:
+    extended_scenario(rolling_upgrade_loses_and_repeats_nothing)
