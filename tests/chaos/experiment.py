@@ -52,6 +52,10 @@ class Experiment:
         self.producers = [Producer(partition, history, view) for partition in range(PARTITIONS)]
         self.members = []
 
+    @property
+    def survivors(self):
+        return [machine for machine in self.machines if not machine.is_dead]
+
     def run(self):
         """Raises ServerError if the run cannot continue. The evidence then holds what was seen so far."""
         try:
@@ -130,9 +134,10 @@ class Experiment:
         """Goes through the kinds in shuffled cycles. The first cycle always completes and has no very long faults."""
         dice, kinds = random.Random(self.options.seed), self.options.faults
         end = time.monotonic() + self.options.seconds
+        opening = ["dead-node"] if self.options.dead_node else []
         cycles = (dice.sample(kinds, len(kinds)) for _ in itertools.count())
-        for number, kind in enumerate(itertools.chain.from_iterable(cycles), 1):
-            spare = end - time.monotonic() if number > len(kinds) else 0
+        for number, kind in enumerate(itertools.chain(opening, itertools.chain.from_iterable(cycles)), 1):
+            spare = end - time.monotonic() if number > len(opening) + len(kinds) else 0
             if spare < 0:
                 return
             self._inject(number, kind, max(spare, faults.BEYOND_SESSION[1]))
@@ -141,10 +146,10 @@ class Experiment:
         dice = random.Random(f"{self.options.seed}/{number}")
         is_hurried, hits_controller = dice.random() < HURRIED_SHARE, dice.random() < 0.5
         controller = self._controller()
-        machines = dice.sample(self.machines, len(self.machines))
+        machines = dice.sample(self.survivors, len(self.survivors))
         machines.sort(key=lambda machine: (machine.id == controller) != hits_controller)
         self.history.say(f"fault {number}: {kind} (node {controller} is the controller)")
-        for text in faults.KINDS[kind](faults.Turn(dice, machines, seconds_max)):
+        for text in faults.ALL[kind](faults.Turn(dice, machines, seconds_max)):
             self.history.say(f"  {text}")
         self.view.healed_at = time.monotonic()
         self.history.say("  healed")
@@ -159,8 +164,8 @@ class Experiment:
         topics, claims = [{"TopicName": "__cluster_metadata", "Partitions": [{}]}], []
 
         def ask():
-            for node_id in NODE_IDS:
-                with Connection(node_id, port=CONTROLLER_PORT) as node:
+            for machine in self.survivors:
+                with Connection(machine.id, port=CONTROLLER_PORT) as node:
                     response = accepted("describe quorum", node.call("describe_quorum", 0, Topics=topics))
                 if not (quorum := response["Topics"][0]["Partitions"][0])["ErrorCode"]:
                     claims.append((quorum["LeaderEpoch"], quorum["LeaderId"]))
@@ -191,12 +196,12 @@ class Experiment:
         return seconds
 
     def _lagging(self):
-        found = []
-        for node_id in NODE_IDS:
+        found, node_ids = [], {machine.id for machine in self.survivors}
+        for node_id in node_ids:
             with Connection(node_id) as node:
                 in_sync = {key: it["IsrNodes"] for key, it in node.partitions().items()}
             for probe in self.probes:
-                if len(in_sync.get(probe.key, ())) < len(NODE_IDS):
+                if set(in_sync.get(probe.key, ())) != node_ids:
                     found.append(f"node {node_id} lists {in_sync.get(probe.key)} for {probe.name}")
         return found
 
@@ -233,7 +238,7 @@ class Experiment:
 
     def _compare_replicas(self):
         self.evidence.replicas = {
-            name: {machine.id: batch_digests(machine.log_directory / name) for machine in self.machines}
+            name: {machine.id: batch_digests(machine.log_directory / name) for machine in self.survivors}
             for name in (checkers.METADATA_LOG, *(probe.name for probe in self.probes))
         }
         return list(checkers.replicas_are_identical(self.evidence))

@@ -1,6 +1,10 @@
-"""The faults. Each is a generator that injects its fault, yields descriptions of it, and heals it before it ends."""
+"""The faults. Each is a generator that injects its fault, yields descriptions of it, and heals it before it ends.
+
+The exception is `dead_node`. Every other fault also works on the two nodes that it leaves.
+"""
 
 import dataclasses
+import itertools
 import random
 import signal
 import time
@@ -21,7 +25,7 @@ class Turn:
     """The choices for one fault."""
 
     dice: random.Random
-    # The victim is first.
+    # The machines that are not dead. The victim is first.
     machines: list
     seconds_max: float
 
@@ -74,17 +78,18 @@ def _pause(machine, seconds):
 
 
 def partition(turn):
-    a, b, c = turn.machines
-    shapes = [(f"{a} is isolated", [(a, b), (a, c)])] * 2
-    shapes += [(f"between {a} and {b}", [(a, b)]), ("every node is isolated", [(a, b), (a, c), (b, c)])]
+    a, b, *_ = turn.machines
+    every_pair = list(itertools.combinations(turn.machines, 2))
+    shapes = [(f"{a} is isolated", [pair for pair in every_pair if a in pair])] * 2
+    shapes += [(f"between {a} and {b}", [(a, b)]), ("every node is isolated", every_pair)]
     text, pairs = turn.dice.choice(shapes)
     return _drop(turn, text, pairs + [pair[::-1] for pair in pairs], "")
 
 
 def one_way_partition(turn):
     """Dropping all packets in one direction stalls TCP in both. Dropping by port lets the other side still call."""
-    a, b, c = turn.machines
-    direction, pairs = turn.dice.choice([("from", [(a, b), (a, c)]), ("to", [(b, a), (c, a)])])
+    a, *others = turn.machines
+    direction, pairs = turn.dice.choice([("from", [(a, it) for it in others]), ("to", [(it, a) for it in others])])
     matches = {
         "packets": "",
         "requests": f"tcp dport {{ {BROKER_PORT}, {CONTROLLER_PORT} }}",
@@ -145,9 +150,17 @@ def staggered_power_loss(turn):
     """The first node misses acknowledged records and is the first to return. It must not lead."""
     yield from _cut_power(turn, turn.machines[:1], turn.seconds(BEYOND_SESSION))
     yield from _cut_power(turn, turn.machines[1:], 0)
-    _restore_power(turn.machines[:2])
+    _restore_power(turn.machines[:-1])
     time.sleep(turn.seconds((1, 4)))
-    _restore_power(turn.machines[2:])
+    _restore_power(turn.machines[-1:])
+
+
+def dead_node(turn):
+    """All nodes lose power, and the first never returns. It may have led, and may have had the longest log."""
+    yield from _cut_power(turn, turn.machines, turn.seconds((0, 2)))
+    turn.machines[0].is_dead = True
+    yield f"{turn.machines[0]} stays dead"
+    _restore_power(turn.machines[1:])
 
 
 def _cut_power(turn, victims, seconds):
@@ -180,3 +193,4 @@ KINDS = {
         total_power_loss, staggered_power_loss,
     )
 }  # fmt: skip
+ALL = {"dead-node": dead_node, **KINDS}

@@ -173,6 +173,7 @@ class Machine:
         self.log_directory = self.disk.root / "data" / "log"
         self.log_file = output / f"node-{node_id}.log"
         self.process = None
+        self.is_dead = False
         # Exit codes of processes that the test did not kill.
         self.exits = []
         self._boot_id = folder / "boot-id"
