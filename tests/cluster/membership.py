@@ -1,5 +1,7 @@
 """Brokers that join and leave, and the nodes that a cluster must refuse."""
 
+import shutil
+
 from cluster import BROKER, COMBINED, new_cluster_id, until_equal
 from steps import quorum
 from steps.admin import ALL_BROKERS, config_on
@@ -57,6 +59,23 @@ def e23_second_broker_with_a_live_id_is_refused(cluster, admin):
     topic.write("after")
     equal(before, (admin.describe(topic), registrations(first)), "partitions and registrations")
     topic.expect_stored(cluster.brokers, ["before", "after"])
+
+
+@scenario
+def clone_of_a_running_node_is_refused(cluster, admin):
+    cluster.form(combined=3, brokers=1, settings=NO_TIMEOUTS)
+    topic = admin.create("undisturbed", [3, 4])
+    topic.write("before")
+    for original in (cluster[3], cluster[4]):
+        clone = cluster.add(original.id, original.settings["process.roles"])
+        original.stop()
+        shutil.copytree(original.data_directory, clone.data_directory)
+        original.start()
+        clone.settings["advertised.listeners"] = original.settings["listeners"]
+        contains(refusal(clone), "already running at")
+    topic.wait_in_sync()
+    topic.write("after")
+    topic.expect_stored([cluster[3], cluster[4]], ["before", "after"])
 
 
 @scenario

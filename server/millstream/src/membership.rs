@@ -11,6 +11,7 @@ use protocol::Response;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::directories::draw;
 
@@ -106,6 +107,27 @@ impl Membership {
         });
         bail!("{subject} cluster {own}, but the controller at {address} has cluster id {theirs}")
     }
+}
+
+/// Fails if another process answers at this controller's advertised address. It is the original of a cloned disk, and
+/// the quorum would count the votes and acknowledgements of both as those of one voter.
+pub(crate) async fn check_not_running(bound: &[Listener], advertised: &[Advertised]) -> anyhow::Result<()> {
+    let Some(own) = advertised.first() else { return Ok(()) };
+    let address = Address {
+        host: own.host.clone(),
+        port: own.port,
+    };
+    let bound: Vec<SocketAddr> = bound.iter().filter_map(|it| it.local_address().ok()).collect();
+    // This node does not answer yet, so a probe of its own listener would take the whole wait.
+    if timeout(PROBE_WAIT_MAX, reaches(&address, &bound)).await == Ok(false)
+        && let Some((address, _)) = probe(address).await
+    {
+        bail!(
+            "another controller is already running at {address}, which this node advertises: stop that one, or give this \
+             node its own node.id, address and empty log directories"
+        );
+    }
+    Ok(())
 }
 
 /// Whether a connection to `address` arrives at one of the sockets in `bound`.

@@ -22,7 +22,7 @@ use tracing::info;
 use crate::config::{NodeConfig, ServeArgs, controller_port, warn_about_min_in_sync, warn_about_replication};
 use crate::directories::{Directories, draw, stored_cluster_id};
 use crate::listeners::Listeners;
-use crate::membership::Membership;
+use crate::membership::{Membership, check_not_running};
 use crate::node::{self, QuorumParts};
 use crate::{output, service_manager, telemetry};
 use broker_role::{BrokerRole, Prepared, greeting};
@@ -135,6 +135,9 @@ impl Node {
         let stored_id = stored_cluster_id(settings);
         let mut membership = Membership::find(settings, &listeners.controller, endpoints).await;
         membership.check(settings, stored_id.as_deref()).await?;
+        if stored_id.is_some() && !membership.others.is_empty() {
+            check_not_running(&listeners.controller, endpoints).await?;
+        }
         let found = Directories::open(settings, |paths, metadata_directory| {
             node::format(settings, &membership, paths, metadata_directory, endpoints, clock.now())
         })?;

@@ -1,10 +1,10 @@
 //! BrokerRegistration: adds a broker to the cluster, fenced until it has caught up (KIP-631, KIP-858, KIP-966).
 //!
 //! The broker epoch is the end offset of the metadata log. A repeated request from the same incarnation keeps its epoch
-//! and fencing state. Another incarnation is rejected while the first has an active session, unless it is evidently
-//! a restart. UnregisterBroker removes a broker for good.
+//! and fencing state. Another incarnation is rejected while the first sends heartbeats. UnregisterBroker removes a broker for good.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use model::{BrokerId, DirectoryId, ErrorCode, Monotonic};
 use protocol::internal_records::metadata::{RegisterBrokerRecord, UnregisterBrokerRecord, register_broker_record};
@@ -17,6 +17,9 @@ use super::features::is_millstream_broker;
 use super::partition_change::ReplicaLog;
 use super::{Controller, OpContext, Outcome, Refusal};
 use crate::image::{BrokerRegistration, SupportedRange};
+
+/// A third of the default session timeout. A broker with the default interval has missed a heartbeat by then.
+const SILENCE: Duration = Duration::from_secs(3);
 
 impl Controller {
     /// # Errors
@@ -124,10 +127,18 @@ impl Controller {
                 listeners.any(|listener| listener.host == known.host && listener.port == known.port)
             });
         let same_disk = existing.directories.iter().any(|id| request.log_dirs.contains(id));
-        // The same addresses with another disk are either a replaced disk or a configuration copied to another machine.
-        // A missed heartbeat tells them apart.
-        let is_silent = now.since(session.last_contact) >= self.options.session_timeout / 3;
-        has_stopped || is_local || (same_addresses && (same_disk || is_silent))
+        // A restart and a copy on another machine have the same addresses, and a cloned disk has the same directory ids.
+        // Only the heartbeats of the original tell them apart.
+        let is_silent = now.since(session.last_contact) >= self.silence_min() || (same_disk && session.is_inherited);
+        has_stopped || is_local || (same_addresses && is_silent)
+    }
+
+    /// The time without a heartbeat after which a broker has evidently missed one.
+    fn silence_min(&self) -> Duration {
+        let interval = self.options.static_configs.get("broker.heartbeat.interval.ms");
+        let interval = interval.and_then(|text| text.trim().parse::<u32>().ok());
+        let two_intervals = Duration::from_millis(2 * u64::from(interval.unwrap_or_default()));
+        two_intervals.max(SILENCE).min(self.options.session_timeout / 3)
     }
 
     fn check_directories(&self, id: BrokerId, directories: &[DirectoryId]) -> Result<(), Refusal> {

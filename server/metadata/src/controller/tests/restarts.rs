@@ -48,6 +48,21 @@ fn a_restart_is_accepted_at_once_and_a_twin_is_not() {
 }
 
 #[test]
+fn a_clone_is_refused_while_the_original_sends_heartbeats() {
+    let mut cluster = Cluster::founded();
+    restart(&mut cluster, &at_port(1, registration(0, 1)));
+    let clone = at_port(1, registration(0, 2));
+    for _ in 0..10 {
+        cluster.pass(2_000);
+        let refusal = cluster.register(&clone).unwrap_err();
+        assert_eq!(refusal.code, ErrorCode::DuplicateBrokerRegistration);
+        cluster.unfence(0);
+    }
+    cluster.pass(3_000);
+    assert!(cluster.register(&clone).is_ok());
+}
+
+#[test]
 fn the_id_of_a_stopped_broker_is_free_at_once() {
     for fails_over in [false, true] {
         let mut cluster = Cluster::with_brokers(1);
