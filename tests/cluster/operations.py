@@ -87,6 +87,17 @@ def health_names_the_faults_of_a_lost_broker(cluster, admin):
 
 
 @scenario
+def health_names_brokers_that_advertise_one_address(cluster, _admin):
+    (first,) = cluster.form(combined=1)
+    cluster.add(2, BROKER, {"advertised.listeners": f"PLAINTEXT://{first.bootstrap}"}).start()
+    until(
+        lambda: {fault["code"]: fault["nodes"] for fault in CommandLine(first).health()["faults"]},
+        "the shared address is a fault",
+        lambda it: it.get("duplicate_address") == [1, 2],
+    )
+
+
+@scenario
 def commands_name_an_offline_partition_and_consume_can_be_stopped(cluster, admin):
     first, second = cluster.form(combined=1, brokers=1)
     topic = admin.create("lost", [2])

@@ -93,6 +93,7 @@ impl ClusterState {
     pub fn faults(&self) -> Vec<ClusterFault> {
         let mut faults = self.partition_faults();
         faults.extend(self.brokers.values().flat_map(broker_faults));
+        faults.extend(self.address_faults());
         faults.extend(self.reported_faults.iter().cloned());
         match &self.quorum {
             Some(quorum) => {
@@ -119,6 +120,25 @@ impl ClusterState {
         }
         faults.sort_by_key(|fault| fault.kind);
         faults
+    }
+
+    /// One fault for each address that several running brokers advertise.
+    fn address_faults(&self) -> Vec<ClusterFault> {
+        let mut advertisers: BTreeMap<String, Vec<BrokerId>> = BTreeMap::new();
+        for broker in self.brokers.values().filter(|broker| !broker.fenced) {
+            let address = broker.node.address().to_ascii_lowercase();
+            advertisers.entry(address).or_default().push(broker.node.id);
+        }
+        let shared = advertisers.into_iter().filter(|(_, ids)| ids.len() > 1);
+        let faults = shared.map(|(address, ids)| {
+            let detail = format!(
+                "The address {address} is advertised by {}. Clients and followers reach at most one of them.",
+                brokers(&ids)
+            );
+            let remedy = "Set advertised.listeners on each broker to an address of its own, and restart it.";
+            ClusterFault::new(FaultKind::DuplicateAddress, &ids, detail, remedy)
+        });
+        faults.collect()
     }
 
     /// One fault for each kind, with all its partitions.
@@ -343,6 +363,17 @@ mod tests {
         let mut state = cluster("aaa", &[&[1, 2, 3]]);
         state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
         assert!(state.faults()[0].remedy.contains("read the server log of broker 3"));
+    }
+
+    #[test]
+    fn running_brokers_must_not_share_an_address() {
+        let mut state = cluster("aaa", &[]);
+        for broker in state.brokers.values_mut() {
+            broker.node.host = "localhost".to_owned();
+        }
+        assert_eq!(found(&state), ["duplicate_address [1, 2, 3]"]);
+        state.brokers.values_mut().skip(1).for_each(|it| it.fenced = true);
+        assert_eq!(found(&state), ["fenced_broker [2]", "fenced_broker [3]"]);
     }
 
     #[test]
