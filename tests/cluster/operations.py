@@ -1,5 +1,6 @@
 """Every verb of `millstream cluster`, once on the command line and once over HTTP."""
 
+import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -71,11 +72,11 @@ def health_names_the_faults_of_a_lost_broker(cluster, admin):
     admin.create("strict", [1, 2], configs={"min.insync.replicas": 2})
     admin.create("lenient", [1, 2])
     second.kill()
-    codes = ("offline_partitions", "under_min_isr_partitions", "fenced_broker", "under_replicated_partitions")
+    codes = ("offline_partitions", "under_min_isr_partitions", "fenced_broker")
     for operator in both(first):
         faults = expect_faults(operator, **dict.fromkeys(codes, [2]))
         named = [[name for name in it["partitions"] if not name.startswith("__")] for it in faults]
-        equal([["offline-0"], ["strict-0"], [], ["lenient-0"]], named, "the partitions of each fault")
+        equal([["offline-0"], ["strict-0"], ["lenient-0", "offline-0", "strict-0"]], named, "the partitions of each fault")
         contains(faults[0]["remedy"], "only replica is gone")
     for advice in ("Start broker 2.", "1 topic with only one replica"):
         expect_refusal(advice, CommandLine(first).run, "health")
@@ -84,6 +85,19 @@ def health_names_the_faults_of_a_lost_broker(cluster, admin):
     second.start()
     for operator in both(second):
         expect_faults(operator)
+
+
+@scenario
+def dead_node_is_one_fault_and_the_advised_commands_work(cluster, admin):
+    first, _, third = cluster.form(combined=3, settings={"min.insync.replicas": 2})
+    topic, operator = admin.create("kept", [1, 2, 3]), CommandLine(first)
+    third.kill()
+    (fault,) = expect_faults(operator, fenced_broker=[3])
+    contains(fault["detail"], "writes still work")
+    for command in re.findall(r"`millstream cluster (.*?)`", fault["remedy"]):
+        operator.run(*command.split())
+    expect_faults(operator)
+    topic.write("record")
 
 
 @scenario

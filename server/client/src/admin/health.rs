@@ -92,12 +92,18 @@ impl ClusterState {
     #[must_use]
     pub fn faults(&self) -> Vec<ClusterFault> {
         let mut faults = self.partition_faults();
-        faults.extend(self.brokers.values().flat_map(broker_faults));
+        for broker in self.brokers.values() {
+            if broker.fenced {
+                faults.push(self.fenced_fault(broker.node.id));
+            } else {
+                faults.extend(broker_faults(broker));
+            }
+        }
         faults.extend(self.address_faults());
         faults.extend(self.reported_faults.iter().cloned());
         match &self.quorum {
             Some(quorum) => {
-                for voter in &quorum.voters {
+                for voter in quorum.voters.iter().filter(|voter| !self.is_fenced(voter.id)) {
                     faults.extend(voter_fault(quorum, voter));
                     faults.extend(
                         self.settings
@@ -120,6 +126,54 @@ impl ClusterState {
         }
         faults.sort_by_key(|fault| fault.kind);
         faults
+    }
+
+    fn is_fenced(&self, id: BrokerId) -> bool {
+        self.brokers.get(&id).is_some_and(|broker| broker.fenced)
+    }
+
+    /// A node that is down, with its consequences for the partitions and the quorum.
+    fn fenced_fault(&self, id: BrokerId) -> ClusterFault {
+        let hosted = || self.partitions.iter().filter(|(_, it)| it.replicas.contains(&id));
+        let failing = hosted().filter(|(_, it)| self.diagnose(it).is_some_and(|(kind, _)| kind.is_critical()));
+        let mut partitions: Vec<TopicPartition> = hosted().map(|(name, _)| name.clone()).collect();
+        sort_for_reports(&mut partitions);
+        let mut detail = format!("Broker {id} is fenced: it is stopped, starting, or cut off from the controller.");
+        match (partitions.len(), failing.count()) {
+            (0, _) => {}
+            (count, 0) => detail += &format!(" {} a replica. Reads and writes still work.", lack(count)),
+            (count, failing) => detail += &format!(" {} a replica. Writes fail on {failing} of them.", lack(count)),
+        }
+        if let Some(quorum) = &self.quorum
+            && quorum.voter(id).is_some_and(QuorumMember::is_lagging)
+        {
+            let voting = quorum.voters.iter().filter(|voter| !voter.is_lagging()).count();
+            detail += &format!(" The quorum works with {voting} of {} voters.", quorum.voters.len());
+        }
+        let mut commands = Vec::new();
+        if self.quorum.as_ref().is_some_and(|quorum| quorum.voter(id).is_some()) {
+            commands.push(format!("`millstream cluster voters remove {id}`"));
+        }
+        let takes_replicas = |other: &&BrokerId| !self.is_fenced(**other) && !self.is_cordoned(**other);
+        let remaining = self.brokers.keys().filter(takes_replicas).count();
+        if hosted().any(|(_, it)| it.target().len() > remaining) {
+            commands.push(format!("`millstream cluster drain {id} --reduce-replication --wait`"));
+        } else if !partitions.is_empty() {
+            commands.push(format!("`millstream cluster drain {id} --wait`"));
+        }
+        commands.push(format!("`millstream cluster unregister {id}`"));
+        let mut remedy = "Start it.".to_owned();
+        // These steps need a controller, and a leader to copy each partition from.
+        if self.quorum.is_some() && hosted().all(|(_, it)| it.leader.is_some()) {
+            remedy += &format!(
+                " If its disk is lost, start an empty node with node.id={id}. To go on without it, run {}.",
+                commands.join(", then ")
+            );
+        }
+        ClusterFault {
+            partitions,
+            ..ClusterFault::new(FaultKind::FencedBroker, &[id], detail, remedy)
+        }
     }
 
     /// One fault for each address that several running brokers advertise.
@@ -145,15 +199,18 @@ impl ClusterState {
     fn partition_faults(&self) -> Vec<ClusterFault> {
         let mut found: BTreeMap<FaultKind, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
         for (name, partition) in &self.partitions {
-            if let Some((kind, missing)) = self.stranded(partition).or_else(|| diagnose(partition)) {
+            if let Some((kind, missing)) = self.diagnose(partition) {
+                // The fault of a fenced broker includes the replicas that are missing because of it.
+                if kind == FaultKind::UnderReplicated && missing.iter().all(|id| self.is_fenced(*id)) {
+                    continue;
+                }
                 let (nodes, partitions) = found.entry(kind).or_default();
                 nodes.extend(missing);
                 partitions.push(name.clone());
             }
         }
         let faults = found.into_iter().map(|(kind, (nodes, mut partitions))| {
-            // Reports show only the first few, and internal topics have many.
-            partitions.sort_by_key(|name| name.topic.as_str().starts_with("__"));
+            sort_for_reports(&mut partitions);
             let nodes: Vec<BrokerId> = nodes.into_iter().collect();
             let subject = match partitions.len() {
                 1 => "1 partition is".to_owned(),
@@ -164,7 +221,7 @@ impl ClusterState {
                 FaultKind::UnderMinInSync => {
                     "below min.insync.replicas, so writes with acks=all fail. Replicas are out of sync on"
                 }
-                _ => "under-replicated. Replicas are out of sync on",
+                _ => "under-replicated. Reads and writes still work. Replicas are out of sync on",
             };
             let detail = format!("{subject} {condition} {}.", brokers(&nodes));
             ClusterFault {
@@ -176,6 +233,10 @@ impl ClusterState {
             }
         });
         faults.collect()
+    }
+
+    fn diagnose(&self, partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
+        self.stranded(partition).or_else(|| worst_fault(partition))
     }
 
     /// Without a controller, a partition stays with its dead leader.
@@ -221,7 +282,7 @@ impl ClusterState {
 }
 
 /// A partition's worst fault, and the replicas that it lacks. Replicas that a move adds are expected to be behind.
-fn diagnose(partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
+fn worst_fault(partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
     let original = partition.original();
     if partition.leader.is_none() {
         let awaited = if partition.awaited.is_empty() {
@@ -241,13 +302,6 @@ fn diagnose(partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
 
 fn broker_faults(broker: &BrokerState) -> Vec<ClusterFault> {
     let id = broker.node.id;
-    if broker.fenced {
-        let detail = format!("Broker {id} is fenced: it is stopped, starting, or cut off from the controller.");
-        let remedy = format!(
-            "Start it. If it is gone for good, run `millstream cluster drain {id} --wait`, then `millstream cluster unregister {id}`."
-        );
-        return vec![ClusterFault::new(FaultKind::FencedBroker, &[id], detail, remedy)];
-    }
     let Some(directories) = &broker.directories else {
         let detail = format!("Broker {id} does not answer at {}.", broker.node.address());
         let remedy = "Check its process, its advertised.listeners and the network.";
@@ -319,6 +373,18 @@ fn standalone_fault(quorum: &Quorum, voter: &QuorumMember, settings: &NodeSettin
     })
 }
 
+/// Reports show only the first few partitions, and internal topics have many.
+fn sort_for_reports(partitions: &mut [TopicPartition]) {
+    partitions.sort_by_key(|name| name.topic.as_str().starts_with("__"));
+}
+
+fn lack(partition_count: usize) -> String {
+    match partition_count {
+        1 => "1 partition lacks".to_owned(),
+        count => format!("{count} partitions lack"),
+    }
+}
+
 /// `broker 1` or `brokers 1, 2`.
 fn brokers(ids: &[BrokerId]) -> String {
     let shown: Vec<String> = ids.iter().map(ToString::to_string).collect();
@@ -363,6 +429,27 @@ mod tests {
         let mut state = cluster("aaa", &[&[1, 2, 3]]);
         state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
         assert!(state.faults()[0].remedy.contains("read the server log of broker 3"));
+    }
+
+    #[test]
+    fn a_dead_node_is_one_fault_with_its_consequences() {
+        for (racks, drain) in [
+            ("aaa", "drain 3 --reduce-replication --wait"),
+            ("aaaa", "drain 3 --wait"),
+        ] {
+            let mut state = cluster(racks, &[&[1, 2, 3]]);
+            state.brokers.get_mut(&BrokerId::new(3)).unwrap().fenced = true;
+            state.quorum.as_mut().unwrap().voters[2].since_caught_up = None;
+            state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
+            assert_eq!(found(&state), ["fenced_broker [3]"]);
+            let ClusterFault { detail, remedy, .. } = state.faults().remove(0);
+            assert!(detail.contains("writes still work. The quorum works with"), "{detail}");
+            assert!(remedy.contains(drain) && remedy.contains("voters remove 3"), "{remedy}");
+
+            state.partitions.values_mut().next().unwrap().min_in_sync = Some(3);
+            assert_eq!(found(&state), ["under_min_isr_partitions [3]", "fenced_broker [3]"]);
+            assert!(state.faults()[1].detail.contains("Writes fail on 1 of them"));
+        }
     }
 
     #[test]
