@@ -121,24 +121,19 @@ def voters_are_added_and_removed_one_at_a_time(cluster, admin):
 
 
 @scenario
-def wiped_voter_has_no_vote_until_it_is_added_again(cluster, admin):
-    # The lowest id founded the cluster, and it must not do so again.
-    nodes = wiped, second, _ = cluster.form(combined=3)
+def wiped_voters_take_their_votes_back_in_turn(cluster, admin):
+    nodes = cluster.form(combined=3)
     topic = admin.create("kept", [1, 2, 3])
     topic.write("before")
-    voters = admin.describe_quorum().voters
-    wiped.kill()
-    wiped.wipe()
-    cluster.start()
-    quorum.wait_caught_up(cluster, wiped)
-    assert quorum.directory_id(wiped) != voters[wiped.id]
-    equal(voters, admin.describe_quorum().voters, "voters")
-    admin.remove_voter(wiped.id, voters[wiped.id])
-    admin.add_voter(wiped)
-    quorum.expect_voters(cluster, nodes)
-    topic.wait_in_sync()
-    second.kill()
-    admin.create("needs-the-new-vote", [1, 3])
+    # The lowest id founded the cluster, and it must not do so again.
+    for wiped in nodes[:2]:
+        wiped.kill()
+        wiped.wipe()
+        cluster.start()
+        quorum.expect_voters(cluster, nodes)
+        topic.wait_in_sync()
+    nodes[2].stop()
+    admin.create("needs-the-new-votes", [1, 2])
     topic.write("after")
     topic.expect_stored(cluster.brokers, ["before", "after"])
 

@@ -5,6 +5,7 @@ import re
 from cluster import COMBINED, until
 from steps import quorum
 from steps.scenario import contains, equal, scenario
+from steps.topic import Topic
 
 NO_QUORUM_KEYS = {"process.roles": None, "controller.quorum.bootstrap.servers": None, "millstream.cluster.id": None}
 
@@ -82,3 +83,24 @@ def empty_majority_joins_the_cluster_of_a_listed_voter(cluster, admin):
     cluster.start()
     expect_one_cluster(cluster, voters=[third])
     equal(["kept"], topic.read(), "records")
+
+
+@scenario
+def broker_refuses_a_cluster_that_was_founded_again(cluster, admin):
+    broker, controller = cluster.form(controllers=1, brokers=1)
+    topic = admin.create("kept", [1])
+    topic.write("record")
+    broker.stop()
+    controller.stop()
+    volume = controller.data_directory.rename(controller.directory / "volume")
+    stored = Topic(cluster, quorum.METADATA_TOPIC).stored_bytes(broker)
+    controller.start()
+    equal(1, broker.launch().wait_exit(), "the exit code of the broker")
+    contains(broker.log(), "another founding")
+    equal(stored, Topic(cluster, quorum.METADATA_TOPIC).stored_bytes(broker), "the broker's metadata log")
+    assert (broker.log_directory / ".kafka_cleanshutdown").exists(), "the clean shutdown is forgotten"
+    controller.stop()
+    controller.wipe()
+    volume.rename(controller.data_directory)
+    cluster.start()
+    equal(["record"], topic.read(), "records")

@@ -5,7 +5,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import server as harness
-from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, until, until_equal
+from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, claim_port, until, until_equal
 from steps import quorum
 from steps.admin import THROTTLE_SIDES, config_on
 from steps.operator import CommandLine, Http, expect_refusal
@@ -286,7 +286,11 @@ def grow_quorum_and_replace_a_disk(cluster, operator_kind, founder_roles):
     # With that line, the founder joins its old cluster even with an empty disk.
     first.stop()
     first.wipe()
-    first.settings[key] = addresses
+    # It is not listed and has a new address, so it cannot tell that the vote is its own.
+    first.controller_port = claim_port()
+    first.controller_address = f"127.0.0.1:{first.controller_port}"
+    listeners = [f"PLAINTEXT://{first.bootstrap}"] * first.is_broker + [f"CONTROLLER://{first.controller_address}"]
+    first.settings |= {key: addresses, "listeners": ",".join(listeners)}
     cluster.start()
     expect_faults(operator, replaced_voter=[1])
     expect_refusal("no running majority", operator.remove_voter, second)

@@ -72,7 +72,10 @@ pub enum RegistrationError {
     Duplicate { broker_id: i32, address: String },
     #[error("the controller did not register broker {broker_id} within {} s", wait.as_secs())]
     Timeout { broker_id: i32, wait: Duration },
-    #[error("broker {broker_id} was unregistered, or another process has registered with its node.id")]
+    #[error(
+        "broker {broker_id} was unregistered, another process has registered with its node.id, or the controllers have lost \
+         their metadata"
+    )]
     Replaced { broker_id: i32 },
 }
 

@@ -59,9 +59,12 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
     let (mut node, prepared) = Node::start(config).await?;
     let (quorum, settings) = (node.quorum.handle(), &prepared.config.settings);
     let joined = quorum.image_when(|image| image.features.metadata_version().is_some());
-    if node.run_until(joined).await?.is_none() {
-        // No log was opened, so a clean shutdown before this run still holds.
-        return node.stop(prepared.directories.previous_broker_epoch()).await;
+    // No log is open yet, so a clean shutdown before this run still holds.
+    let clean_epoch = prepared.directories.previous_broker_epoch();
+    match node.run_until(joined).await {
+        Ok(Some(_)) => {}
+        Ok(None) => return node.stop(clean_epoch).await,
+        Err(error) => return mark_clean(&node.directories, clean_epoch).and(Err(error)),
     }
     let status = quorum.status();
     if settings.roles.controller && !status.is_voter && !settings.quorum.auto_join {
@@ -200,10 +203,12 @@ impl Node {
     async fn stop(mut self, clean_epoch: Option<i64>) -> anyhow::Result<()> {
         self.quorum.stop().await.context("cannot close the metadata log")?;
         self.controller_listeners.close().await;
-        if let Some(broker_epoch) = clean_epoch {
-            self.directories.mark_clean(broker_epoch)?;
-        }
+        mark_clean(&self.directories, clean_epoch)?;
         info!("shut down cleanly");
         Ok(())
     }
+}
+
+fn mark_clean(directories: &LogDirectories, clean_epoch: Option<i64>) -> anyhow::Result<()> {
+    Ok(clean_epoch.map_or(Ok(()), |epoch| directories.mark_clean(epoch))?)
 }

@@ -29,6 +29,7 @@ use storage::disk::{Disk, replace_file};
 use storage::log_directory::{MetaProperties, MetaPropertiesError};
 use storage::transfer::{CopyOptions, Inventory, SourceLock, Staging, Tally, TransferError, lock_source, stock};
 
+use crate::identity_file::IDENTITY_FILE;
 use crate::metadata_log::{
     METADATA_TOPIC, MetadataLogError, QUORUM_STATE, metadata_directory, write_partition_metadata,
 };
@@ -127,7 +128,8 @@ impl<D: Disk> Exchange<D> {
         if metadata_directory != source {
             locks.push(lock_source(&disk, metadata_directory)?);
         }
-        let inventory = stock(&disk, source, &[&format!("{METADATA_TOPIC}-0"), BOOTSTRAP_CHECKPOINT])?;
+        let apart = [&format!("{METADATA_TOPIC}-0"), BOOTSTRAP_CHECKPOINT, IDENTITY_FILE];
+        let inventory = stock(&disk, source, &apart)?;
         let refused = |refusal| ExchangeError::Refused {
             path: source.clone(),
             refusal,

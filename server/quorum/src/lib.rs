@@ -20,6 +20,7 @@ pub mod exchange;
 mod format;
 mod handle;
 mod handlers;
+mod identity_file;
 mod image_publisher;
 mod metadata_log;
 mod moment;

@@ -27,13 +27,14 @@ use model::{ControllerEpoch, Offset, PartitionIndex, Timestamp, TopicName, Topic
 use protocol::internal_records::control::ControlRecord;
 use protocol::internal_records::metadata::MetadataRecord;
 pub use raft::METADATA_TOPIC;
-use raft::{Log, QuorumState, QuorumStateError, ReplicaKey, SnapshotId, VoterHistory, VoterSet};
+use raft::{Identity, Log, QuorumState, QuorumStateError, ReplicaKey, SnapshotId, VoterHistory, VoterSet};
 use storage::disk::{Disk, is_full, read_small_file, replace_file};
 use storage::{
     AppendAs, DamagedRange, LogOptions, Offsets, Origin, PartitionLog, RECOVERY_POINT_CHECKPOINT, Read, ReadError,
     ReadRequest, Start, SyncDone, SyncHandle, Wait, read_checkpoint, write_checkpoint,
 };
 
+use crate::identity_file;
 use crate::snapshot_file::{self, append_control, leader_epoch};
 pub(crate) use batches::{BATCH_BYTES_MAX, note_voters, replay_batch, replay_snapshot};
 pub use error::MetadataLogError;
@@ -325,6 +326,11 @@ impl<D: Disk> MetadataLog<D> {
         let text = state.render(self.history.kraft_version(), &voters);
         let saved = replace_file(&self.disk, &self.directory.join(QUORUM_STATE), text.as_bytes());
         saved.map_err(MetadataLogError::io("cannot write quorum-state"))
+    }
+
+    pub(crate) fn save_identity(&self, identity: &Identity) -> Result<(), MetadataLogError> {
+        let log_directory = self.directory.parent().expect("the directory is in a log directory");
+        identity_file::write(&self.disk, log_directory, identity)
     }
 
     /// Appends control records as one batch. Returns the log's end.

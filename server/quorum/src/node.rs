@@ -23,12 +23,12 @@ use protocol::{Request, Response};
 use raft::{Log, QuorumState, Raft, RequestId, SendError, SnapshotId};
 use storage::{Disk, SyncDone, SyncHandle};
 
-use crate::describe_quorum;
 use crate::metadata_log::{MetadataLog, SnapshotJob, WrittenSnapshot, metadata_directory};
 use crate::moment::Moment;
 use crate::operations::{self, disk_refused, not_controller};
 use crate::options::NodeOptions;
 use crate::snapshot_file::SnapshotError;
+use crate::{describe_quorum, identity_file};
 use active::Active;
 pub use active::Call;
 pub use output::{NodeError, Output};
@@ -51,6 +51,8 @@ pub struct Node<D: Disk> {
     raft: Raft,
     /// The core's state, while the disk is too full to save it.
     unsaved: Option<QuorumState>,
+    /// Whether the disk was too full to save the core's identity.
+    is_identity_unsaved: bool,
     bootstrap: Vec<MetadataRecord>,
     role: Role,
     /// The state from which the active controller started.
@@ -85,15 +87,16 @@ impl<D: Disk> Node<D> {
         if !options.endpoints.is_empty() && disk.list(&directory).is_err_and(|it| it.kind() == ErrorKind::NotFound) {
             return Err(NodeError::LogRemoved(directory));
         }
-        let raft = options.raft();
+        let (raft, identity) = (options.raft(), identity_file::read(&disk, log_directory)?);
         let (log, loaded) = MetadataLog::open(disk, log_directory, options.log, raft.listed_voters.clone(), now.wall)?;
         let seed = u128::from_be_bytes(*options.incarnation_id.as_bytes()) as u64;
         let mut node = Node {
-            raft: Raft::start(raft, loaded.quorum_state, seed, &log, now.monotonic)?,
+            raft: Raft::start(raft, loaded.quorum_state, identity, seed, &log, now.monotonic)?,
             high_watermark: loaded.replay.image().end_offset,
             role: Role::Standby(Box::new(loaded.replay)),
             before_activation: Replay::default(),
             unsaved: None,
+            is_identity_unsaved: false,
             bootstrap: loaded.bootstrap,
             latest: Arc::default(),
             dead_brokers: BTreeMap::new(),
@@ -180,6 +183,9 @@ impl<D: Disk> Node<D> {
         self.last_tick = now.monotonic;
         if let Some(state) = self.unsaved.clone() {
             self.save(state)?;
+        }
+        if self.is_identity_unsaved {
+            self.save_identity(self.raft.identity())?;
         }
         // After a pause of the process, the leader must resign before it takes the silence for expired sessions.
         self.proceed(now)?;

@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, DirectoryId, ErrorCode, Offset};
+use model::{BrokerId, DirectoryId, ErrorCode};
 
 use crate::local::{Local, Purpose, Step};
 use crate::message::{Body, Reply};
-use crate::{Address, Effect, Log, ReplicaKey, Voter, VoterSet};
+use crate::{Address, Effect, Exclusion, Log, ReplicaKey, Voter, VoterSet};
 
 #[derive(Debug, Default)]
 pub(crate) struct Discovery {
@@ -20,13 +20,8 @@ pub(crate) struct Discovery {
     directories: BTreeMap<BrokerId, DirectoryId>,
     /// The controllers whose last response said that they are empty.
     empty: BTreeSet<Address>,
-    /// The controllers whose last response said that they belong to another cluster.
-    foreign: BTreeSet<Address>,
-}
-
-/// Whether a node has never been part of a quorum.
-pub(crate) fn is_empty(log: &dyn Log) -> bool {
-    log.end().offset == Offset::ZERO && log.voters().is_empty()
+    /// The controllers whose last response said that they belong to another cluster or founding.
+    pub(crate) foreign: BTreeSet<Address>,
 }
 
 /// The addresses of all other controllers in the configuration and in the log.
@@ -71,7 +66,10 @@ impl Discovery {
             self.foreign.insert(from.clone());
             // One misconfigured controller must not stop the others, and nothing stops a node that has joined.
             if local.high_watermark.is_none() && self.foreign.len() > contacts(local, step.log).len() / 2 {
-                step.effects.push(Effect::WrongCluster(from.clone()));
+                step.effects.push(Effect::Exclude(match reply.body {
+                    Body::OtherFounding => Exclusion::OtherFounding(from.clone()),
+                    _ => Exclusion::OtherCluster(from.clone()),
+                }));
             }
         }
     }
@@ -94,7 +92,8 @@ impl Discovery {
         let mut listed = local.options.listed_voters.iter();
         let is_lowest = listed.next()?.key.id == local.key().id && local.address().is_some();
         // A list of one has nobody to ask. Such a node is a voter from the time it is formatted, or it joins.
-        if !is_lowest || local.options.listed_voters.len() == 1 || !is_empty(log) || !self.awaited(local).is_empty() {
+        if !is_lowest || local.options.listed_voters.len() == 1 || !local.is_new(log) || !self.awaited(local).is_empty()
+        {
             return None;
         }
         let mut voters = vec![local.options.node.clone()];

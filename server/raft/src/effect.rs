@@ -5,7 +5,7 @@ use model::{ControllerEpoch, Offset};
 use protocol::internal_records::control::ControlRecord;
 use protocol::{Request, Response};
 
-use crate::{Address, QuorumState, SnapshotId, VoterSet};
+use crate::{Address, Identity, QuorumState, SnapshotId, VoterSet};
 
 /// Identifies a request that this node received. The caller chooses it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -29,6 +29,8 @@ pub enum SendError {
 pub enum Effect {
     /// Write, sync and rename the file. Until that succeeds, no message may leave and nothing may be appended.
     SaveQuorumState(QuorumState),
+    /// Write, sync and rename the file. If the disk is full, the node may go on and try again later.
+    SaveIdentity(Identity),
     /// Send a request and report its outcome to [`crate::Raft::on_response`].
     Send {
         id: RequestId,
@@ -64,6 +66,17 @@ pub enum Effect {
     Resign {
         epoch: ControllerEpoch,
     },
-    /// Stop the node: most controllers that it knows belong to another cluster. This is one of them.
-    WrongCluster(Address),
+    /// Stop the node.
+    Exclude(Exclusion),
+}
+
+/// The reason why a node must stay out of the quorum that it finds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Exclusion {
+    /// Most controllers that the node knows have another cluster id. This is one of them.
+    OtherCluster(Address),
+    /// Likewise, with the same cluster id and the mark of another founding.
+    OtherFounding(Address),
+    /// The quorum was recovered from a shorter log than this node's.
+    Recovered,
 }

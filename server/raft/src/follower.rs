@@ -52,6 +52,7 @@ impl Follower {
             let end = step.log.end().offset;
             local.commit(high_watermark.min(end), step);
             if end >= high_watermark {
+                local.has_caught_up = true;
                 self.membership.poll(&self.leader, local, step);
             }
         }

@@ -88,7 +88,8 @@ impl Leader {
             if !local.may_stand(step.log) {
                 return Some(Transition::Resigned);
             }
-            local.has_joined = true;
+            local.has_caught_up = true;
+            local.join(step);
         }
         let timeout = local.options.tuning.fetch_timeout;
         let heard = self

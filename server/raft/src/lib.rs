@@ -18,6 +18,7 @@
 //! - The high watermark covers only records that a majority has synced, and advances only once they include a record of
 //!   the leader's epoch. It never moves back.
 //! - A voter set takes effect when it is appended. At most one change is uncommitted, and it concerns one voter.
+//! - A node takes no epoch, leader or record from a node with the [`Mark`] of another founding.
 
 mod ballot;
 mod candidate;
@@ -25,6 +26,7 @@ mod control_records;
 mod discovery;
 mod effect;
 mod follower;
+mod identity;
 mod leader;
 mod local;
 mod log;
@@ -41,7 +43,8 @@ mod voter_set;
 mod wire;
 
 pub use control_records::{ControlRecordError, QuorumRecords, snapshot_footer, snapshot_header};
-pub use effect::{CallId, Effect, RequestId, SendError};
+pub use effect::{CallId, Effect, Exclusion, RequestId, SendError};
+pub use identity::{Identity, Mark, Recovery};
 pub use leader::{QuorumDescription, ReplicaProgress};
 pub use local::Step;
 pub use log::{Log, LogEnd};

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use model::{BrokerId, ErrorCode, Monotonic, Offset};
 
+use crate::identity::{Relation, Stamp};
 use crate::message::{Body, Caller, Fetch, LeaderHint, Reply, Rpc};
-use crate::{Address, Effect, Log, Options, QuorumState, ReplicaKey, RequestId, wire};
+use crate::{Address, Effect, Exclusion, Identity, Log, Options, QuorumState, ReplicaKey, RequestId, wire};
 
 /// The least delay between repeated questions to one node, and between the turns of voters in an election.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
@@ -59,6 +60,7 @@ pub(crate) struct Local {
     pub(crate) options: Options,
     /// The contents of `quorum-state`.
     pub(crate) state: QuorumState,
+    pub(crate) identity: Identity,
     /// The address of `state.leader`, unless that is known to have resigned.
     pub(crate) leader_address: Option<Address>,
     pub(crate) high_watermark: Option<Offset>,
@@ -67,21 +69,25 @@ pub(crate) struct Local {
     pub(crate) is_stopping: bool,
     /// Whether this process has seen itself in an up-to-date voter set. If it is removed then, it does not rejoin.
     pub(crate) has_joined: bool,
+    /// Whether this process has had all records that a leader had committed.
+    pub(crate) has_caught_up: bool,
     requests: BTreeMap<(Purpose, Address), Slot>,
     requests_sent: u64,
     random: u64,
 }
 
 impl Local {
-    pub(crate) fn new(options: Options, state: QuorumState, seed: u64) -> Self {
+    pub(crate) fn new(options: Options, state: QuorumState, identity: Identity, seed: u64) -> Self {
         Local {
             options,
             state,
+            identity,
             leader_address: None,
             high_watermark: None,
             wake_at: None,
             is_stopping: false,
             has_joined: false,
+            has_caught_up: false,
             requests: BTreeMap::new(),
             requests_sent: 0,
             random: seed,
@@ -123,7 +129,43 @@ impl Local {
             .uncommitted_change(log)
             .and_then(|offset| log.history().voters_at(offset));
         let is_voter = log.voters().is_voter(self.key()) || before.is_some_and(|voters| voters.is_voter(self.key()));
-        is_voter && !self.is_stopping && !self.options.node.endpoints.is_empty() && self.state.epoch.next().is_some()
+        let is_able = !self.options.node.endpoints.is_empty() && self.state.epoch.next().is_some();
+        is_voter && is_able && !self.is_stopping && self.identity.may_vote(log)
+    }
+
+    /// Whether this node has never been part of a quorum. One that has lost its log must not found another.
+    pub(crate) fn is_new(&self, log: &dyn Log) -> bool {
+        log.end().offset == Offset::ZERO && log.voters().is_empty() && self.identity == Identity::default()
+    }
+
+    /// Notes that this node is in a committed voter set.
+    pub(crate) fn join(&mut self, step: &mut Step<'_>) {
+        self.has_joined = true;
+        self.update_identity(step, |identity| identity.is_reclaiming_vote = false);
+    }
+
+    pub(crate) fn update_identity(&mut self, step: &mut Step<'_>, change: impl FnOnce(&mut Identity)) {
+        let before = self.identity;
+        change(&mut self.identity);
+        if self.identity != before {
+            step.effects.push(Effect::SaveIdentity(self.identity));
+        }
+    }
+
+    /// Acts on the mark of a message: the node goes over to a recovered quorum, or stops if that lacks its records.
+    pub(crate) fn meet(&mut self, stamp: Option<Stamp>, step: &mut Step<'_>) -> Relation {
+        let relation = self.identity.relation(stamp, step.log);
+        match relation {
+            Relation::Successor => self.update_identity(step, |identity| identity.mark = stamp.map(|it| it.mark)),
+            Relation::SuccessorWithLoss => step.effects.push(Effect::Exclude(Exclusion::Recovered)),
+            Relation::Same | Relation::Predecessor | Relation::Foreign => {}
+        }
+        relation
+    }
+
+    fn stamp(&self) -> Option<Stamp> {
+        let sender = self.key().directory;
+        self.identity.mark.map(|mark| Stamp { sender, mark })
     }
 
     pub(crate) fn save(&mut self, state: QuorumState, step: &mut Step<'_>) {
@@ -197,7 +239,8 @@ impl Local {
         self.requests_sent += 1;
         let id = RequestId(self.requests_sent);
         self.requests.insert(key, Slot::InFlight(id));
-        let request = Box::new(wire::write_request(rpc, &self.options));
+        let mut request = Box::new(wire::write_request(rpc, &self.options));
+        wire::stamp_request(&mut request, self.stamp());
         step.effects.push(Effect::Send {
             id,
             to: to.clone(),
@@ -228,10 +271,22 @@ impl Local {
             leader: Some(self.hint()),
             body,
         };
-        let response = wire::write_response(caller.api_key, caller.version, reply);
-        step.effects.extend(response.map(|response| Effect::Respond {
-            call: caller.id,
-            response: Box::new(response),
-        }));
+        self.reply(caller, reply, step);
+    }
+
+    /// Fails a whole request. The response names no leader and no epoch.
+    pub(crate) fn refuse(&self, caller: Caller, code: ErrorCode, step: &mut Step<'_>) {
+        self.reply(caller, Reply::bare(code, Body::None), step);
+    }
+
+    fn reply(&self, caller: Caller, reply: Reply, step: &mut Step<'_>) {
+        if let Some(mut response) = wire::write_response(caller.api_key, caller.version, reply) {
+            let stamp = self.stamp().filter(|_| caller.api_key.is_flexible(caller.version));
+            wire::stamp_response(&mut response, stamp);
+            step.effects.push(Effect::Respond {
+                call: caller.id,
+                response: Box::new(response),
+            });
+        }
     }
 }

@@ -107,6 +107,16 @@ pub(crate) struct Reply {
     pub(crate) body: Body,
 }
 
+impl Reply {
+    pub(crate) fn bare(code: ErrorCode, body: Body) -> Self {
+        Reply {
+            code,
+            leader: None,
+            body,
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Body {
     None,
@@ -128,6 +138,8 @@ pub(crate) enum Body {
     },
     /// The fetch went to a node that has neither records nor voters.
     EmptyNode,
+    /// The response has the mark of another founding, so nothing else in it counts.
+    OtherFounding,
     /// The least and greatest supported kraft.version.
     KRaftVersions(i16, i16),
     /// The explanation of an error.

@@ -4,19 +4,23 @@ mod requests;
 
 use std::time::Duration;
 
-use model::{BrokerId, ControllerEpoch, ErrorCode, Monotonic};
+use model::{BrokerId, ControllerEpoch, ErrorCode, Monotonic, Offset};
 use protocol::Response;
 
 use crate::candidate::Candidate;
 use crate::discovery::{self, Discovery};
 use crate::follower::{Contact, Follower};
+use crate::identity::Relation;
 use crate::leader::Leader;
 use crate::local::{Local, PAUSE, Purpose, Step, Transition};
 use crate::message::{Body, LeaderHint, Reply};
 use crate::prospective::Prospective;
 use crate::resigned::Resigned;
 use crate::unattached::Unattached;
-use crate::{Address, Effect, Log, Options, QuorumDescription, QuorumState, ReplicaKey, RequestId, SendError, wire};
+use crate::{
+    Address, Effect, Identity, KRaftVersion, Log, Mark, Options, QuorumDescription, QuorumState, ReplicaKey, RequestId,
+    SendError, wire,
+};
 
 /// The least timeout. With none, roles would change forever without time passing.
 const TIMEOUT_MIN: Duration = Duration::from_millis(10);
@@ -71,10 +75,12 @@ impl Raft {
     pub fn start(
         mut options: Options,
         mut state: QuorumState,
+        identity: Identity,
         seed: u64,
         log: &dyn Log,
         now: Monotonic,
     ) -> Result<Self, StartError> {
+        options.node.key.directory = identity.directory.unwrap_or(options.node.key.directory);
         let (key, tuning) = (options.node.key, &mut options.tuning);
         tuning.election_timeout = tuning.election_timeout.max(TIMEOUT_MIN);
         tuning.fetch_timeout = tuning.fetch_timeout.max(TIMEOUT_MIN);
@@ -86,7 +92,7 @@ impl Raft {
                 voted: Some((key.id, Some(key.directory))),
             };
         }
-        let mut local = Local::new(options, state, seed);
+        let mut local = Local::new(options, state, identity, seed);
         check_start(&local, log)?;
         let peers = local.peers(log);
         let leader = peers.iter().find(|(voter, _)| Some(voter.id) == local.state.leader);
@@ -136,7 +142,35 @@ impl Raft {
     /// The leader of the current epoch and its address, if known.
     #[must_use]
     pub fn leader(&self) -> Option<(BrokerId, Address)> {
-        self.local.state.leader.zip(self.local.leader_address.clone())
+        let address = self.local.leader_address.clone();
+        let address = address.filter(|address| self.has_working_leader() || !self.is_foreign(address));
+        self.local.state.leader.zip(address)
+    }
+
+    #[must_use]
+    pub fn identity(&self) -> Identity {
+        self.local.identity
+    }
+
+    /// Whether the controller at `address` last answered for another cluster or founding.
+    #[must_use]
+    pub fn is_foreign(&self, address: &Address) -> bool {
+        self.discovery.foreign.contains(address)
+    }
+
+    /// Whether this process has had all records that a leader had committed.
+    #[must_use]
+    pub fn has_caught_up(&self) -> bool {
+        self.local.has_caught_up
+    }
+
+    /// Whether this controller is meant to have a vote, and has none yet.
+    #[must_use]
+    pub fn lacks_vote(&self, log: &dyn Log) -> bool {
+        let (local, key) = (&self.local, self.local.key());
+        let is_replaced = log.voters().get(key.id).is_some() && !log.voters().is_voter(key);
+        let is_controller = !local.options.node.endpoints.is_empty();
+        is_controller && !local.has_joined && (is_replaced || local.identity.is_reclaiming_vote)
     }
 
     /// The time at which [`Raft::poll`] must be called if there is no other input.
@@ -161,7 +195,7 @@ impl Raft {
             return Vec::new();
         }
         let listed = self.discovery.awaited(&self.local);
-        if listed.is_empty() || !discovery::is_empty(log) {
+        if listed.is_empty() || !self.local.is_new(log) {
             return discovery::contacts(&self.local, log)
                 .iter()
                 .map(Address::to_string)
@@ -265,6 +299,14 @@ impl Raft {
                     },
                     step,
                 );
+                // The directory id is random, and no later founding has it.
+                if step.log.history().kraft_version() == KRaftVersion::Dynamic {
+                    let first = Mark {
+                        id: key.directory,
+                        recovery: None,
+                    };
+                    local.update_identity(step, |identity| identity.mark = identity.mark.or(Some(first)));
+                }
                 Role::Leader(Leader::new(&granting, local, step))
             }
             Transition::Resigned => {
@@ -348,7 +390,7 @@ impl Raft {
         let Some((purpose, from)) = self.local.complete(id) else {
             return;
         };
-        let outcome = outcome.and_then(|response| wire::read_response(response).ok_or(SendError::Lost));
+        let outcome = outcome.and_then(|response| self.read_response(response, step).ok_or(SendError::Lost));
         let before = (self.role(), self.local.hint());
         // An election may come to nothing while the old leader goes on. An observer that had adopted the election's
         // epoch could not fetch from that leader any more. A node that is not the addressed voter may belong to
@@ -366,6 +408,8 @@ impl Raft {
         let tuning = self.local.options.tuning;
         let pause = match purpose {
             Purpose::Vote(_) | Purpose::EndEpoch(_) | Purpose::Discover => Some(tuning.retry_backoff.max(PAUSE)),
+            // A node that has removed its predecessor goes on to add itself.
+            Purpose::ChangeVoters if outcome.as_ref().is_ok_and(|it| it.code == ErrorCode::None) => Some(PAUSE),
             Purpose::BeginEpoch | Purpose::Probe | Purpose::ChangeVoters => Some(tuning.fetch_timeout / 4),
             Purpose::Replicate => None,
         };
@@ -375,6 +419,25 @@ impl Raft {
         if before == (self.role(), self.local.hint()) {
             self.deliver(purpose, &from, outcome, step);
         }
+    }
+
+    /// Returns `None` if the response must be ignored.
+    fn read_response(&mut self, mut response: Response, step: &mut Step<'_>) -> Option<Reply> {
+        let stamp = wire::stamp_of_response(&mut response);
+        let reply = wire::read_response(response)?;
+        match self.local.meet(stamp, step) {
+            Relation::Same | Relation::Successor => {}
+            Relation::Foreign => return Some(Reply::bare(ErrorCode::InconsistentClusterId, Body::OtherFounding)),
+            Relation::SuccessorWithLoss | Relation::Predecessor => return None,
+        }
+        // The leader has confirmed that this node's log is a part of its own.
+        if let (Some(stamp), Body::Records { .. }) = (stamp, &reply.body)
+            && step.log.synced_offset() > Offset::ZERO
+        {
+            self.local
+                .update_identity(step, |identity| identity.mark = Some(stamp.mark));
+        }
+        Some(reply)
     }
 
     /// Passes an outcome to the role that sent the request.

@@ -2,6 +2,7 @@
 
 mod read_request;
 mod read_response;
+mod stamp;
 mod write_request;
 mod write_response;
 
@@ -13,6 +14,7 @@ use protocol::{ApiKey, Response};
 use crate::message::{Body, Reply};
 pub(crate) use read_request::read_request;
 pub(crate) use read_response::read_response;
+pub(crate) use stamp::{stamp_of_request, stamp_of_response, stamp_request, stamp_response};
 pub(crate) use write_request::write_request;
 pub(crate) use write_response::write_response;
 
@@ -31,13 +33,5 @@ pub const APIS: [(ApiKey, RangeInclusive<i16>); 8] = [
 /// The response that fails a whole request, in any version. `None` if the API is not one of the [`APIS`].
 #[must_use]
 pub fn refused(api_key: ApiKey, code: ErrorCode) -> Option<Response> {
-    write_response(
-        api_key,
-        0,
-        Reply {
-            code,
-            leader: None,
-            body: Body::None,
-        },
-    )
+    write_response(api_key, 0, Reply::bare(code, Body::None))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use metadata::{Controller, Delta, Image, Replay};
 use model::{ControllerEpoch, Offset};
 use protocol::internal_records::control::ControlRecord;
-use raft::{Effect, Log, Raft, RequestId, SendError, SnapshotId, Step};
+use raft::{Effect, Exclusion, Log, Raft, RequestId, SendError, SnapshotId, Step};
 use storage::Disk;
 use tracing::{error, info};
 
@@ -73,6 +73,7 @@ impl<D: Disk> Node<D> {
     fn execute(&mut self, effect: Effect, now: Moment) -> Result<(), NodeError> {
         match effect {
             Effect::SaveQuorumState(state) => self.save(state)?,
+            Effect::SaveIdentity(identity) => self.save_identity(identity)?,
             Effect::Send { id, to, request } => self.outputs.push(Output::Send { id, to, request }),
             Effect::Respond { call, response } => self.outputs.push(Output::Respond {
                 call,
@@ -114,9 +115,13 @@ impl<D: Disk> Node<D> {
             Effect::AdvanceHighWatermark(offset) => self.commit(offset)?,
             Effect::Lead { epoch } => self.activate(epoch, now)?,
             Effect::Resign { epoch } => self.deactivate(epoch),
-            Effect::WrongCluster(address) => {
+            Effect::Exclude(exclusion) => {
                 let cluster_id = self.options.controller.cluster_id.clone();
-                return Err(NodeError::WrongCluster { cluster_id, address });
+                return Err(match exclusion {
+                    Exclusion::OtherCluster(address) => NodeError::WrongCluster { cluster_id, address },
+                    Exclusion::OtherFounding(address) => NodeError::OtherFounding { cluster_id, address },
+                    Exclusion::Recovered => NodeError::Recovered,
+                });
             }
         }
         Ok(())

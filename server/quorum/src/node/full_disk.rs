@@ -5,7 +5,7 @@
 //! still hears who leads, which lets the node's broker reach the active controller.
 
 use model::Offset;
-use raft::{Log, QuorumState};
+use raft::{Identity, Log, QuorumState};
 use storage::Disk;
 use tracing::{info, warn};
 
@@ -30,6 +30,13 @@ impl<D: Disk> Node<D> {
             Err(error) => return Err(error.into()),
         }
         Ok(())
+    }
+
+    /// Writes the identity, or leaves that to the next tick if the disk is full. No message depends on it.
+    pub(super) fn save_identity(&mut self, identity: Identity) -> Result<(), NodeError> {
+        let saved = self.log.save_identity(&identity);
+        self.is_identity_unsaved = saved.as_ref().is_err_and(MetadataLogError::is_disk_full);
+        if self.is_identity_unsaved { Ok(()) } else { Ok(saved?) }
     }
 
     /// Whether free space is all that is missing. The only voter must lead in order to start, so it cannot wait then.

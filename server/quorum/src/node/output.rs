@@ -45,6 +45,17 @@ pub enum NodeError {
     #[error("this node belongs to cluster {cluster_id}, but the controller at {address} has another cluster id")]
     WrongCluster { cluster_id: String, address: Address },
     #[error(
+        "the controller at {address} belongs to another founding of cluster {cluster_id}: the controllers have started on \
+         empty disks, or were recovered separately. Start them on their original disks, or see `millstream cluster recover \
+         --help`. To join them and give up this node's data, start it with empty log directories"
+    )]
+    OtherFounding { cluster_id: String, address: Address },
+    #[error(
+        "the quorum was replaced by `millstream cluster recover`, from a shorter metadata log than this node's. Start this \
+         node with empty log directories. If it has the only copy of a partition, remove only __cluster_metadata-0"
+    )]
+    Recovered,
+    #[error(
         "the leader's metadata log differs from offset {offset} on, but this node has committed records up to \
          {committed}: the quorum has lost data, or was founded again with the same cluster id"
     )]

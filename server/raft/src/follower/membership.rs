@@ -1,4 +1,7 @@
-//! Keeps a controller's own entry in the voter set current, and adds it if `controller.quorum.auto.join.enable` is set.
+//! Keeps a controller's own entry in the voter set current.
+//!
+//! A controller that has lost its log takes its vote back in two changes: it removes the entry with its old directory
+//! id, and adds itself. Any other controller adds itself only if `controller.quorum.auto.join.enable` is set.
 
 use crate::local::{Local, Purpose, Step};
 use crate::message::{Rpc, VoterChange};
@@ -21,21 +24,32 @@ impl Membership {
         }
         let change = match step.log.voters().get(node.key.id) {
             Some(entry) if entry == node => {
-                local.has_joined |= local.uncommitted_change(step.log).is_none();
+                if local.uncommitted_change(step.log).is_none() {
+                    local.join(step);
+                }
                 return;
             }
             Some(entry) if entry.key == node.key => VoterChange::Update {
                 voter: node.clone(),
                 epoch: local.state.epoch,
             },
-            _ if !options.tuning.auto_join || local.has_joined => return,
-            Some(predecessor) => match predecessor.address(&options.listener) {
-                // A node that was given a running voter's id by mistake must not replace that voter.
-                Some(address) if Some(&address) != local.address().as_ref() && !self.is_predecessor_gone => {
-                    return local.send(Purpose::Probe, &address, &Rpc::ApiVersions, step);
+            _ if local.has_joined => return,
+            Some(predecessor) => {
+                let elsewhere = predecessor.address(&options.listener);
+                // A node that was given a voter's id by mistake must not replace that voter.
+                if let Some(address) = elsewhere.filter(|it| Some(it) != local.address().as_ref()) {
+                    if !options.tuning.auto_join && options.listed_voters.get(node.key.id).is_none() {
+                        return;
+                    }
+                    if !self.is_predecessor_gone {
+                        return local.send(Purpose::Probe, &address, &Rpc::ApiVersions, step);
+                    }
                 }
-                _ => VoterChange::Remove(predecessor.key),
-            },
+                // After the removal, only this says that the node had a vote.
+                local.update_identity(step, |identity| identity.is_reclaiming_vote = true);
+                VoterChange::Remove(predecessor.key)
+            }
+            None if !options.tuning.auto_join && !local.identity.is_reclaiming_vote => return,
             None => VoterChange::Add {
                 voter: node.clone(),
                 timeout: options.tuning.request_timeout,

@@ -6,11 +6,12 @@ use model::{ControllerEpoch, ErrorCode};
 use protocol::Request;
 
 use super::{Raft, Role};
+use crate::identity::Relation;
 use crate::leader::Leader;
 use crate::local::{Local, Step, Transition};
 use crate::message::{Body, Caller, LeaderHint, Rpc, Vote, VoterChange};
 use crate::unattached::Unattached;
-use crate::{CallId, Effect, QuorumState, ReplicaKey, discovery, wire};
+use crate::{CallId, Effect, QuorumState, ReplicaKey, wire};
 
 /// The most by which a request may raise the epoch. Epochs never decrease, so one bad request could otherwise use them
 /// all up. A node that really is this far behind learns the epoch from the responses to its own requests.
@@ -24,22 +25,28 @@ impl Raft {
             api_key: request.api_key(),
             version,
         };
-        match wire::read_request(request, &self.local.options) {
-            Ok(rpc) => {
-                if let Err(code) = self.handle(caller, rpc, step) {
-                    let body = if discovery::is_empty(step.log) {
-                        Body::EmptyNode
-                    } else {
-                        Body::None
-                    };
-                    self.local.respond(caller, code, body, step);
-                }
-            }
+        let rpc = match wire::read_request(request, &self.local.options) {
+            Ok(rpc) => rpc,
+            // This response has no mark, because marks mean nothing between clusters with different ids.
             Err(code) => {
                 let response = wire::refused(caller.api_key, code).map(Box::new);
-                step.effects
+                return step
+                    .effects
                     .extend(response.map(|response| Effect::Respond { call, response }));
             }
+        };
+        let relation = self.local.meet(wire::stamp_of_request(request), step);
+        // A fetch changes nothing here, and its sender knows better than this node whether the mark in the response fits.
+        if !matches!(relation, Relation::Same | Relation::Successor) && !matches!(rpc, Rpc::Fetch(_)) {
+            return self.local.refuse(caller, ErrorCode::InconsistentClusterId, step);
+        }
+        if let Err(code) = self.handle(caller, rpc, step) {
+            let body = if self.local.is_new(step.log) {
+                Body::EmptyNode
+            } else {
+                Body::None
+            };
+            self.local.respond(caller, code, body, step);
         }
     }
 
@@ -47,7 +54,9 @@ impl Raft {
         match rpc {
             // The only voter has no other leader. It has founded a second quorum on a new disk, with the same cluster
             // id. With the epoch of the first, it could elect itself and overwrite that quorum's log.
-            Rpc::BeginEpoch { .. } | Rpc::EndEpoch { .. } if self.local.is_alone(step.log) => {
+            Rpc::BeginEpoch { leader, .. } | Rpc::EndEpoch { leader, .. }
+                if self.local.is_alone(step.log) && !self.precedes_recovery(leader.epoch) =>
+            {
                 return Err(ErrorCode::InvalidVoterKey);
             }
             Rpc::Vote(vote) => {
@@ -102,6 +111,12 @@ impl Raft {
         Ok(())
     }
 
+    /// A leader from before a recovery must learn the new epoch, which ends its own also if it knows no marks.
+    fn precedes_recovery(&self, epoch: ControllerEpoch) -> bool {
+        let recovery = self.local.identity.mark.and_then(|mark| mark.recovery);
+        recovery.is_some_and(|recovery| epoch < recovery.epoch)
+    }
+
     /// A node with a new disk has forgotten its records and votes. It must not vote in place of its predecessor.
     fn check_addressee(&self, addressee: Option<ReplicaKey>) -> Result<(), ErrorCode> {
         let own = self.local.key();
@@ -136,6 +151,9 @@ impl Raft {
 
     /// Decides on a vote in the current epoch. Neither node needs to be in this node's voter set, which may be behind.
     fn grants(&mut self, vote: &Vote, step: &mut Step<'_>) -> bool {
+        if !self.local.identity.may_vote(step.log) {
+            return false;
+        }
         let is_up_to_date = vote.log_end >= step.log.end();
         let candidate = vote.candidate;
         if vote.is_pre_vote {

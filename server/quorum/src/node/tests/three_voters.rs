@@ -2,20 +2,25 @@
 
 use std::io::IoSlice;
 
+use protocol::messages::api_versions_response::{ApiVersionsResponse, SupportedFeatureKey};
 use raft::Address;
 use storage::disk::{File, OpenMode};
 
 use super::*;
+
+mod identities;
 
 const STEP_MS: u64 = 10;
 
 struct Voters {
     disks: Vec<SimDisk>,
     nodes: Vec<Node<SimDisk>>,
-    /// The sender of each request. The position is the call's id.
-    calls: Vec<(usize, RequestId)>,
+    /// The sender of each request, unless it has restarted. The position is the call's id.
+    calls: Vec<Option<(usize, RequestId)>>,
     /// A node that can neither send nor receive.
     isolated: Option<usize>,
+    /// The nodes that have stopped, with their errors.
+    stopped: BTreeMap<usize, NodeError>,
     /// The number of messages that each node has sent.
     sent: [usize; 3],
     millis: u64,
@@ -41,23 +46,39 @@ fn voter_options(index: usize) -> NodeOptions {
     options
 }
 
+fn api_versions() -> Response {
+    let feature = SupportedFeatureKey {
+        name: "kraft.version".into(),
+        max_version: 1,
+        ..Default::default()
+    };
+    Response::from(ApiVersionsResponse {
+        supported_features: vec![feature],
+        ..Default::default()
+    })
+}
+
+fn empty_disk(seed: u64) -> SimDisk {
+    let disk = SimDisk::new(seed);
+    disk.create_directory(&metadata_directory(&directory())).unwrap();
+    for parent in directory().ancestors() {
+        disk.sync_directory(parent).unwrap();
+    }
+    disk
+}
+
 impl Voters {
     /// Founds a quorum that node 0 leads.
     fn found() -> Self {
-        let disks: Vec<SimDisk> = (0..3).map(SimDisk::new).collect();
-        let start = |(index, disk): (usize, &SimDisk)| {
-            disk.create_directory(&metadata_directory(&directory())).unwrap();
-            for parent in directory().ancestors() {
-                disk.sync_directory(parent).unwrap();
-            }
-            open(disk, voter_options(index), at(0)).unwrap()
-        };
+        let disks: Vec<SimDisk> = (0..3).map(empty_disk).collect();
+        let start = |(index, disk): (usize, &SimDisk)| open(disk, voter_options(index), at(0)).unwrap();
         let nodes = disks.iter().enumerate().map(start).collect();
         let mut voters = Voters {
             disks,
             nodes,
             calls: Vec::new(),
             isolated: None,
+            stopped: BTreeMap::new(),
             sent: [0; 3],
             millis: 0,
         };
@@ -71,42 +92,57 @@ impl Voters {
             self.millis += STEP_MS;
             let now = at(self.millis);
             for index in 0..3 {
+                if self.stopped.contains_key(&index) {
+                    continue;
+                }
                 let node = &mut self.nodes[index];
                 if node.wake_at() <= now.monotonic {
                     node.tick(now, &mut Seeded(self.millis)).unwrap();
                 }
                 node.settle(now).unwrap();
                 for output in node.take_outputs() {
-                    self.deliver(index, output, now).unwrap();
+                    self.deliver(index, output, now);
                 }
             }
         }
     }
 
-    fn deliver(&mut self, from: usize, output: Output, now: Moment) -> Result<(), NodeError> {
-        let is_cut = |to| self.isolated.is_some_and(|it| it == from || it == to);
-        match output {
-            Output::Committed(..) => Ok(()),
+    fn deliver(&mut self, from: usize, output: Output, now: Moment) {
+        let is_cut = |to| self.isolated.is_some_and(|it| it == from || it == to) || self.stopped.contains_key(&to);
+        let (to, result) = match output {
+            Output::Committed(..) => return,
             Output::Send { id, to, request } => {
                 self.sent[from] += 1;
                 let to = usize::from(to.port) - 1;
                 if is_cut(to) {
-                    return self.nodes[from].on_response(id, Err(SendError::Lost), now);
+                    return self.nodes[from].on_response(id, Err(SendError::Lost), now).unwrap();
+                }
+                // In the server, the listener answers this without the node.
+                if matches!(*request, Request::ApiVersions(_)) {
+                    return self.nodes[from].on_response(id, Ok(api_versions()), now).unwrap();
                 }
                 let call = Call {
                     id: CallId(self.calls.len() as u64),
                     version: *request.versions().end(),
                     request: *request,
                 };
-                self.calls.push((from, id));
-                self.nodes[to].on_request(call, now, &mut Seeded(self.millis))
+                self.calls.push(Some((from, id)));
+                (to, self.nodes[to].on_request(call, now, &mut Seeded(self.millis)))
             }
             Output::Respond { call, response } => {
                 self.sent[from] += usize::from(response.is_some());
-                let (to, id) = self.calls[call.0 as usize];
+                let Some((to, id)) = self.calls[call.0 as usize] else {
+                    return;
+                };
                 let outcome = response.filter(|_| !is_cut(to)).map(|it| *it).ok_or(SendError::Lost);
-                self.nodes[to].on_response(id, outcome, now)
+                (to, self.nodes[to].on_response(id, outcome, now))
             }
+        };
+        match result {
+            Err(error @ (NodeError::OtherFounding { .. } | NodeError::Recovered)) => {
+                drop(self.stopped.insert(to, error))
+            }
+            result => result.unwrap(),
         }
     }
 

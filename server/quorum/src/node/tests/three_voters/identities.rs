@@ -1,0 +1,114 @@
+//! Voters that lose their disk or their log, and quorums that are founded again or recovered.
+
+use raft::{Identity, Mark};
+
+use super::*;
+use crate::identity_file::{self, IDENTITY_FILE};
+
+impl Voters {
+    /// Starts a node again on its disk. The requests that it had received get no response.
+    fn restart(&mut self, index: usize) {
+        let options = self.nodes[index].options.clone();
+        self.start(index, options);
+    }
+
+    fn start(&mut self, index: usize, options: NodeOptions) {
+        for call in &mut self.calls {
+            if let Some((sender, id)) = call.take()
+                && sender != index
+                && !self.stopped.contains_key(&sender)
+            {
+                let lost = self.nodes[sender].on_response(id, Err(SendError::Lost), at(self.millis));
+                lost.unwrap();
+            }
+        }
+        self.stopped.remove(&index);
+        self.disks[index].restart();
+        self.nodes[index] = open(&self.disks[index], options, at(self.millis)).unwrap();
+    }
+
+    fn replace_disk(&mut self, index: usize) {
+        self.disks[index] = empty_disk(self.millis);
+        let mut options = voter_options(index);
+        options.directory_id = Seeded(self.millis + index as u64).uuid();
+        self.start(index, options);
+    }
+
+    /// Asserts that all three nodes vote, follow one leader and have one mark.
+    fn assert_whole(&self) {
+        assert!(self.stopped.is_empty(), "{:?}", self.stopped);
+        let leader = &self.nodes[self.leader().unwrap()];
+        assert!(leader.raft().identity().mark.is_some());
+        for (node, disk) in self.nodes.iter().zip(&self.disks) {
+            let (raft, stored) = (node.raft(), identity_file::read(disk, &directory()).unwrap());
+            assert!(leader.log().voters().is_voter(raft.node()) && !raft.lacks_vote(node.log()));
+            assert_eq!(raft.leader(), leader.raft().leader());
+            assert_eq!(stored.mark, leader.raft().identity().mark);
+            assert!(!stored.is_reclaiming_vote);
+        }
+    }
+}
+
+#[test]
+fn all_disks_can_be_replaced_in_turn() {
+    let mut voters = Voters::found();
+    for index in [2, 0, 1] {
+        voters.replace_disk(index);
+        voters.run(10_000);
+        voters.assert_whole();
+    }
+}
+
+#[test]
+fn a_restart_between_the_removal_and_the_addition_does_not_lose_the_vote() {
+    let mut voters = Voters::found();
+    voters.replace_disk(2);
+    for _ in 0..1000 {
+        if voters.nodes[0].log().voters().len() == 3 {
+            voters.run(STEP_MS);
+        }
+    }
+    assert!(voters.nodes[2].raft().lacks_vote(voters.nodes[2].log()));
+    voters.restart(2);
+    voters.run(10_000);
+    voters.assert_whole();
+}
+
+#[test]
+fn a_node_refuses_another_founding_and_changes_nothing() {
+    let old = Voters::found();
+    let mut voters = Voters::found();
+    (0..3).for_each(|index| voters.replace_disk(index));
+    voters.run(5000);
+    let (end, identity) = (old.nodes[2].log().end(), old.nodes[2].raft().identity());
+    voters.disks[2] = old.disks[2].clone();
+    voters.start(2, voter_options(2));
+    voters.run(10_000);
+    assert!(matches!(voters.stopped[&2], NodeError::OtherFounding { .. }));
+    assert_eq!(voters.stopped.len(), 1);
+    assert_eq!(voters.nodes[2].log().end(), end);
+    assert_eq!(identity_file::read(&voters.disks[2], &directory()).unwrap(), identity);
+}
+
+#[test]
+fn a_rolling_upgrade_ends_with_one_mark_also_if_two_leaders_chose_one() {
+    let mut voters = Voters::found();
+    let other = Identity {
+        mark: Some(Mark {
+            id: Uuid::from_bytes([9; 16]),
+            recovery: None,
+        }),
+        ..Identity::default()
+    };
+    identity_file::write(&voters.disks[0], &directory(), &other).unwrap();
+    for disk in &voters.disks[1..] {
+        disk.remove_file(&directory().join(IDENTITY_FILE)).unwrap();
+    }
+    (0..3).for_each(|index| voters.restart(index));
+    voters.isolated = Some(0);
+    voters.run(10_000);
+    voters.isolated = None;
+    voters.run(10_000);
+    voters.assert_whole();
+    assert_ne!(voters.nodes[0].raft().identity(), other);
+}
