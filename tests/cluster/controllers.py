@@ -1,10 +1,14 @@
 """The controller quorum: failover, changes of voters, and snapshots."""
 
-from cluster import BROKER, COMBINED, CONTROLLER, claim_port, until, until_equal
+import subprocess
+
+import server as harness
+from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, claim_port, until, until_equal
 from steps import quorum
 from steps.admin import config_on
 from steps.errors import Error, refused
-from steps.scenario import equal, scenario
+from steps.operator import CommandLine
+from steps.scenario import contains, equal, scenario
 from steps.topic import Topic
 
 EAGER_SNAPSHOTS = {
@@ -230,3 +234,38 @@ def removal_that_depends_on_a_voter_that_just_died_is_refused(cluster, admin):
     fields = {"ClusterId": cluster.id, "VoterId": leaving.id, "VoterDirectoryId": quorum.directory_id(leaving)}
     assert leader.call_controller("remove_raft_voter", 0, **fields)["ErrorCode"], "the voter was removed"
     quorum.expect_voters(cluster, nodes)
+
+
+def recover(node, *options):
+    command = [harness.binary(), "cluster", "recover", "--config", node.config_file, *options]
+    result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT_SECONDS)
+    return result.returncode, result.stdout + result.stderr
+
+
+@scenario
+def survivor_recovers_the_quorum_and_old_voters_stay_out(cluster, admin):
+    nodes = survivor, second, third = cluster.form(combined=3)
+    topic = admin.create("kept", [1, 2, 3])
+    topic.write("before")
+    contains(recover(survivor, "--yes")[1], "in use by another process")
+    survivor.stop()
+    admin.create("lost", [2, 3])
+    until(lambda: recover(survivor)[1], "the recovery is refused", lambda it: "needs no recovery" in it)
+    second.kill()
+    third.kill()
+    contains(recover(survivor)[1], "lose their vote: 2, 3", "--yes")
+    equal(0, recover(survivor, "--yes")[0], "the exit code of the recovery")
+    survivor.start()
+    quorum.expect_voters(cluster, [survivor])
+    CommandLine(survivor).elect(topic, unclean=True)
+    equal(["before"], topic.read(), "records")
+    for node in [second.launch(), third.launch()]:
+        equal(1, node.wait_exit(), f"the exit code of {node}")
+        contains(node.log(), "cluster recover")
+        node.wipe()
+    cluster.start()
+    for node in (second, third):
+        quorum.wait_caught_up(cluster, node)
+        admin.add_voter(node)
+    topic.wait_in_sync()
+    topic.expect_stored(nodes, ["before"])

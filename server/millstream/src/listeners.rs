@@ -25,6 +25,7 @@ const WRITE_WAIT_MAX: Duration = Duration::from_secs(60);
 const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 
 /// The bound sockets of both roles.
+#[derive(Default)]
 pub(crate) struct Listeners {
     pub(crate) broker: Vec<Listener>,
     pub(crate) controller: Vec<Listener>,

@@ -9,6 +9,7 @@ use metadata::config_keys::{Address, BrokerSettings};
 use network::{Listener, Pool};
 use protocol::Response;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use protocol::messages::describe_cluster_response::DescribeClusterResponse;
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -149,17 +150,39 @@ async fn reaches(address: &Address, bound: &[SocketAddr]) -> bool {
         && resolved.iter().all(|it| it.ip().is_loopback() || is_local(it.ip()))
 }
 
+/// Returns the address of the active controller of a cluster, if one of `controllers` knows it and it answers.
+pub(crate) async fn find_leader(controllers: impl Iterator<Item = Address>, cluster_id: &str) -> Option<Address> {
+    let confirm = |address: Address| async move {
+        let hint = describe(&address).await?;
+        let leader = hint.brokers.iter().find(|it| it.broker_id == hint.controller_id)?;
+        let address = Address {
+            host: leader.host.to_string(),
+            port: leader.port.try_into().ok()?,
+        };
+        // A controller goes on naming a dead leader until another is elected.
+        let own = describe(&address).await?;
+        (own.controller_id == hint.controller_id).then_some((address, own.cluster_id))
+    };
+    let probes: JoinSet<_> = controllers.map(confirm).collect();
+    let mut leaders = probes.join_all().await.into_iter().flatten();
+    leaders.find(|(_, id)| *id == cluster_id).map(|(address, _)| address)
+}
+
 /// Returns the cluster id of a controller that knows a leader.
 async fn probe(address: Address) -> Option<(Address, String)> {
+    let cluster_id = describe(&address).await?.cluster_id;
+    Some((address, cluster_id.into()))
+}
+
+/// Returns `None` unless the controller answers and knows a leader.
+async fn describe(address: &Address) -> Option<DescribeClusterResponse> {
     let request = DescribeClusterRequest {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()
     };
     let pool = Pool::new("millstream-startup".to_owned());
     match pool.call(&address.to_string(), request.into(), PROBE_WAIT_MAX).await {
-        Ok(Response::DescribeCluster(it)) if it.error_code == 0 && it.controller_id >= 0 => {
-            Some((address, it.cluster_id.into()))
-        }
+        Ok(Response::DescribeCluster(it)) if it.error_code == 0 && it.controller_id >= 0 => Some(it),
         _ => None,
     }
 }

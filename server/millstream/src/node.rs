@@ -37,17 +37,12 @@ pub(crate) fn format(
 ) -> anyhow::Result<()> {
     let cluster_id = membership.new_cluster_id(settings)?;
     let is_founder = membership.founds_alone(settings);
-    let endpoints = endpoints.iter().map(|endpoint| VoterEndpoint {
-        name: Text::from(endpoint.name.as_str()),
-        host: Text::from(endpoint.host.as_str()),
-        port: endpoint.port,
-    });
     let request = FormatRequest {
         cluster_id: &cluster_id,
         node_id: settings.node_id,
         log_directories: directories,
         metadata_directory,
-        controller_endpoints: is_founder.then(|| endpoints.collect()),
+        controller_endpoints: is_founder.then(|| voter_endpoints(endpoints)),
         now,
     };
     quorum::format(&RealDisk, &request, &mut SystemEntropy).context("cannot format the log directories")?;
@@ -57,6 +52,15 @@ pub(crate) fn format(
         info!(cluster_id, node_id = %settings.node_id, "formatted the log directories");
     }
     Ok(())
+}
+
+pub(crate) fn voter_endpoints(advertised: &[Advertised]) -> Vec<VoterEndpoint> {
+    let endpoints = advertised.iter().map(|endpoint| VoterEndpoint {
+        name: Text::from(endpoint.name.as_str()),
+        host: Text::from(endpoint.host.as_str()),
+        port: endpoint.port,
+    });
+    endpoints.collect()
 }
 
 /// The dependencies of a quorum node.

@@ -27,6 +27,7 @@ mod moment;
 mod node;
 mod operations;
 mod options;
+mod recovery;
 mod registration;
 mod snapshot_file;
 
@@ -41,4 +42,5 @@ pub use moment::Moment;
 pub use node::{Call, Node, NodeError, Output};
 pub use operations::is_not_controller;
 pub use options::NodeOptions;
+pub use recovery::Survivor;
 pub use snapshot_file::SnapshotError;

@@ -118,6 +118,15 @@ fn metadata_partition() -> TopicPartition {
 }
 
 impl<D: Disk> MetadataLog<D> {
+    /// Fails if the directory is missing, which [`MetadataLog::open`] would create.
+    pub(crate) fn check_exists(disk: &D, log_directory: &Path) -> Result<(), MetadataLogError> {
+        let directory = metadata_directory(log_directory);
+        match disk.list(&directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(MetadataLogError::Removed(directory)),
+            _ => Ok(()),
+        }
+    }
+
     /// Opens the metadata log and reads its newest snapshot and its voters.
     pub(crate) fn open(
         disk: D,

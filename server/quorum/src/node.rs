@@ -10,7 +10,6 @@ mod output;
 mod unwritten;
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +19,10 @@ use metadata::{Entropy, Image, Replay};
 use model::{BrokerId, Monotonic, Offset};
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::{Request, Response};
-use raft::{Log, QuorumState, Raft, RequestId, SendError, SnapshotId};
+use raft::{Identity, Log, QuorumState, Raft, RequestId, SendError, SnapshotId};
 use storage::{Disk, SyncDone, SyncHandle};
 
-use crate::metadata_log::{MetadataLog, SnapshotJob, WrittenSnapshot, metadata_directory};
+use crate::metadata_log::{MetadataLog, SnapshotJob, WrittenSnapshot};
 use crate::moment::Moment;
 use crate::operations::{self, disk_refused, not_controller};
 use crate::options::NodeOptions;
@@ -62,6 +61,8 @@ pub struct Node<D: Disk> {
     latest: Arc<Image>,
     /// The registrations whose process is known to have ended.
     dead_brokers: BTreeMap<BrokerId, BrokerEpoch>,
+    /// The voters that a recovery has removed, until the controller first becomes active after it.
+    lost_voters: Vec<BrokerId>,
     outputs: Vec<Output>,
     last_tick: Monotonic,
     last_clean: Monotonic,
@@ -83,9 +84,8 @@ impl<D: Disk> Node<D> {
     /// If the log cannot be read or written, or the node has no way to find its quorum.
     pub fn open(disk: D, log_directory: &Path, options: NodeOptions, now: Moment) -> Result<Self, NodeError> {
         // With the same directory id and no log, a voter would vote as if it had never acknowledged a record.
-        let directory = metadata_directory(log_directory);
-        if !options.endpoints.is_empty() && disk.list(&directory).is_err_and(|it| it.kind() == ErrorKind::NotFound) {
-            return Err(NodeError::LogRemoved(directory));
+        if !options.endpoints.is_empty() {
+            MetadataLog::check_exists(&disk, log_directory)?;
         }
         let (raft, identity) = (options.raft(), identity_file::read(&disk, log_directory)?);
         let (log, loaded) = MetadataLog::open(disk, log_directory, options.log, raft.listed_voters.clone(), now.wall)?;
@@ -100,6 +100,7 @@ impl<D: Disk> Node<D> {
             bootstrap: loaded.bootstrap,
             latest: Arc::default(),
             dead_brokers: BTreeMap::new(),
+            lost_voters: lost_voters(identity, &log),
             outputs: Vec::new(),
             last_tick: now.monotonic,
             last_clean: now.monotonic,
@@ -313,6 +314,17 @@ impl<D: Disk> Node<D> {
         self.settle(now)?;
         Ok(self.log.close()?)
     }
+}
+
+/// The voters that a recovery has removed, if the log ends with that recovery.
+fn lost_voters(identity: Identity, log: &dyn Log) -> Vec<BrokerId> {
+    let recovery = identity.mark.and_then(|mark| mark.recovery);
+    let recovery = recovery.filter(|recovery| recovery.epoch == log.end().epoch);
+    let before = recovery.and_then(|recovery| log.history().voters_at(recovery.kept.offset));
+    let ids = before
+        .into_iter()
+        .flat_map(|voters| voters.iter().map(|voter| voter.key.id));
+    ids.filter(|id| log.voters().get(*id).is_none()).collect()
 }
 
 #[cfg(test)]

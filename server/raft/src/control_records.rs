@@ -43,6 +43,24 @@ pub(crate) fn epoch_start(
     records
 }
 
+/// Returns the records of an epoch that makes `survivor` the only voter. Each voter set differs from the one before in
+/// one voter, as KIP-853 requires.
+#[must_use]
+pub fn recovery_records(survivor: &Voter, voters: &VoterSet, version: KRaftVersion) -> Vec<ControlRecord> {
+    let id = survivor.key.id;
+    let mut records = epoch_start(id, &[id], voters, None);
+    if version == KRaftVersion::Static {
+        records.push(kraft_version_record(KRaftVersion::Dynamic));
+    }
+    let others = || voters.iter().filter(|voter| voter.key.id != id).cloned();
+    for removed in 0..=others().count() {
+        records.push(voters_record(&VoterSet::new(
+            others().skip(removed).chain([survivor.clone()]),
+        )));
+    }
+    records
+}
+
 /// Returns the control records that start a snapshot. Voters are omitted if they come from the configuration.
 #[must_use]
 pub fn snapshot_header(

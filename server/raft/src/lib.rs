@@ -42,7 +42,7 @@ mod voter_history;
 mod voter_set;
 mod wire;
 
-pub use control_records::{ControlRecordError, QuorumRecords, snapshot_footer, snapshot_header};
+pub use control_records::{ControlRecordError, QuorumRecords, recovery_records, snapshot_footer, snapshot_header};
 pub use effect::{CallId, Effect, Exclusion, RequestId, SendError};
 pub use identity::{Identity, Mark, Recovery};
 pub use leader::{QuorumDescription, ReplicaProgress};

@@ -121,7 +121,8 @@ impl ClusterState {
                 ),
                 "No active controller answers. Failed leaders are not replaced, and this report may be out of date."
                     .to_owned(),
-                "Start a majority of the voters, and check that all nodes reach their controller listeners.",
+                "Start a majority of the voters, and check that all nodes reach their controller listeners. If a majority is \
+                 lost for good, stop a surviving controller and run `millstream cluster recover --config FILE` there.",
             )),
         }
         faults.sort_by_key(|fault| fault.kind);

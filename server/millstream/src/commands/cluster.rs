@@ -3,6 +3,7 @@
 mod arguments;
 mod elect;
 mod moves;
+mod recover;
 mod status;
 mod voters;
 
@@ -38,9 +39,13 @@ pub(crate) enum Verb {
     },
     Elect(elect::ElectArgs),
     Voters(voters::VotersArgs),
+    Recover(recover::RecoverArgs),
 }
 
 pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
+    if let Verb::Recover(args) = verb {
+        return recover::run(args).await;
+    }
     let session = &cluster.connect().await?;
     match verb {
         Verb::Info(output) => info(session, output).await,
@@ -61,6 +66,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         }
         Verb::Elect(args) => elect::run(session, args).await,
         Verb::Voters(args) => voters::run(session, args).await,
+        Verb::Recover(_) => unreachable!("it needs no broker and has run above"),
     }
 }
 

@@ -70,6 +70,8 @@ pub enum MetadataLogError {
         "the log is corrupt between offsets {from} and {to}: restore the directory from another controller or a backup"
     )]
     Damaged { from: Offset, to: Offset },
+    #[error("the metadata log {0} is missing: restore it from a backup")]
+    Removed(std::path::PathBuf),
     #[error("no metadata checkpoint or log found: format the metadata directory first")]
     NotFormatted,
     #[error("the leader sent a batch at offset {offset} that does not continue the log")]

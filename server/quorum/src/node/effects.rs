@@ -246,11 +246,18 @@ impl<D: Disk> Node<D> {
             .filter(|it| it.incarnation_id != self.options.incarnation_id)
             .map(|it| (it.id, it.epoch));
         let before = Replay::clone(replay);
-        let mut controller = Controller::new(options, *std::mem::take(replay), now.monotonic);
-        for (id, broker_epoch) in self.dead_brokers.clone().into_iter().chain(earlier) {
-            controller.end_session(id, broker_epoch);
-        }
+        let controller = Controller::new(options, *std::mem::take(replay), now.monotonic);
         let mut active = Active::new(controller, epoch, &self.bootstrap, &self.options, now)?;
+        // The lost nodes leave the in-sync replicas before this node's broker restarts, so that it remains eligible.
+        for id in std::mem::take(&mut self.lost_voters) {
+            if let Some(broker) = before.image().cluster.broker(id) {
+                active.controller.end_session(id, broker.epoch);
+                active.fence_stale_brokers(now);
+            }
+        }
+        for (id, broker_epoch) in self.dead_brokers.clone().into_iter().chain(earlier) {
+            active.controller.end_session(id, broker_epoch);
+        }
         if !self.dead_brokers.is_empty() {
             active.fence_stale_brokers(now);
         }

@@ -37,11 +37,6 @@ pub enum NodeError {
     Raft(#[from] raft::StartError),
     #[error("the metadata log has no metadata.version that this node supports")]
     NoMetadataVersion,
-    #[error(
-        "the metadata log {0} is missing: restore it, or, if other nodes have all the data, start this node with empty \
-         log directories"
-    )]
-    LogRemoved(std::path::PathBuf),
     #[error("this node belongs to cluster {cluster_id}, but the controller at {address} has another cluster id")]
     WrongCluster { cluster_id: String, address: Address },
     #[error(

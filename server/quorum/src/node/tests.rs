@@ -18,6 +18,7 @@ use storage::SimDisk;
 
 use super::*;
 use crate::format::{FormatRequest, format};
+use crate::metadata_log::metadata_directory;
 
 mod crashes;
 mod logs;

@@ -162,7 +162,10 @@ fn a_controller_whose_metadata_log_was_removed_does_not_rejoin_under_its_old_ide
     }];
     disk.remove_directory(&metadata_directory(&directory())).unwrap();
     let error = open(&disk, options.clone(), at(1)).err().unwrap();
-    assert!(matches!(error, NodeError::LogRemoved(_)), "{error:?}");
+    assert!(
+        matches!(error, NodeError::Log(crate::MetadataLogError::Removed(_))),
+        "{error:?}"
+    );
     // A broker has promised nothing. It fetches the log again.
     options.endpoints.clear();
     open(&disk, options, at(1)).unwrap();

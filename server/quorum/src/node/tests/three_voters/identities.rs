@@ -112,3 +112,48 @@ fn a_rolling_upgrade_ends_with_one_mark_also_if_two_leaders_chose_one() {
     voters.assert_whole();
     assert_ne!(voters.nodes[0].raft().identity(), other);
 }
+
+/// Makes node 2 the only voter, while it is cut off.
+fn recover(voters: &mut Voters) {
+    let (disk, now) = (voters.disks[2].clone(), at(voters.millis).wall);
+    disk.restart();
+    let survivor = crate::Survivor::open(disk, &directory(), now).unwrap();
+    let mark_id = Uuid::from_bytes([9; 16]);
+    survivor.recover(voter_options(2).raft().node, mark_id, now).unwrap();
+    voters.restart(2);
+    assert!(voters.nodes[2].is_active());
+}
+
+#[test]
+fn old_voters_follow_a_recovered_quorum_that_has_all_their_records() {
+    let mut voters = Voters::found();
+    voters.run(200);
+    assert_eq!(voters.nodes[0].log().end(), voters.nodes[2].log().end());
+    recover(&mut voters);
+    (0..2).for_each(|index| voters.restart(index));
+    voters.run(10_000);
+    assert!(voters.stopped.is_empty(), "{:?}", voters.stopped);
+    for node in &voters.nodes {
+        assert!(node.log().voters().is_only(voters.nodes[2].raft().node()));
+        assert_eq!(node.raft().identity(), voters.nodes[2].raft().identity());
+    }
+}
+
+#[test]
+fn old_voters_that_went_on_stop_at_the_first_contact_with_a_recovered_quorum() {
+    for is_marked in [true, false] {
+        let mut voters = Voters::found();
+        voters.isolated = Some(2);
+        if !is_marked {
+            voters.disks[2].remove_file(&directory().join(IDENTITY_FILE)).unwrap();
+        }
+        recover(&mut voters);
+        voters.run(5000);
+        let epoch = voters.nodes[2].raft().epoch();
+        voters.isolated = None;
+        voters.run(10_000);
+        assert!(matches!(voters.stopped[&0], NodeError::Recovered));
+        assert!(matches!(voters.stopped[&1], NodeError::Recovered));
+        assert_eq!(voters.nodes[2].raft().epoch(), epoch);
+    }
+}
