@@ -1,5 +1,6 @@
 """The controller quorum: failover, changes of voters, and snapshots."""
 
+import shutil
 import subprocess
 
 import server as harness
@@ -269,3 +270,26 @@ def survivor_recovers_the_quorum_and_old_voters_stay_out(cluster, admin):
         admin.add_voter(node)
     topic.wait_in_sync()
     topic.expect_stored(nodes, ["before"])
+
+
+@scenario
+def voter_copies_a_corrupt_or_missing_metadata_log_and_keeps_its_partitions(cluster, admin):
+    _, second, third = cluster.form(combined=3)
+    topic, log = admin.create("needle", [2], [3]), Topic(cluster, quorum.METADATA_TOPIC)
+
+    def flip_bit(node):
+        with open(log.segments(node)[0], "r+b") as file:
+            file.seek(file.read().index(b"needle"))
+            file.write(b"N")
+
+    def remove(node):
+        shutil.rmtree(log.segments(node)[0].parent)
+
+    for partition, (node, damage) in enumerate([(second, flip_bit), (third, remove)]):
+        topic.write("only copy", partition=partition)
+        before = quorum.describe(cluster).voters[node.id]
+        node.stop()
+        damage(node)
+        cluster.start()
+        until(lambda: quorum.describe(cluster).voters.get(node.id, before) != before, f"{node} votes as a new replica")
+        equal(["only copy"], topic.read(partition), "records")

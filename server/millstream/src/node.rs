@@ -10,12 +10,16 @@ use metadata::image::Endpoint;
 use metadata::{ControllerOptions, Entropy};
 use model::{Timestamp, Uuid};
 use protocol::Text;
-use quorum::{FormatRequest, MetadataLogOptions, NodeOptions, Quorum};
+use quorum::{FormatRequest, MetadataLogOptions, NodeError, NodeOptions, Quorum};
 use raft::{Tuning, VoterEndpoint};
 use storage::RealDisk;
-use tracing::info;
+use tokio::time::sleep;
+use tracing::{info, warn};
 
-use crate::membership::Membership;
+use crate::directories::draw;
+use crate::membership::{Membership, find_leader};
+
+const LEADER_SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Entropy of the operating system.
 struct SystemEntropy;
@@ -64,6 +68,7 @@ pub(crate) fn voter_endpoints(advertised: &[Advertised]) -> Vec<VoterEndpoint> {
 }
 
 /// The dependencies of a quorum node.
+#[derive(Clone)]
 pub(crate) struct QuorumParts<'a> {
     pub(crate) settings: &'a BrokerSettings,
     pub(crate) static_configs: Configs,
@@ -78,7 +83,35 @@ pub(crate) struct QuorumParts<'a> {
 }
 
 /// Reads the metadata log and joins the quorum. Blocks while it reads.
-pub(crate) fn start_quorum(parts: QuorumParts<'_>) -> anyhow::Result<Quorum> {
+///
+/// A corrupt or missing log is given up only once another controller leads, and so has all committed records. Until
+/// then, `report` is told why the node waits.
+pub(crate) async fn start_quorum(parts: QuorumParts<'_>, report: impl Fn(String)) -> anyhow::Result<Quorum> {
+    const FAILED: &str = "cannot start the controller quorum";
+    let others = &parts.membership.others;
+    let loss = match open_quorum(parts.clone()) {
+        Err(NodeError::Log(error)) if error.is_data_loss() => anyhow::Error::from(error),
+        opened => return opened.context(FAILED),
+    };
+    if others.is_empty() {
+        return Err(loss.context(format!(
+            "{FAILED}: restore the metadata log from a backup, or name other controllers that have it in \
+             controller.quorum.bootstrap.servers"
+        )));
+    }
+    let reason =
+        format!("waiting for another controller to lead, so that the metadata can be copied from it: {loss:#}");
+    warn!("{reason}");
+    report(reason);
+    while find_leader(others.iter().cloned(), parts.cluster_id).await.is_none() {
+        sleep(LEADER_SEARCH_INTERVAL).await;
+    }
+    let aside = quorum::discard_log(&parts.disk, parts.metadata_directory, draw()?).context(FAILED)?;
+    warn!(kept_in = %aside.display(), "copying the metadata log from the active controller; the partitions are kept");
+    open_quorum(parts).context(FAILED)
+}
+
+fn open_quorum(parts: QuorumParts<'_>) -> Result<Quorum, NodeError> {
     let QuorumParts {
         settings,
         static_configs,
@@ -136,7 +169,7 @@ pub(crate) fn start_quorum(parts: QuorumParts<'_>) -> anyhow::Result<Quorum> {
         no_op_interval: quorum.idle_interval_max.unwrap_or(Duration::MAX),
         ..NodeOptions::new(controller, directory_id, incarnation_id)
     };
-    quorum::start(disk, metadata_directory, options).context("cannot start the controller quorum")
+    quorum::start(disk, metadata_directory, options)
 }
 
 fn address(address: &Address) -> raft::Address {

@@ -147,7 +147,7 @@ impl Node {
         if let Some(port) = config.chosen_controller_port {
             controller_port::save(&config.data_directory, port);
         }
-        let quorum = node::start_quorum(QuorumParts {
+        let parts = QuorumParts {
             settings,
             static_configs: config.static_configs.clone(),
             cluster_id: &found.cluster_id,
@@ -157,7 +157,8 @@ impl Node {
             incarnation_id,
             endpoints,
             membership: &membership,
-        })?;
+        };
+        let quorum = node::start_quorum(parts, drop).await?;
         let mut controller_listeners = RunningListeners::new();
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle()));
         controller_listeners.serve(std::mem::take(&mut listeners.controller), &dispatch);

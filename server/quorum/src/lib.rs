@@ -42,5 +42,5 @@ pub use moment::Moment;
 pub use node::{Call, Node, NodeError, Output};
 pub use operations::is_not_controller;
 pub use options::NodeOptions;
-pub use recovery::Survivor;
+pub use recovery::{Survivor, discard_log};
 pub use snapshot_file::SnapshotError;

@@ -261,6 +261,11 @@ impl<D: Disk> MetadataLog<D> {
             });
         }
         self.visit(snapshot_end, Offset::MAX, |bytes, batch| {
+            // The replay would find a corrupt batch only after the node has voted with this log.
+            let offset = batch.header.first_offset();
+            batch
+                .check_crc()
+                .map_err(|error| MetadataLogError::Batch { offset, error })?;
             note_voters(bytes, batch, &mut history)
         })?;
         self.history = history;

@@ -1,6 +1,6 @@
 //! Offline repairs of a stopped node's part in the quorum. The caller holds the lock of the log directory.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use metadata::Image;
 use model::{ControllerEpoch, Offset, Timestamp, Uuid};
@@ -8,11 +8,13 @@ use raft::{Identity, Log, Mark, Recovery, StartError, Voter, VoterSet, recovery_
 use storage::Disk;
 
 use crate::identity_file;
-use crate::metadata_log::{MetadataLog, MetadataLogOptions};
+use crate::metadata_log::{MetadataLog, MetadataLogError, MetadataLogOptions, metadata_directory};
 use crate::node::NodeError;
 
 /// The epochs that a recovery skips. The old voters may have held elections that the survivor does not know of.
 const EPOCHS_SKIPPED: i32 = 1000;
+/// Only the latest corrupt log is kept.
+const CORRUPT_EXTENSION: &str = "corrupt";
 
 /// The metadata log of a node that may become the only voter of its quorum.
 pub struct Survivor<D: Disk> {
@@ -81,4 +83,32 @@ impl<D: Disk> Survivor<D> {
         self.log.append_control(epoch, &records, now)?;
         Ok(self.log.close()?)
     }
+}
+
+/// Sets a corrupt metadata log aside, so that the node copies it from the leader. The node becomes the new replica
+/// `replica_id`, because it no longer has the records and votes that it has promised. Returns where the log is now.
+///
+/// # Errors
+/// If the disk fails.
+pub fn discard_log<D: Disk>(disk: &D, log_directory: &Path, replica_id: Uuid) -> Result<PathBuf, NodeError> {
+    // The id changes first, so that no crash leaves an empty log with the old one.
+    let identity = Identity {
+        directory: Some(replica_id),
+        ..identity_file::read(disk, log_directory)?
+    };
+    identity_file::write(disk, log_directory, &identity)?;
+    let directory = metadata_directory(log_directory);
+    let aside = directory.with_extension(CORRUPT_EXTENSION);
+    let replace = || {
+        if disk.list(&directory).is_ok() {
+            if disk.list(&aside).is_ok() {
+                disk.remove_directory(&aside)?;
+            }
+            disk.rename(&directory, &aside)?;
+        }
+        disk.create_directory(&directory)?;
+        disk.sync_directory(log_directory)
+    };
+    replace().map_err(MetadataLogError::io("cannot set the metadata log aside"))?;
+    Ok(aside)
 }

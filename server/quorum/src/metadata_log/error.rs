@@ -66,11 +66,9 @@ pub enum MetadataLogError {
         "records are missing: the log starts at offset {log_start}, but the newest snapshot ends at {snapshot_end}"
     )]
     Gap { log_start: Offset, snapshot_end: Offset },
-    #[error(
-        "the log is corrupt between offsets {from} and {to}: restore the directory from another controller or a backup"
-    )]
+    #[error("the log is corrupt between offsets {from} and {to}")]
     Damaged { from: Offset, to: Offset },
-    #[error("the metadata log {0} is missing: restore it from a backup")]
+    #[error("the metadata log {0} is missing")]
     Removed(std::path::PathBuf),
     #[error("no metadata checkpoint or log found: format the metadata directory first")]
     NotFormatted,
@@ -79,6 +77,25 @@ pub enum MetadataLogError {
 }
 
 impl MetadataLogError {
+    /// Whether stored bytes are corrupt or missing. A copy from another node cures that, unlike a failing disk or a record
+    /// that this release cannot read.
+    #[must_use]
+    pub fn is_data_loss(&self) -> bool {
+        match self {
+            MetadataLogError::Snapshot(error) => {
+                matches!(error, SnapshotError::Batch { .. } | SnapshotError::Incomplete { .. })
+            }
+            MetadataLogError::QuorumState(error) => !matches!(error, QuorumStateError::Version(_)),
+            MetadataLogError::Read(ReadError::Corrupt(_))
+            | MetadataLogError::Checkpoint(CheckpointError::Malformed { .. })
+            | MetadataLogError::Batch { .. }
+            | MetadataLogError::Gap { .. }
+            | MetadataLogError::Damaged { .. }
+            | MetadataLogError::Removed(_) => true,
+            _ => false,
+        }
+    }
+
     pub(crate) fn is_disk_full(&self) -> bool {
         match self {
             MetadataLogError::Io { error, .. } => storage::disk::is_full(error),

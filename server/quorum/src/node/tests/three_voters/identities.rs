@@ -157,3 +157,37 @@ fn old_voters_that_went_on_stop_at_the_first_contact_with_a_recovered_quorum() {
         assert_eq!(voters.nodes[2].raft().epoch(), epoch);
     }
 }
+
+/// Corrupts the first batch of a node's log, which keeps it from starting, and discards the log.
+fn lose_log(voters: &mut Voters, index: usize) {
+    let disk = voters.disks[index].clone();
+    let path = metadata_directory(&directory()).join("00000000000000000000.log");
+    let segment = disk.open(&path, OpenMode::ReadWrite).unwrap();
+    segment.write_all_at(&[IoSlice::new(&[0xaa])], 70).unwrap();
+    segment.sync().unwrap();
+    disk.restart();
+    let opened = open(&disk, voter_options(index), at(voters.millis));
+    assert!(matches!(opened, Err(NodeError::Log(error)) if error.is_data_loss()));
+    crate::discard_log(&disk, &directory(), Seeded(index as u64).uuid()).unwrap();
+    voters.restart(index);
+}
+
+#[test]
+fn a_voter_that_lost_its_log_votes_only_after_it_has_copied_it() {
+    let mut voters = Voters::found();
+    voters.isolated = Some(0);
+    lose_log(&mut voters, 2);
+    voters.run(10_000);
+    assert_eq!(voters.leader(), None);
+    voters.isolated = None;
+    voters.run(15_000);
+    voters.assert_whole();
+}
+
+#[test]
+fn voters_that_all_lost_their_logs_found_no_new_cluster() {
+    let mut voters = Voters::found();
+    (0..3).for_each(|index| lose_log(&mut voters, index));
+    voters.run(10_000);
+    assert!(voters.nodes.iter().all(|node| node.log().voters().is_empty()));
+}
