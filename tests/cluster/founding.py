@@ -11,7 +11,7 @@ NO_QUORUM_KEYS = {"process.roles": None, "controller.quorum.bootstrap.servers": 
 
 
 def expect_waiting(node, missing):
-    pattern = rf"waiting.*{re.escape(missing.controller_address)}"
+    pattern = rf"waiting.*{re.escape(missing.controller_address)}: Connection refused"
     until(lambda: re.search(pattern, node.log()), f"{node} says that it waits for {missing}")
     assert node.ready_line not in node.log(), f"{node} serves clients"
     logs = node.log_directory.glob(f"{quorum.METADATA_TOPIC}-0/*.log")

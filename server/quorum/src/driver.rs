@@ -11,8 +11,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use metadata::Entropy;
 use model::{Monotonic, Timestamp};
-use network::Pool;
-use protocol::{Request, Response};
+use network::{CallError, Pool};
+use protocol::Response;
 use raft::{Address, CallId, RequestId, SendError, SnapshotId};
 use storage::{Disk, SyncDone};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -27,6 +27,7 @@ use crate::moment::Moment;
 use crate::node::{Call, Node, NodeError, Output};
 use crate::options::NodeOptions;
 use crate::snapshot_file::SnapshotError;
+use crate::waiting::Failures;
 use crate::{broker_watch, registration};
 
 /// The maximum number of queued operations. Further senders wait.
@@ -55,10 +56,12 @@ pub fn start<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Re
     node.settle(clock.now())?;
     let (sender, commands) = mpsc::channel(COMMANDS_MAX);
     let status = watch::Sender::new(Status::of(&node));
+    let waiting = watch::Sender::new(None);
     let handle = ControllerHandle {
         commands: sender,
         publisher: Publisher::new(),
         status: status.subscribe(),
+        waiting: waiting.subscribe(),
         options: Arc::new(options),
     };
     let mut driver = Driver {
@@ -67,6 +70,8 @@ pub fn start<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Re
         node,
         commands,
         status,
+        waiting,
+        failures: Failures::default(),
         publisher: handle.publisher.clone(),
         pool: Arc::new(Pool::new(format!("raft-client-{}", handle.node_id()))),
         request_timeout: handle.options.tuning.request_timeout,
@@ -149,13 +154,15 @@ struct Driver<D: Disk> {
     node: Node<D>,
     commands: mpsc::Receiver<Command>,
     status: watch::Sender<Status>,
+    waiting: watch::Sender<Option<String>>,
+    failures: Failures,
     publisher: Publisher,
     pool: Arc<Pool>,
     request_timeout: Duration,
     /// The callers that wait for a response. The node bounds them.
     callers: BTreeMap<CallId, oneshot::Sender<Result<Response, ControllerError>>>,
     calls: u64,
-    requests: JoinSet<(RequestId, Result<Response, SendError>)>,
+    requests: JoinSet<(RequestId, Address, Result<Response, CallError>)>,
     snapshot_answers: Vec<oneshot::Sender<Option<SnapshotId>>>,
     sync: Running<SyncDone>,
     snapshot: Running<Result<WrittenSnapshot, SnapshotError>>,
@@ -194,8 +201,9 @@ impl<D: Disk> Driver<D> {
             tokio::select! {
                 Some(command) = self.commands.recv() => self.take_on(command)?,
                 Some(done) = self.requests.join_next() => {
-                    let (id, outcome) = done.map_err(|_| NodeError::Panicked)?;
-                    self.node.on_response(id, outcome, self.clock.now())?;
+                    let (id, address, outcome) = done.map_err(|_| NodeError::Panicked)?;
+                    self.failures.note(address, outcome.as_ref().err());
+                    self.node.on_response(id, outcome.map_err(send_error), self.clock.now())?;
                 }
                 done = ended(&mut self.sync) => {
                     self.sync = None;
@@ -288,33 +296,37 @@ impl<D: Disk> Driver<D> {
                     }
                 }
                 Output::Send { id, to, request } => {
-                    let sent = send(self.pool.clone(), to, *request, self.request_timeout);
-                    self.requests.spawn(async move { (id, sent.await) });
+                    let (pool, wait) = (self.pool.clone(), self.request_timeout);
+                    self.requests.spawn(async move {
+                        let outcome = pool.call(&to.to_string(), *request, wait).await;
+                        (id, to, outcome)
+                    });
                 }
             }
         }
     }
 
     fn report_waiting(&mut self, now: Monotonic) {
-        let controllers = self.node.raft().awaited(self.node.log()).join(",");
-        if controllers.is_empty() {
-            self.report_at = now.plus(FIRST_REPORT_AFTER);
-        } else if now >= self.report_at {
-            self.report_at = now.plus(REPORT_INTERVAL);
-            warn!(%controllers, "waiting for other controllers: no leader of the quorum is reachable");
+        let reason = self.failures.explain(&self.node);
+        match &reason {
+            None => self.report_at = now.plus(FIRST_REPORT_AFTER),
+            Some(reason) if now >= self.report_at => {
+                self.report_at = now.plus(REPORT_INTERVAL);
+                warn!("{reason}");
+            }
+            Some(_) => {}
         }
+        self.waiting.send_replace(reason);
     }
 }
 
-async fn send(pool: Arc<Pool>, to: Address, request: Request, wait: Duration) -> Result<Response, SendError> {
-    pool.call(&to.to_string(), request, wait).await.map_err(|error| {
-        debug!(%error, "a request to another controller failed");
-        if error.is_connection_refused() {
-            SendError::Refused
-        } else {
-            SendError::Lost
-        }
-    })
+fn send_error(error: CallError) -> SendError {
+    debug!(%error, "a request to another controller failed");
+    if error.is_connection_refused() {
+        SendError::Refused
+    } else {
+        SendError::Lost
+    }
 }
 
 /// Waits for the result of a running job. Never resolves if there is none.

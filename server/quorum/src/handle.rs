@@ -21,6 +21,10 @@ pub struct Status {
     pub leader: Option<(BrokerId, Address)>,
     pub is_leader: bool,
     pub is_voter: bool,
+    /// Whether this controller is meant to have a vote, and has none yet.
+    pub lacks_vote: bool,
+    /// Whether this process has had all records that a leader had committed.
+    pub has_caught_up: bool,
     pub voter_count: usize,
     pub kraft_version: KRaftVersion,
 }
@@ -33,6 +37,8 @@ impl Status {
             leader: raft.leader(),
             is_leader: raft.role() == RoleName::Leader,
             is_voter: log.voters().is_voter(raft.node()),
+            lacks_vote: raft.lacks_vote(log),
+            has_caught_up: raft.has_caught_up(),
             voter_count: log.voters().len(),
             kraft_version: log.history().kraft_version(),
         }
@@ -68,6 +74,7 @@ pub struct ControllerHandle {
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) publisher: Publisher,
     pub(crate) status: watch::Receiver<Status>,
+    pub(crate) waiting: watch::Receiver<Option<String>>,
     pub(crate) options: Arc<NodeOptions>,
 }
 
@@ -123,6 +130,12 @@ impl ControllerHandle {
     #[must_use]
     pub fn status(&self) -> Status {
         self.status.borrow().clone()
+    }
+
+    /// What the node waits for and why, unless it takes part in a working quorum.
+    #[must_use]
+    pub fn waiting(&self) -> Option<String> {
+        self.waiting.borrow().clone()
     }
 
     #[must_use]

@@ -30,6 +30,7 @@ mod options;
 mod recovery;
 mod registration;
 mod snapshot_file;
+mod waiting;
 
 pub use channel::{Channel, ChannelError};
 pub use driver::{Quorum, start};

@@ -19,7 +19,7 @@ use metadata::{Entropy, Image, Replay};
 use model::{BrokerId, Monotonic, Offset};
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::{Request, Response};
-use raft::{Identity, Log, QuorumState, Raft, RequestId, SendError, SnapshotId};
+use raft::{Identity, Log, LogEnd, QuorumState, Raft, RequestId, SendError, SnapshotId};
 use storage::{Disk, SyncDone, SyncHandle};
 
 use crate::metadata_log::{MetadataLog, SnapshotJob, WrittenSnapshot};
@@ -50,6 +50,8 @@ pub struct Node<D: Disk> {
     raft: Raft,
     /// The core's state, while the disk is too full to save it.
     unsaved: Option<QuorumState>,
+    /// The end of the log when a write last failed for lack of space.
+    full_at: Option<LogEnd>,
     /// Whether the disk was too full to save the core's identity.
     is_identity_unsaved: bool,
     bootstrap: Vec<MetadataRecord>,
@@ -96,6 +98,7 @@ impl<D: Disk> Node<D> {
             role: Role::Standby(Box::new(loaded.replay)),
             before_activation: Replay::default(),
             unsaved: None,
+            full_at: None,
             is_identity_unsaved: false,
             bootstrap: loaded.bootstrap,
             latest: Arc::default(),

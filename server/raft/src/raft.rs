@@ -188,24 +188,18 @@ impl Raft {
         }
     }
 
-    /// The controllers that this node waits for, as `id@host:port` or `host:port`. Empty if it has a working leader.
+    /// The controllers that this node waits for. Empty if it has a working leader.
     #[must_use]
-    pub fn awaited(&self, log: &dyn Log) -> Vec<String> {
+    pub fn awaited(&self, log: &dyn Log) -> Vec<Address> {
         if self.has_working_leader() {
             return Vec::new();
         }
         let listed = self.discovery.awaited(&self.local);
         if listed.is_empty() || !self.local.is_new(log) {
-            return discovery::contacts(&self.local, log)
-                .iter()
-                .map(Address::to_string)
-                .collect();
+            return discovery::contacts(&self.local, log).into_iter().collect();
         }
         let listener = &self.local.options.listener;
-        listed
-            .iter()
-            .filter_map(|voter| Some(format!("{}@{}", voter.key.id, voter.address(listener)?)))
-            .collect()
+        listed.iter().filter_map(|voter| voter.address(listener)).collect()
     }
 
     fn has_working_leader(&self) -> bool {

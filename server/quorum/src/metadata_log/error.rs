@@ -98,7 +98,9 @@ impl MetadataLogError {
 
     pub(crate) fn is_disk_full(&self) -> bool {
         match self {
-            MetadataLogError::Io { error, .. } => storage::disk::is_full(error),
+            MetadataLogError::Io { error, .. } | MetadataLogError::Snapshot(SnapshotError::Io { error, .. }) => {
+                storage::disk::is_full(error)
+            }
             MetadataLogError::Append(error) => matches!(error, AppendError::DiskFull),
             _ => false,
         }

@@ -161,6 +161,7 @@ impl<D: Disk> Node<D> {
         if self.log.is_offline() {
             return Err(error.into());
         }
+        self.full_at = error.is_disk_full().then(|| self.log.end());
         error!(
             error = &error as &dyn std::error::Error,
             "cannot append to the metadata log"

@@ -39,6 +39,11 @@ impl<D: Disk> Node<D> {
         if self.is_identity_unsaved { Ok(()) } else { Ok(saved?) }
     }
 
+    /// Whether a full disk keeps this node from voting or from copying the log.
+    pub(crate) fn waits_for_space(&self) -> bool {
+        self.unsaved.is_some() || self.full_at == Some(self.log.end())
+    }
+
     /// Whether free space is all that is missing. The only voter must lead in order to start, so it cannot wait then.
     pub(super) fn can_wait_out(&self, error: &MetadataLogError) -> bool {
         let starts_alone = self.latest.end_offset == Offset::ZERO && self.log.voters().is_only(self.raft.node());

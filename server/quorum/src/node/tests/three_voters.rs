@@ -169,6 +169,8 @@ fn a_leader_with_a_full_disk_makes_way_stays_silent_and_returns() {
     assert!(matches!(leader, Some(1 | 2)));
     voters.run(10_000);
     assert_eq!(voters.sent[0], sent);
+    let reason = crate::waiting::Failures::default().explain(&voters.nodes[0]);
+    assert!(reason.unwrap().contains("disk of the metadata log is full"));
     assert_eq!(voters.nodes[0].raft().leader(), voters.nodes[1].raft().leader());
     voters.assert_recovers(0);
     assert_eq!(voters.leader(), leader);

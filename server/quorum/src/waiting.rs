@@ -1,0 +1,44 @@
+//! Says why a node does not follow or lead its quorum.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+
+use network::CallError;
+use raft::Address;
+use storage::Disk;
+
+use crate::node::Node;
+
+/// The maximum number of addresses whose failure is remembered.
+const FAILURES_MAX: usize = 64;
+
+/// Why the last request to each controller failed.
+#[derive(Default)]
+pub(crate) struct Failures(BTreeMap<Address, String>);
+
+impl Failures {
+    pub(crate) fn note(&mut self, address: Address, error: Option<&CallError>) {
+        self.0.remove(&address);
+        if let Some(error) = error {
+            if self.0.len() >= FAILURES_MAX {
+                self.0.pop_first();
+            }
+            let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+            self.0.insert(address, format!("{error}{cause}"));
+        }
+    }
+
+    /// `None` if the node takes part in a working quorum.
+    pub(crate) fn explain<D: Disk>(&self, node: &Node<D>) -> Option<String> {
+        if node.waits_for_space() {
+            return Some("waiting for free space: the disk of the metadata log is full".to_owned());
+        }
+        let state = |address: &Address| match self.0.get(address) {
+            Some(failure) => failure.clone(),
+            None if node.raft().is_foreign(address) => format!("{address} belongs to another cluster or founding"),
+            None => format!("{address} knows no working leader"),
+        };
+        let states: Vec<String> = node.raft().awaited(node.log()).iter().map(state).collect();
+        (!states.is_empty()).then(|| format!("waiting for other controllers: {}", states.join("; ")))
+    }
+}
