@@ -214,7 +214,7 @@ fn check_header_size(request: &Request, limit: usize) -> Result<(), Problem> {
 }
 
 /// The host that the request names.
-fn the_host(request: &Request) -> Result<Authority, Problem> {
+pub(crate) fn the_host(request: &Request) -> Result<Authority, Problem> {
     let mut named = request.headers().get_all(HOST).iter();
     let malformed = || Problem::invalid("the request must have exactly one `host` header, as `name` or `name:port`");
     let (Some(host), None) = (named.next(), named.next()) else {
@@ -265,7 +265,7 @@ fn given_request_id(headers: &HeaderMap) -> Option<String> {
 }
 
 /// Unique within this process and almost certainly across restarts.
-fn next_request_id() -> String {
+pub(crate) fn next_request_id() -> String {
     static START: OnceLock<u64> = OnceLock::new();
     static COUNT: AtomicU64 = AtomicU64::new(1);
     let start = START.get_or_init(|| {

@@ -47,4 +47,4 @@ pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionS
 pub use gateway::{Build, Figure, Figures, GatewayParts, Limits, Readiness};
 pub use hosts::AllowedHosts;
 pub use openapi::{openapi, openapi_text};
-pub use server::serve;
+pub use server::{ProbeParts, Server, serve};

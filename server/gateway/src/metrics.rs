@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::gateway::{Build, Shared};
+use crate::gateway::{Build, Figures, Shared};
 
 /// Upper bounds of the latency buckets, in seconds.
 const BUCKETS_SECONDS: [f64; 11] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];
@@ -97,13 +97,19 @@ impl Metrics {
 
     /// The body of `/metrics`.
     pub(crate) fn page(gateway: &Shared) -> String {
-        let mut text = gateway.metrics.text();
-        for figure in (gateway.figures)() {
+        let mut text = gateway.metrics.text_with(&gateway.figures);
+        plugins::write(&mut text, &*gateway.plugins, &gateway.coders, gateway.client.local_id());
+        text
+    }
+
+    /// The metrics that need no broker.
+    pub(crate) fn text_with(&self, figures: &Figures) -> String {
+        let mut text = self.text();
+        for figure in figures() {
             let kind = if figure.is_counter { "counter" } else { "gauge" };
             describe(&mut text, figure.name, kind, figure.help);
             line(&mut text, figure.name, figure.value);
         }
-        plugins::write(&mut text, &*gateway.plugins, &gateway.coders, gateway.client.local_id());
         text
     }
 
