@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::config_keys::Address;
+use metadata::image::TopicImage;
 use metadata::{Image, mark_millstream_broker};
 use model::{ErrorCode, Uuid};
 use network::Peer;
@@ -203,6 +204,23 @@ pub(crate) async fn catch_up(broker: &Arc<Broker>) -> Result<(), RegistrationErr
             Some(_) => sleep(CATCH_UP_BEAT).await,
             None => sleep(RETRY_WAIT).await,
         }
+    }
+}
+
+impl Broker {
+    /// The replicas on this broker that have a leader and are not in sync with it yet. Those that a move adds do not
+    /// count, and neither do those whose log cannot be opened.
+    #[must_use]
+    pub fn replicas_catching_up(&self) -> usize {
+        let (id, image) = (self.id(), self.view().image);
+        let behind_in = |topic: &Arc<TopicImage>| {
+            let behind = topic.partitions.iter().filter(|(index, it)| {
+                let is_follower = it.leader.is_some() && it.replicas.contains(&id) && !it.adding_replicas.contains(&id);
+                is_follower && !it.in_sync_replicas.contains(&id) && self.partitions().get(topic.id, **index).is_some()
+            });
+            behind.count()
+        };
+        image.topics.iter().map(behind_in).sum()
     }
 }
 

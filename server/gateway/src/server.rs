@@ -1,12 +1,17 @@
 //! Serves HTTP connections with a connection limit, timeouts and graceful shutdown.
 
+mod probes;
+
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
-use hyper::Request;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -17,15 +22,20 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::gateway::{Gateway, GatewayParts, Shared};
+use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionAddresses;
 use crate::routes;
+pub use probes::ProbeParts;
+use probes::Probes;
+pub(crate) use probes::{PROMETHEUS_TEXT, check_ready};
 
 /// Delay after an accept error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Buffer limit per connection for bodies and pipelined responses. It is raised to the header limit if that is larger.
 const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
+/// How long a request waits for a starting broker. A single node usually needs less.
+const START_WAIT_MAX: Duration = Duration::from_secs(2);
 const CONSUMERS_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Serves HTTP until `stop` becomes true or its sender is dropped, then lets in-flight requests finish.
@@ -33,47 +43,114 @@ const CONSUMERS_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
 /// # Errors
 /// If a listener's address cannot be read.
 pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch::Receiver<bool>) -> io::Result<()> {
-    let gateway: Gateway = Arc::new(Shared::new(parts, stop.clone()));
-    let router = routes::router(gateway.clone());
-    let room = Arc::new(Semaphore::new(gateway.limits.connections_max.max(1)));
-    let mut acceptors = JoinSet::new();
-    for listener in listeners {
-        tracing::info!(address = %listener.local_addr()?, "serving HTTP");
-        acceptors.spawn(accept(
-            listener,
-            gateway.clone(),
-            router.clone(),
-            room.clone(),
-            stop.clone(),
-        ));
-    }
-    if !acceptors.is_empty() {
-        gateway.monitor.run(stopped(&mut stop.clone())).await;
-    }
-    while acceptors.join_next().await.is_some() {}
-    // A consumer that does not leave its group keeps its partitions until its session times out.
-    let _ = timeout(CONSUMERS_STOP_WAIT_MAX, gateway.consumers.ended()).await;
+    let probes = ProbeParts {
+        is_broker: true,
+        build: parts.build.clone(),
+        readiness: parts.readiness.clone(),
+        figures: parts.figures.clone(),
+        limits: parts.limits.clone(),
+        allowed_hosts: parts.allowed_hosts.clone(),
+    };
+    let mut server = Server::start(listeners, probes, stop)?;
+    server.open(parts);
+    server.stopped().await;
     Ok(())
 }
 
-/// Accepts connections on one listener. Returns once they have all closed after shutdown.
-async fn accept(
-    listener: TcpListener,
-    gateway: Gateway,
-    router: Router,
+/// An HTTP server that answers probes from its start, and serves the whole API once it is opened.
+pub struct Server {
+    front: Arc<Front>,
+    stop: watch::Receiver<bool>,
+    tasks: JoinSet<()>,
+}
+
+/// What all connections share.
+struct Front {
+    probes: Probes,
+    api: watch::Sender<Option<(Gateway, Router)>>,
     room: Arc<Semaphore>,
-    mut stop: watch::Receiver<bool>,
-) {
+}
+
+impl Server {
+    /// Accepts connections until `stop` becomes true or its sender is dropped.
+    ///
+    /// # Errors
+    /// If a listener's address cannot be read.
+    pub fn start(listeners: Vec<TcpListener>, parts: ProbeParts, stop: watch::Receiver<bool>) -> io::Result<Self> {
+        let front = Arc::new(Front {
+            room: Arc::new(Semaphore::new(parts.limits.connections_max.max(1))),
+            probes: Probes::new(parts),
+            api: watch::Sender::new(None),
+        });
+        let mut tasks = JoinSet::new();
+        for listener in listeners {
+            tracing::info!(address = %listener.local_addr()?, "serving HTTP");
+            tasks.spawn(accept(listener, front.clone(), stop.clone()));
+        }
+        Ok(Server { front, stop, tasks })
+    }
+
+    /// Serves the whole API from now on, also on the connections that are open.
+    pub fn open(&mut self, parts: GatewayParts) {
+        if self.tasks.is_empty() {
+            return;
+        }
+        let gateway: Gateway = Arc::new(Shared::new(parts, self.stop.clone()));
+        let router = routes::router(gateway.clone());
+        self.front.api.send_replace(Some((gateway.clone(), router)));
+        let mut stop = self.stop.clone();
+        self.tasks
+            .spawn(async move { gateway.monitor.run(stopped(&mut stop)).await });
+    }
+
+    /// Resolves after the stop signal, when the in-flight requests have finished.
+    pub async fn stopped(&mut self) {
+        while self.tasks.join_next().await.is_some() {}
+        if let Some((gateway, _)) = self.front.api.send_replace(None) {
+            // A consumer that does not leave its group keeps its partitions until its session times out.
+            let _ = timeout(CONSUMERS_STOP_WAIT_MAX, gateway.consumers.ended()).await;
+        }
+    }
+}
+
+impl Front {
+    fn limits(&self) -> &Limits {
+        &self.probes.parts.limits
+    }
+
+    fn router(&self) -> Option<Router> {
+        self.api.borrow().as_ref().map(|(_, router)| router.clone())
+    }
+
+    async fn answer(&self, mut request: Request, ends: ConnectionAddresses) -> Result<Response, Infallible> {
+        let mut router = self.router();
+        if router.is_none() {
+            if let Some(response) = self.probes.answer(&request, ends.local.port()) {
+                return Ok(response);
+            }
+            drop(timeout(START_WAIT_MAX, self.api.subscribe().wait_for(Option::is_some)).await);
+            router = self.router();
+        }
+        let Some(router) = router else {
+            return Ok(self.probes.unavailable());
+        };
+        request.extensions_mut().insert(ends);
+        TowerToHyperService::new(router).call(request).await
+    }
+}
+
+/// Accepts connections on one listener. Returns once they have all closed after shutdown.
+async fn accept(listener: TcpListener, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
             biased;
             () = stopped(&mut stop) => break,
-            accepted = next(&listener, &room) => accepted,
+            accepted = next(&listener, &front.room) => accepted,
         };
         match accepted {
             Ok((stream, permit)) => {
-                let served = connection(stream, gateway.clone(), router.clone(), room.clone(), stop.clone());
+                let served = connection(stream, front.clone(), stop.clone());
                 connections.spawn(async move {
                     served.await;
                     drop(permit);
@@ -88,7 +165,7 @@ async fn accept(
     }
     drop(listener);
     let ended = async { while connections.join_next().await.is_some() {} };
-    if timeout(gateway.limits.stop_wait_max, ended).await.is_err() {
+    if timeout(front.limits().stop_wait_max, ended).await.is_err() {
         tracing::warn!("aborting HTTP requests that exceeded the shutdown timeout");
         connections.abort_all();
     }
@@ -105,32 +182,25 @@ async fn next(listener: &TcpListener, room: &Arc<Semaphore>) -> io::Result<(TcpS
     Ok((stream, permit))
 }
 
-async fn connection(
-    stream: TcpStream,
-    gateway: Gateway,
-    router: Router,
-    room: Arc<Semaphore>,
-    mut stop: watch::Receiver<bool>,
-) {
+async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
     let (Ok(remote), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
     // Responses are written whole, so Nagle's algorithm would only delay them.
     let _ = stream.set_nodelay(true);
-    let _counted = gateway.metrics.connection();
-    let router = TowerToHyperService::new(router);
-    let requests = &AtomicU64::new(0);
-    let service = service_fn(move |mut request: Request<Incoming>| {
+    let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
+    let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
+    let (front, requests) = (&*front, &AtomicU64::new(0));
+    let service = service_fn(move |request: Request<Incoming>| {
         requests.fetch_add(1, Ordering::Relaxed);
-        request.extensions_mut().insert(ConnectionAddresses { remote, local });
-        router.call(request)
+        front.answer(request.map(Body::new), ConnectionAddresses { remote, local })
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
         // hyper starts this timer when the previous response ends, so it is the idle timeout.
-        .header_read_timeout(gateway.limits.idle_max)
+        .header_read_timeout(front.limits().idle_max)
         .max_headers(HEADERS_MAX)
-        .max_buf_size(BUFFER_BYTES_MAX.max(gateway.limits.header_bytes_max))
+        .max_buf_size(BUFFER_BYTES_MAX.max(front.limits().header_bytes_max))
         .serve_connection(TokioIo::new(stream), service);
     let mut serving = std::pin::pin!(serving);
     let mut requests_before = 0;
@@ -139,14 +209,14 @@ async fn connection(
             biased;
             ended = serving.as_mut() => break ended,
             () = stopped(&mut stop) => {}
-            () = sleep(gateway.limits.header_wait_max) => {
+            () = sleep(front.limits().header_wait_max) => {
                 let count = requests.load(Ordering::Relaxed);
                 if count == 0 {
                     tracing::debug!(%remote, "closing HTTP connection that sent no request");
                     return;
                 }
                 // At the connection limit, idle connections must not keep new clients waiting for minutes.
-                if count > requests_before || room.available_permits() > 0 {
+                if count > requests_before || front.room.available_permits() > 0 {
                     requests_before = count;
                     continue;
                 }

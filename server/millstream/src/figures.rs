@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use broker::{ReplicationFigures, Workers};
 use gateway::{Compaction, CompactionBacklog, CompactionRound, CompactionState, Figure, Figures, PartitionCompaction};
+use quorum::ControllerHandle;
 
-/// Returns a function that samples the disk, retention, compaction, corruption and replication metrics.
-pub(crate) fn of(broker: &Arc<Workers>) -> Figures {
+/// Returns a function that samples the disk, retention, compaction, corruption, replication and quorum metrics.
+pub(crate) fn of(broker: &Arc<Workers>, handle: ControllerHandle) -> Figures {
     let broker = broker.clone();
     Arc::new(move || {
         let cleaner = broker.cleaner_figures();
@@ -121,8 +122,41 @@ pub(crate) fn of(broker: &Arc<Workers>) -> Figures {
             ),
         ];
         figures.extend(replication(&broker.replication_figures()));
+        figures.extend(quorum(&handle));
         figures
     })
+}
+
+/// The metrics that a node has in any role.
+pub(crate) fn quorum(handle: &ControllerHandle) -> Vec<Figure> {
+    let status = handle.status();
+    vec![
+        gauge(
+            "millstream_quorum_waiting",
+            "1 if this node has no working leader of the controller quorum, or no disk space to follow it.",
+            handle.waiting().is_some().into(),
+        ),
+        gauge(
+            "millstream_quorum_leader",
+            "1 if this node leads the controller quorum.",
+            status.is_leader.into(),
+        ),
+        gauge(
+            "millstream_quorum_voter",
+            "1 if this node has a vote.",
+            status.is_voter.into(),
+        ),
+        gauge(
+            "millstream_quorum_epoch",
+            "The epoch of the controller quorum. It rises with each election.",
+            status.epoch.get().into(),
+        ),
+        gauge(
+            "millstream_quorum_committed_offset",
+            "The end of the committed metadata on this node.",
+            handle.image().end_offset.get() as f64,
+        ),
+    ]
 }
 
 fn replication(figures: &ReplicationFigures) -> Vec<Figure> {

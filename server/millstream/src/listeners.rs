@@ -15,6 +15,7 @@ use rustix::system::uname;
 use tokio::net::TcpListener;
 use tracing::warn;
 
+use crate::config::NodeConfig;
 use crate::connection_quotas;
 
 /// The maximum idle time of a new connection before its first request.
@@ -50,10 +51,11 @@ impl AdvertisedEndpoints {
 }
 
 impl Listeners {
-    pub(crate) async fn bind(settings: &BrokerSettings) -> anyhow::Result<Self> {
+    pub(crate) async fn bind(config: &NodeConfig) -> anyhow::Result<Self> {
+        let settings = &config.settings;
         let limits = limits(&settings.connections).await;
-        // The HTTP API is served by brokers.
-        let http = if settings.roles.broker {
+        // A controller must not take the default port from a broker on the same machine.
+        let http = if settings.roles.broker || config.static_configs.contains_key("millstream.http.listeners") {
             &settings.http_listeners[..]
         } else {
             &[]

@@ -1,12 +1,13 @@
 //! The `serve` command: runs one node with the broker role, the controller role or both.
 //!
 //! ```text
-//! start: bind ─> open directories ─> find the quorum's leader ─> register broker, catch up ─> accept connections
+//! start: bind, answer probes ─> open directories ─> find the quorum's leader ─> register broker, catch up ─> accept connections
 //! stop:  stop tasks ─> leave cluster ─> close listeners ─> close logs ─> stop quorum ─> mark directories clean
 //! ```
 
 mod broker_role;
 mod file_limit;
+mod http;
 mod running_listeners;
 
 use std::future::pending;
@@ -14,24 +15,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use broker::{Clock, LogDirectories};
-use quorum::{ControllerDispatch, Quorum};
+use broker::{Broker, Clock, LogDirectories};
+use gateway::Readiness;
+use quorum::{ControllerDispatch, ControllerHandle, Quorum};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::info;
 
 use crate::config::{NodeConfig, ServeArgs, controller_port, warn_about_min_in_sync, warn_about_replication};
 use crate::directories::{Directories, draw, stored_cluster_id};
-use crate::listeners::Listeners;
+use crate::listeners::{Listeners, allowed_hosts};
 use crate::membership::{Membership, check_not_running};
 use crate::node::{self, QuorumParts};
 use crate::{output, service_manager, telemetry};
 use broker_role::{BrokerRole, Prepared, greeting};
+use http::Http;
 use running_listeners::RunningListeners;
 
 /// The maximum number of threads that block on disks at a time.
 const BLOCKING_THREADS_MAX: usize = 64;
 /// The maximum wait for remaining async tasks after the node has stopped.
 const RUNTIME_WAIT_MAX: Duration = Duration::from_secs(5);
+const COPYING_METADATA: &str = "copying the metadata log";
 
 /// Runs a node until it receives a stop signal.
 pub(crate) fn run(args: ServeArgs) -> anyhow::Result<()> {
@@ -56,52 +60,56 @@ pub(crate) fn run_with(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + 
 }
 
 async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> anyhow::Result<()> {
-    let (mut node, prepared) = Node::start(config).await?;
+    let Some((mut node, prepared)) = Node::start(config).await? else {
+        return Ok(());
+    };
     let (quorum, settings) = (node.quorum.handle(), &prepared.config.settings);
     let joined = quorum.image_when(|image| image.features.metadata_version().is_some());
+    let in_stage = |stage: &str| Some(quorum.waiting().unwrap_or_else(|| stage.to_owned()));
     // No log is open yet, so a clean shutdown before this run still holds.
     let clean_epoch = prepared.directories.previous_broker_epoch();
-    match node.run_until(joined).await {
+    match node.run_until(joined, || in_stage(COPYING_METADATA)).await {
         Ok(Some(_)) => {}
         Ok(None) => return node.stop(clean_epoch).await,
         Err(error) => return mark_clean(&node.directories, clean_epoch).and(Err(error)),
     }
     let status = quorum.status();
-    if settings.roles.controller && !status.is_voter && !settings.quorum.auto_join {
+    if settings.roles.controller && !status.is_voter && !status.lacks_vote && !settings.quorum.auto_join {
         let id = settings.node_id;
         info!("this controller has joined without a vote; `millstream cluster voters add {id}` makes it a voter");
     }
     if !settings.roles.broker {
+        node.http.report(awaited(&quorum, None));
         announce(&format!(
             "Controller {} of cluster {}",
             settings.node_id,
             quorum.cluster_id()
         ));
         on_ready(None);
-        node.run_until(pending::<()>()).await?;
+        node.run_until(pending::<()>(), || awaited(&quorum, None)).await?;
         return node.stop(None).await;
     }
     if status.is_leader && status.voter_count == 1 && quorum.image().cluster.brokers.len() <= 1 {
         warn_about_replication(settings, &prepared.config.static_configs);
     }
     let static_configs = prepared.config.static_configs.clone();
-    let http_url = prepared.listeners.http_url();
-    let greeting = greeting(&prepared.advertised.bootstrap(), http_url.as_deref());
-    let Some(role) = node
-        .run_until(BrokerRole::start(prepared, quorum.clone()))
-        .await?
-        .transpose()?
-    else {
+    let greeting = greeting(&prepared.advertised.bootstrap(), node.http_url.as_deref());
+    let joining = BrokerRole::join(prepared, quorum.clone());
+    let stage = || in_stage("registering the broker and opening its logs");
+    let Some(joined) = node.run_until(joining, stage).await?.transpose()? else {
         return node.stop(None).await;
     };
+    let role = BrokerRole::serve(joined, quorum.clone(), &mut node.http);
     // The broker has caught up, so the image has the current value.
     warn_about_min_in_sync(&static_configs, &quorum.image());
+    let catching_up = || awaited(&quorum, Some(role.broker.broker().as_ref()));
+    node.http.report(catching_up());
     announce(&greeting);
-    on_ready(http_url);
-    if let Some(why) = node.run_until(role.broker.failed()).await? {
+    on_ready(node.http_url.clone());
+    if let Some(why) = node.run_until(role.broker.failed(), catching_up).await? {
         bail!("the broker failed: {why}");
     }
-    match role.stop().await {
+    match role.stop(&mut node.http).await {
         Ok(broker_epoch) => node.stop(Some(broker_epoch)).await,
         Err(error) => node
             .quorum
@@ -110,6 +118,18 @@ async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> any
             .context("cannot close the metadata log")
             .and(Err(error)),
     }
+}
+
+/// What a node that serves still lacks before the cluster can do without another node.
+fn awaited(quorum: &ControllerHandle, broker: Option<&Broker>) -> Option<String> {
+    let status = quorum.status();
+    let lack = match broker.map_or(0, Broker::replicas_catching_up) {
+        _ if !status.has_caught_up => COPYING_METADATA.to_owned(),
+        _ if status.lacks_vote => "waiting for this controller's vote; see `millstream cluster health`".to_owned(),
+        0 => return None,
+        count => format!("waiting for {} to catch up", output::counted(count, "replica")),
+    };
+    Some(quorum.waiting().unwrap_or(lack))
 }
 
 fn announce(greeting: &str) {
@@ -123,17 +143,42 @@ struct Node {
     quorum: Quorum,
     controller_listeners: RunningListeners,
     directories: Arc<LogDirectories>,
+    http: Http,
+    http_url: Option<String>,
+    signals: StopSignals,
+}
+
+struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
 }
 
+impl StopSignals {
+    fn install() -> anyhow::Result<Self> {
+        Ok(StopSignals {
+            terminate: signal(SignalKind::terminate()).context("cannot handle SIGTERM")?,
+            interrupt: signal(SignalKind::interrupt()).context("cannot handle SIGINT")?,
+        })
+    }
+
+    async fn received(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => info!("received SIGTERM; shutting down"),
+            _ = self.interrupt.recv() => info!("received SIGINT; shutting down"),
+        }
+        service_manager::notify("STOPPING=1");
+    }
+}
+
 impl Node {
-    async fn start(config: NodeConfig) -> anyhow::Result<(Self, Prepared)> {
-        let terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
-        let interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
+    /// Returns `None` if a stop signal comes while the node waits for a copy of the metadata.
+    async fn start(config: NodeConfig) -> anyhow::Result<Option<(Self, Prepared)>> {
+        let mut signals = StopSignals::install()?;
         let (settings, clock, incarnation_id) = (&config.settings, Clock::start(), draw()?);
-        let mut listeners = Listeners::bind(settings).await?;
+        let mut listeners = Listeners::bind(&config).await?;
         let advertised = listeners.advertised(settings)?;
+        let (http_url, hosts) = (listeners.http_url(), allowed_hosts(settings, &advertised));
+        let http = Http::start(std::mem::take(&mut listeners.http), settings, hosts)?;
         let endpoints = &advertised.controller;
         let stored_id = stored_cluster_id(settings);
         let mut membership = Membership::find(settings, &listeners.controller, endpoints).await;
@@ -147,6 +192,8 @@ impl Node {
         if let Some(port) = config.chosen_controller_port {
             controller_port::save(&config.data_directory, port);
         }
+        let directories = LogDirectories::new(found.opened, settings.topic_defaults.file_delete_delay)?;
+        let directories = Arc::new(directories.with(found.missing, &found.metadata_directory));
         let parts = QuorumParts {
             settings,
             static_configs: config.static_configs.clone(),
@@ -158,20 +205,24 @@ impl Node {
             endpoints,
             membership: &membership,
         };
-        let quorum = node::start_quorum(parts, drop).await?;
+        let quorum = tokio::select! {
+            biased;
+            started = node::start_quorum(parts, |reason| http.report(Some(reason))) => started?,
+            () = signals.received() => return mark_clean(&directories, directories.previous_broker_epoch()).map(|()| None),
+        };
+        http.quorum.get_or_init(|| quorum.handle());
         let mut controller_listeners = RunningListeners::new();
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle()));
         controller_listeners.serve(std::mem::take(&mut listeners.controller), &dispatch);
-        let directories = LogDirectories::new(found.opened, settings.topic_defaults.file_delete_delay)?;
-        let directories = Arc::new(directories.with(found.missing, &found.metadata_directory));
         let node = Node {
             quorum,
             controller_listeners,
             directories: directories.clone(),
-            terminate,
-            interrupt,
+            http,
+            http_url,
+            signals,
         };
-        Ok((
+        Ok(Some((
             node,
             Prepared {
                 config,
@@ -181,29 +232,33 @@ impl Node {
                 advertised,
                 directories,
             },
-        ))
+        )))
     }
 
-    /// Waits for `work`. Returns `None` if a stop signal comes first.
+    /// Waits for `work`, and meanwhile tells probes what is `awaited`. Returns `None` if a stop signal comes first.
     ///
     /// # Errors
     /// If the quorum node fails.
-    async fn run_until<T>(&mut self, work: impl Future<Output = T>) -> anyhow::Result<Option<T>> {
+    async fn run_until<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+        awaited: impl Fn() -> Option<String>,
+    ) -> anyhow::Result<Option<T>> {
         tokio::select! {
             biased;
             error = self.quorum.ended() => return Err(error).context("the controller quorum failed"),
-            _ = self.terminate.recv() => info!("received SIGTERM; shutting down"),
-            _ = self.interrupt.recv() => info!("received SIGINT; shutting down"),
+            () = self.signals.received() => {}
             done = work => return Ok(Some(done)),
+            never = self.http.keep_reporting(awaited) => match never {},
         }
-        service_manager::notify("STOPPING=1");
+        self.http.readiness.send_replace(Readiness::Stopping);
         Ok(None)
     }
 
     /// `clean_epoch` is the broker epoch in which the partitions' logs were last closed, if they were closed cleanly.
     async fn stop(mut self, clean_epoch: Option<i64>) -> anyhow::Result<()> {
         self.quorum.stop().await.context("cannot close the metadata log")?;
-        self.controller_listeners.close().await;
+        tokio::join!(self.controller_listeners.close(), self.http.close());
         mark_clean(&self.directories, clean_epoch)?;
         info!("shut down cleanly");
         Ok(())

@@ -2,16 +2,15 @@
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderName, StatusCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::gateway::{Gateway, Readiness};
+use crate::gateway::Gateway;
 use crate::metrics::Metrics;
 use crate::problem::{Document, Problem};
-
-const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+use crate::server::{PROMETHEUS_TEXT, check_ready};
 
 /// The health of the node.
 #[derive(Serialize, ToSchema)]
@@ -45,12 +44,7 @@ pub(crate) async fn live() -> Json<Health> {
     )
 )]
 pub(crate) async fn ready(State(gateway): State<Gateway>) -> Result<Json<Health>, Problem> {
-    let detail = match &*gateway.readiness.borrow() {
-        Readiness::Ready => return Ok(Json(Health { status: "ready" })),
-        Readiness::Starting(awaited) => format!("starting: {awaited}"),
-        Readiness::Stopping => "stopping".to_owned(),
-    };
-    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable())
+    check_ready(&gateway.readiness.borrow()).map(|()| Json(Health { status: "ready" }))
 }
 
 /// Check liveness with OPTIONS

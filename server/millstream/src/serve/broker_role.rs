@@ -7,7 +7,7 @@ use broker::{
     RunningBroker,
 };
 use client::Client;
-use gateway::{Build, GatewayParts, Limits};
+use gateway::GatewayParts;
 use metadata::image::FeaturesImage;
 use model::Uuid;
 use network::Listener;
@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use tracing::error;
 
 use super::file_limit;
+use super::http::{self, Http};
 use super::running_listeners::RunningListeners;
 use crate::config::NodeConfig;
 use crate::controller_channel::QuorumChannel;
@@ -29,8 +30,6 @@ const METADATA_UPDATES_MAX: usize = 1;
 const COMPILED_FOLDER: &str = "compiled";
 /// The file in the data directory for the history of rates, sizes and lag.
 const HISTORY_FILE: &str = "history.json.gz";
-/// The source commit, if it was set at build time.
-const COMMIT: Option<&str> = option_env!("MILLSTREAM_COMMIT");
 
 /// What the node has prepared before its broker starts.
 pub(super) struct Prepared {
@@ -42,6 +41,14 @@ pub(super) struct Prepared {
     pub(super) directories: Arc<LogDirectories>,
 }
 
+/// A broker that has joined its cluster and serves no clients yet.
+pub(super) struct Joined {
+    broker: RunningBroker,
+    config: NodeConfig,
+    listeners: Vec<Listener>,
+    advertised: AdvertisedEndpoints,
+}
+
 /// A broker that serves clients.
 pub(super) struct BrokerRole {
     pub(super) broker: RunningBroker,
@@ -50,7 +57,7 @@ pub(super) struct BrokerRole {
 }
 
 impl BrokerRole {
-    pub(super) async fn start(prepared: Prepared, quorum: ControllerHandle) -> anyhow::Result<Self> {
+    pub(super) async fn join(prepared: Prepared, quorum: ControllerHandle) -> anyhow::Result<Joined> {
         let Prepared {
             config,
             clock,
@@ -90,30 +97,32 @@ impl BrokerRole {
             controller: ControllerClient::new(Arc::new(QuorumChannel::new(quorum))),
             directories,
         };
-        let broker = broker::start(parts, registration, updates).await?;
-        Ok(Self::serve(broker, config, listeners, &advertised))
+        Ok(Joined {
+            broker: broker::start(parts, registration, updates).await?,
+            config,
+            listeners: listeners.broker,
+            advertised,
+        })
     }
 
-    fn serve(
-        broker: RunningBroker,
-        config: NodeConfig,
-        listeners: Listeners,
-        advertised: &AdvertisedEndpoints,
-    ) -> Self {
+    /// Serves Kafka clients and the HTTP API.
+    pub(super) fn serve(joined: Joined, quorum: ControllerHandle, http: &mut Http) -> Self {
+        let Joined {
+            broker,
+            config,
+            listeners,
+            advertised,
+        } = joined;
         let NodeConfig {
             settings,
             data_directory,
             ..
         } = config;
-        let allowed_hosts = allowed_hosts(&settings, advertised);
+        let allowed_hosts = allowed_hosts(&settings, &advertised);
         let access_log = settings.http_access_log;
-        let limits = Limits {
-            idle_max: settings.http_idle_max,
-            ..Limits::default()
-        };
         let mut open = RunningListeners::new();
         let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone(), telemetry::report()));
-        open.serve(listeners.broker, &broker_dispatch);
+        open.serve(listeners, &broker_dispatch);
         let listener = settings.listeners.inter_broker_name.as_str().into();
         let client = Client::in_process(
             broker_dispatch,
@@ -134,34 +143,28 @@ impl BrokerRole {
             },
         );
         plugins.enforce_validators(broker.workers());
-        open.serve_http(
-            listeners.http,
-            GatewayParts {
-                client,
-                plugins: plugins.running(),
-                host,
-                figures: figures::of(broker.workers()),
-                compaction: figures::compaction(broker.workers()),
-                build: Build {
-                    version: env!("CARGO_PKG_VERSION").to_owned(),
-                    commit: COMMIT.unwrap_or("unknown").to_owned(),
-                },
-                readiness: open.readiness.subscribe(),
-                limits,
-                history_file,
-                allowed_hosts,
-                access_log,
-            },
-        );
+        http.open(GatewayParts {
+            client,
+            plugins: plugins.running(),
+            host,
+            figures: figures::of(broker.workers(), quorum),
+            compaction: figures::compaction(broker.workers()),
+            build: http::build(),
+            readiness: http.readiness.subscribe(),
+            limits: http::limits(&settings),
+            history_file,
+            allowed_hosts,
+            access_log,
+        });
 
         BrokerRole { broker, plugins, open }
     }
 
     /// Leaves the cluster and closes the logs. Returns the broker epoch.
-    pub(super) async fn stop(mut self) -> anyhow::Result<i64> {
+    pub(super) async fn stop(mut self, http: &mut Http) -> anyhow::Result<i64> {
         self.plugins.stop().await;
         self.broker.leave().await;
-        self.open.close().await;
+        tokio::join!(self.open.close(), http.close());
         let closed = self.broker.stop().await;
         if closed.is_err() {
             error!("the logs were not closed cleanly; they will be recovered at the next startup");

@@ -2,17 +2,14 @@
 
 use std::sync::Arc;
 
-use gateway::{GatewayParts, Readiness};
 use network::{Dispatch, Listener};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tracing::{error, info};
+use tracing::info;
 
 /// The running listeners and their stop signal.
 pub(super) struct RunningListeners {
     stop: watch::Sender<bool>,
-    pub(super) readiness: watch::Sender<Readiness>,
     serving: JoinSet<()>,
 }
 
@@ -20,7 +17,6 @@ impl RunningListeners {
     pub(super) fn new() -> Self {
         RunningListeners {
             stop: watch::Sender::new(false),
-            readiness: watch::Sender::new(Readiness::Starting("the broker is joining the cluster".to_owned())),
             serving: JoinSet::new(),
         }
     }
@@ -36,19 +32,8 @@ impl RunningListeners {
         }
     }
 
-    pub(super) fn serve_http(&mut self, listeners: Vec<TcpListener>, parts: GatewayParts) {
-        self.readiness.send_replace(Readiness::Ready);
-        let stop = self.stop.subscribe();
-        self.serving.spawn(async move {
-            if let Err(error) = gateway::serve(listeners, parts, stop).await {
-                error!(%error, "cannot serve the HTTP API");
-            }
-        });
-    }
-
     /// Closes all connections.
     pub(super) async fn close(&mut self) {
-        self.readiness.send_replace(Readiness::Stopping);
         self.stop.send_replace(true);
         while self.serving.join_next().await.is_some() {}
     }

@@ -1,0 +1,105 @@
+//! The node's HTTP listeners, and the readiness that they report.
+//!
+//! A node is ready once it has nothing left to wait for, and then stays ready until it stops. A fault elsewhere in the
+//! cluster must not take a working node out of its load balancer.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::Context;
+use gateway::{AllowedHosts, Build, GatewayParts, Limits, ProbeParts, Readiness, Server};
+use metadata::config_keys::BrokerSettings;
+use quorum::ControllerHandle;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::figures;
+
+/// How often a starting node checks what it waits for.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The source commit, if it was set at build time.
+const COMMIT: Option<&str> = option_env!("MILLSTREAM_COMMIT");
+
+pub(super) struct Http {
+    server: Server,
+    stop: watch::Sender<bool>,
+    pub(super) readiness: watch::Sender<Readiness>,
+    /// The source of the metrics, once the quorum node runs.
+    pub(super) quorum: Arc<OnceLock<ControllerHandle>>,
+}
+
+impl Http {
+    /// Begins to answer probes.
+    pub(super) fn start(
+        listeners: Vec<TcpListener>,
+        settings: &BrokerSettings,
+        allowed_hosts: AllowedHosts,
+    ) -> anyhow::Result<Self> {
+        let readiness = watch::Sender::new(Readiness::Starting("reading the log directories".to_owned()));
+        let (stop, quorum) = (watch::Sender::new(false), Arc::<OnceLock<ControllerHandle>>::default());
+        let source = quorum.clone();
+        let parts = ProbeParts {
+            is_broker: settings.roles.broker,
+            build: build(),
+            readiness: readiness.subscribe(),
+            figures: Arc::new(move || source.get().map(figures::quorum).unwrap_or_default()),
+            limits: limits(settings),
+            allowed_hosts,
+        };
+        Ok(Http {
+            server: Server::start(listeners, parts, stop.subscribe()).context("cannot serve the HTTP API")?,
+            stop,
+            readiness,
+            quorum,
+        })
+    }
+
+    /// Serves the whole API.
+    pub(super) fn open(&mut self, parts: GatewayParts) {
+        self.server.open(parts);
+    }
+
+    /// Reports what a starting node waits for, or with `None` that it is ready.
+    pub(super) fn report(&self, awaited: Option<String>) {
+        if self.is_starting() {
+            self.readiness
+                .send_replace(awaited.map_or(Readiness::Ready, Readiness::Starting));
+        }
+    }
+
+    /// Repeats [`Http::report`] until the node is ready. Never returns.
+    pub(super) async fn keep_reporting(&self, awaited: impl Fn() -> Option<String>) -> Infallible {
+        while self.is_starting() {
+            self.report(awaited());
+            sleep(CHECK_INTERVAL).await;
+        }
+        pending().await
+    }
+
+    fn is_starting(&self) -> bool {
+        matches!(*self.readiness.borrow(), Readiness::Starting(_))
+    }
+
+    /// Closes all connections.
+    pub(super) async fn close(&mut self) {
+        self.stop.send_replace(true);
+        self.server.stopped().await;
+    }
+}
+
+pub(super) fn build() -> Build {
+    Build {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: COMMIT.unwrap_or("unknown").to_owned(),
+    }
+}
+
+pub(super) fn limits(settings: &BrokerSettings) -> Limits {
+    Limits {
+        idle_max: settings.http_idle_max,
+        ..Limits::default()
+    }
+}
