@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use metadata::Image;
+use metadata::{Image, MetadataVersion, seal};
 use model::{ControllerEpoch, Offset, Timestamp, Uuid};
+use protocol::internal_records::metadata::{AbortTransactionRecord, MetadataRecord, ProducerIdsRecord};
 use raft::{Identity, Log, Mark, Recovery, StartError, Voter, VoterSet, recovery_records};
 use storage::Disk;
 
@@ -11,8 +12,11 @@ use crate::identity_file;
 use crate::metadata_log::{MetadataLog, MetadataLogError, MetadataLogOptions, metadata_directory};
 use crate::node::NodeError;
 
-/// The epochs that a recovery skips. The old voters may have held elections that the survivor does not know of.
+/// The epochs of the quorum and of each partition that a recovery skips.
 const EPOCHS_SKIPPED: i32 = 1000;
+/// The producer ids that a recovery skips: a million of the blocks that brokers get.
+const PRODUCER_IDS_SKIPPED: i64 = 1_000_000_000;
+const BATCH_RECORDS_MAX: usize = 1000;
 /// Only the latest corrupt log is kept.
 const CORRUPT_EXTENSION: &str = "corrupt";
 
@@ -22,6 +26,8 @@ pub struct Survivor<D: Disk> {
     identity: Identity,
     epoch: ControllerEpoch,
     image: Image,
+    version: MetadataVersion,
+    has_open_transaction: bool,
 }
 
 impl<D: Disk> Survivor<D> {
@@ -35,13 +41,15 @@ impl<D: Disk> Survivor<D> {
         let options = MetadataLogOptions::default();
         let (log, mut loaded) = MetadataLog::open(disk, log_directory, options, VoterSet::EMPTY, now)?;
         log.replay(&mut loaded.replay, Offset::MAX)?;
-        let image = loaded.replay.image().clone();
-        image.features.metadata_version().ok_or(NodeError::NoMetadataVersion)?;
+        let image = loaded.replay.settled();
+        let version = image.features.metadata_version().ok_or(NodeError::NoMetadataVersion)?;
         Ok(Survivor {
             epoch: loaded.quorum_state.epoch.max(log.end().epoch),
             log,
             identity,
             image,
+            version,
+            has_open_transaction: loaded.replay.open_transaction().is_some(),
         })
     }
 
@@ -81,8 +89,41 @@ impl<D: Disk> Survivor<D> {
         node.key.directory = self.identity.directory.unwrap_or(node.key.directory);
         let records = recovery_records(&node, self.log.voters(), self.log.history().kraft_version());
         self.log.append_control(epoch, &records, now)?;
+        let abort = self
+            .has_open_transaction
+            .then(|| AbortTransactionRecord::default().into());
+        let records = abort.into_iter().chain(skipping_records(&self.image));
+        let sealed: Result<Vec<_>, _> = records.map(|record| seal(record, self.version)).collect();
+        for batch in sealed.map_err(NodeError::Record)?.chunks(BATCH_RECORDS_MAX) {
+            // A power failure during a write of several batches can leave a gap, which looks like corruption.
+            if let Some(sync) = self.log.begin_sync() {
+                self.log.synced(sync.run())?;
+            }
+            self.log.append_data(epoch, batch, now)?;
+        }
         Ok(self.log.close()?)
     }
+}
+
+/// The lost metadata may have handed out further producer ids and leader epochs, which clients and partitions still have.
+/// With a producer id that is used again, new records would be dropped as duplicates. With a leader epoch that is used
+/// again, replicas would not notice that their logs differ.
+fn skipping_records(image: &Image) -> impl Iterator<Item = MetadataRecord> {
+    let producer_ids = ProducerIdsRecord {
+        broker_id: -1,
+        broker_epoch: -1,
+        next_producer_id: image.next_producer_id.unwrap_or(0).saturating_add(PRODUCER_IDS_SKIPPED),
+        ..ProducerIdsRecord::default()
+    };
+    let partitions = image.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|(index, partition)| {
+            let mut record = partition.to_record(topic.id, *index);
+            record.leader_epoch = record.leader_epoch.saturating_add(EPOCHS_SKIPPED);
+            record.partition_epoch = record.partition_epoch.saturating_add(EPOCHS_SKIPPED);
+            record.into()
+        })
+    });
+    partitions.chain([producer_ids.into()])
 }
 
 /// Sets a corrupt metadata log aside, so that the node copies it from the leader. The node becomes the new replica

@@ -46,8 +46,9 @@ pub enum NodeError {
     )]
     OtherFounding { cluster_id: String, address: Address },
     #[error(
-        "the quorum was replaced by `millstream cluster recover`, from a shorter metadata log than this node's. Start this \
-         node with empty log directories. If it has the only copy of a partition, remove only __cluster_metadata-0"
+        "the quorum was replaced by `millstream cluster recover`, from a shorter metadata log than this node's. If other \
+         nodes have all its partitions, start it with empty log directories. To keep the partitions, move only \
+         __cluster_metadata-0 away and start it again"
     )]
     Recovered,
     #[error(
@@ -55,6 +56,8 @@ pub enum NodeError {
          {committed}: the quorum has lost data, or was founded again with the same cluster id"
     )]
     Diverged { offset: Offset, committed: Offset },
+    #[error("cannot encode a metadata record")]
+    Record(#[source] metadata::RecordError),
     #[error("cannot start the quorum's thread")]
     Thread(#[source] std::io::Error),
     #[error("the controller task ended unexpectedly")]

@@ -172,6 +172,25 @@ fn a_controller_whose_metadata_log_was_removed_does_not_rejoin_under_its_old_ide
 }
 
 #[test]
+fn a_recovery_skips_the_epochs_and_producer_ids_that_lost_records_may_have_used() {
+    let disk = SimDisk::new(1);
+    let options = options(formatted(&disk), 1);
+    let mut node = open(&disk, options.clone(), at(1)).unwrap();
+    join(&mut node, 1, at(2)).unwrap();
+    call(&mut node, create("wide", 1500), at(3)).unwrap();
+    node.stop(at(4)).unwrap();
+    let survivor = crate::Survivor::open(disk.clone(), &directory(), at(5).wall).unwrap();
+    survivor
+        .recover(options.raft().node, Uuid::from_bytes([9; 16]), at(5).wall)
+        .unwrap();
+    disk.restart();
+    let image = image_of(&open(&disk, options, at(6)).unwrap());
+    assert!(image.epoch.get() > 1000 && image.next_producer_id > Some(1_000_000));
+    let partitions = &image.topics.by_name("wide").unwrap().partitions;
+    assert!(partitions.values().all(|it| it.leader_epoch.get() == 1000));
+}
+
+#[test]
 fn another_directory_id_is_no_voter() {
     let disk = SimDisk::new(1);
     formatted(&disk);
