@@ -89,8 +89,17 @@ impl<D: Disk> Node<D> {
         if !options.endpoints.is_empty() {
             MetadataLog::check_exists(&disk, log_directory)?;
         }
-        let (raft, identity) = (options.raft(), identity_file::read(&disk, log_directory)?);
+        let (raft, mut identity) = (options.raft(), identity_file::read(&disk, log_directory)?);
         let (log, loaded) = MetadataLog::open(disk, log_directory, options.log, raft.listed_voters.clone(), now.wall)?;
+        // A node is marked once it has records. If they are gone, it is no longer the replica that acknowledged them.
+        if identity.mark.is_some()
+            && log.end().offset == Offset::ZERO
+            && log.voters().is_empty()
+            && !options.endpoints.is_empty()
+        {
+            identity.directory = Some(options.incarnation_id);
+            log.save_identity(&identity)?;
+        }
         let seed = u128::from_be_bytes(*options.incarnation_id.as_bytes()) as u64;
         let mut node = Node {
             raft: Raft::start(raft, loaded.quorum_state, identity, seed, &log, now.monotonic)?,

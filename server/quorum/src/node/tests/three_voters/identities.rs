@@ -162,12 +162,12 @@ fn old_voters_that_went_on_stop_at_the_first_contact_with_a_recovered_quorum() {
 fn lose_log(voters: &mut Voters, index: usize) {
     let disk = voters.disks[index].clone();
     let path = metadata_directory(&directory()).join("00000000000000000000.log");
-    let segment = disk.open(&path, OpenMode::ReadWrite).unwrap();
-    segment.write_all_at(&[IoSlice::new(&[0xaa])], 70).unwrap();
-    segment.sync().unwrap();
+    assert!(disk.flip_bit(&path, 70, 0));
     disk.restart();
     let opened = open(&disk, voter_options(index), at(voters.millis));
     assert!(matches!(opened, Err(NodeError::Log(error)) if error.is_data_loss()));
+    // The simulated disk would apply unsynced names to the new directory of the same path.
+    disk.sync_directory(&metadata_directory(&directory())).unwrap();
     crate::discard_log(&disk, &directory(), Seeded(index as u64).uuid()).unwrap();
     voters.restart(index);
 }
@@ -177,6 +177,25 @@ fn a_voter_that_lost_its_log_votes_only_after_it_has_copied_it() {
     let mut voters = Voters::found();
     voters.isolated = Some(0);
     lose_log(&mut voters, 2);
+    voters.run(10_000);
+    assert_eq!(voters.leader(), None);
+    voters.isolated = None;
+    voters.run(15_000);
+    voters.assert_whole();
+}
+
+#[test]
+fn a_voter_whose_log_directory_was_emptied_does_not_vote() {
+    let mut voters = Voters::found();
+    voters.isolated = Some(0);
+    let (disk, folder) = (voters.disks[2].clone(), metadata_directory(&directory()));
+    for entry in disk.list(&folder).unwrap() {
+        disk.remove_file(&folder.join(entry.name)).unwrap();
+    }
+    disk.sync_directory(&folder).unwrap();
+    let mut options = voter_options(2);
+    options.incarnation_id = Uuid::from_bytes([9; 16]);
+    voters.start(2, options);
     voters.run(10_000);
     assert_eq!(voters.leader(), None);
     voters.isolated = None;
