@@ -72,7 +72,10 @@ def clone_of_a_running_node_is_refused(cluster, admin):
         shutil.copytree(original.data_directory, clone.data_directory)
         original.start()
         clone.settings["advertised.listeners"] = original.settings["listeners"]
-        contains(refusal(clone), "already running at")
+        contains(refusal(clone), "duplicate node.id")
+        # With addresses of its own, a voter's clone still must not reach the quorum.
+        clone.settings |= {key: original.settings.get(key) for key in ("controller.quorum.voters", "advertised.listeners")}
+        contains(refusal(clone), f"{'controller' if original.is_controller else 'broker'} {original.id} is already running")
     topic.wait_in_sync()
     topic.write("after")
     topic.expect_stored([cluster[3], cluster[4]], ["before", "after"])

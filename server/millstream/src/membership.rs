@@ -6,10 +6,13 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use broker::Advertised;
 use metadata::config_keys::{Address, BrokerSettings};
+use metadata::image::ConfigResourceType;
+use model::BrokerId;
 use network::{Listener, Pool};
-use protocol::Response;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::describe_cluster_response::DescribeClusterResponse;
+use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use protocol::{Request, Response};
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -110,25 +113,50 @@ impl Membership {
     }
 }
 
-/// Fails if another process answers at this controller's advertised address. It is the original of a cloned disk, and
-/// the quorum would count the votes and acknowledgements of both as those of one voter.
-pub(crate) async fn check_not_running(bound: &[Listener], advertised: &[Advertised]) -> anyhow::Result<()> {
-    let Some(own) = advertised.first() else { return Ok(()) };
-    let address = Address {
+/// Fails if another process with this controller's id answers at its advertised or listed address. It is the original of
+/// a cloned disk, and the quorum would count the votes and acknowledgements of both as those of one voter.
+pub(crate) async fn check_not_running(
+    settings: &BrokerSettings,
+    bound: &[Listener],
+    advertised: &[Advertised],
+) -> anyhow::Result<()> {
+    let id = settings.node_id;
+    let listed = settings.quorum.voters.iter().find(|voter| voter.id == id);
+    let own = advertised.first().map(|own| Address {
         host: own.host.clone(),
         port: own.port,
-    };
+    });
+    let mut addresses = Vec::from_iter(own.into_iter().chain(listed.map(|voter| voter.address.clone())));
+    addresses.dedup();
     let bound: Vec<SocketAddr> = bound.iter().filter_map(|it| it.local_address().ok()).collect();
-    // This node does not answer yet, so a probe of its own listener would take the whole wait.
-    if timeout(PROBE_WAIT_MAX, reaches(&address, &bound)).await == Ok(false)
-        && let Some((address, _)) = probe(address).await
-    {
-        bail!(
-            "another controller is already running at {address}, which this node advertises: stop that one, or give this \
-             node its own node.id, address and empty log directories"
+    for address in addresses {
+        // This node does not answer yet, so a probe of its own listener would take the whole wait.
+        let is_elsewhere = timeout(PROBE_WAIT_MAX, reaches(&address, &bound)).await == Ok(false);
+        ensure!(
+            !(is_elsewhere && has_id(&address, id).await),
+            "duplicate node.id: controller {id} is already running at {address}; stop that one, or give this node its own id \
+             and empty log directories"
         );
     }
     Ok(())
+}
+
+/// A controller describes the configuration of no node but itself.
+async fn has_id(address: &Address, id: BrokerId) -> bool {
+    let resource = DescribeConfigsResource {
+        resource_type: ConfigResourceType::Broker.wire(),
+        resource_name: id.to_string().into(),
+        configuration_keys: Some(vec!["node.id".into()]),
+        ..Default::default()
+    };
+    let request = DescribeConfigsRequest {
+        resources: vec![resource],
+        ..Default::default()
+    };
+    matches!(
+        ask(address, request.into()).await,
+        Some(Response::DescribeConfigs(it)) if it.results.first().is_some_and(|it| it.error_code == 0)
+    )
 }
 
 /// Whether a connection to `address` arrives at one of the sockets in `bound`.
@@ -180,11 +208,15 @@ async fn describe(address: &Address) -> Option<DescribeClusterResponse> {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()
     };
-    let pool = Pool::new("millstream-startup".to_owned());
-    match pool.call(&address.to_string(), request.into(), PROBE_WAIT_MAX).await {
-        Ok(Response::DescribeCluster(it)) if it.error_code == 0 && it.controller_id >= 0 => Some(it),
+    match ask(address, request.into()).await? {
+        Response::DescribeCluster(it) if it.error_code == 0 && it.controller_id >= 0 => Some(it),
         _ => None,
     }
+}
+
+async fn ask(address: &Address, request: Request) -> Option<Response> {
+    let pool = Pool::new("millstream-startup".to_owned());
+    pool.call(&address.to_string(), request, PROBE_WAIT_MAX).await.ok()
 }
 
 #[cfg(test)]

@@ -183,8 +183,8 @@ impl Node {
         let stored_id = stored_cluster_id(settings);
         let mut membership = Membership::find(settings, &listeners.controller, endpoints).await;
         membership.check(settings, stored_id.as_deref()).await?;
-        if stored_id.is_some() && !membership.others.is_empty() {
-            check_not_running(&listeners.controller, endpoints).await?;
+        if settings.roles.controller && stored_id.is_some() && !membership.others.is_empty() {
+            check_not_running(settings, &listeners.controller, endpoints).await?;
         }
         let found = Directories::open(settings, |paths, metadata_directory| {
             node::format(settings, &membership, paths, metadata_directory, endpoints, clock.now())
