@@ -4,9 +4,9 @@ import shutil
 import subprocess
 
 import server as harness
-from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, claim_port, until, until_equal
+from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, Cluster, Node, claim_port, until, until_equal
 from steps import quorum
-from steps.admin import config_on
+from steps.admin import Admin, config_on
 from steps.errors import Error, refused
 from steps.operator import CommandLine
 from steps.scenario import contains, equal, scenario
@@ -126,7 +126,7 @@ def voters_are_added_and_removed_one_at_a_time(cluster, admin):
 
 
 @scenario
-def wiped_voters_take_their_votes_back_in_turn(cluster, admin):
+def wiped_voters_take_their_votes_back_in_turn(cluster: Cluster, admin: Admin) -> None:
     nodes = cluster.form(combined=3)
     topic = admin.create("kept", [1, 2, 3])
     topic.write("before")
@@ -135,8 +135,8 @@ def wiped_voters_take_their_votes_back_in_turn(cluster, admin):
         wiped.kill()
         wiped.wipe()
         cluster.start()
+        wiped.wait_caught_up()
         quorum.expect_voters(cluster, nodes)
-        topic.wait_in_sync()
     nodes[2].stop()
     admin.create("needs-the-new-votes", [1, 2])
     topic.write("after")
@@ -237,14 +237,14 @@ def removal_that_depends_on_a_voter_that_just_died_is_refused(cluster, admin):
     quorum.expect_voters(cluster, nodes)
 
 
-def recover(node, *options):
+def recover(node: Node, *options: str) -> tuple[int, str]:
     command = [harness.binary(), "cluster", "recover", "--config", node.config_file, *options]
     result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT_SECONDS)
     return result.returncode, result.stdout + result.stderr
 
 
 @scenario
-def survivor_recovers_the_quorum_and_old_voters_stay_out(cluster, admin):
+def survivor_recovers_the_quorum_and_old_voters_stay_out(cluster: Cluster, admin: Admin) -> None:
     nodes = survivor, second, third = cluster.form(combined=3)
     topic = admin.create("kept", [1, 2, 3])
     topic.write("before")
@@ -273,7 +273,7 @@ def survivor_recovers_the_quorum_and_old_voters_stay_out(cluster, admin):
 
 
 @scenario
-def voter_copies_a_corrupt_or_missing_metadata_log_and_keeps_its_partitions(cluster, admin):
+def voter_copies_a_corrupt_or_missing_metadata_log_and_keeps_its_partitions(cluster: Cluster, admin: Admin) -> None:
     _, second, third = cluster.form(combined=3)
     topic, log = admin.create("needle", [2], [3]), Topic(cluster, quorum.METADATA_TOPIC)
 
@@ -291,5 +291,6 @@ def voter_copies_a_corrupt_or_missing_metadata_log_and_keeps_its_partitions(clus
         node.stop()
         damage(node)
         cluster.start()
-        until(lambda: quorum.describe(cluster).voters.get(node.id, before) != before, f"{node} votes as a new replica")
+        node.wait_caught_up()
+        assert quorum.describe(cluster).voters[node.id] != before, f"{node} votes as the replica that lost its log"
         equal(["only copy"], topic.read(partition), "records")

@@ -2,8 +2,9 @@
 
 import re
 
-from cluster import COMBINED, until
+from cluster import COMBINED, Cluster, until
 from steps import quorum
+from steps.admin import Admin
 from steps.scenario import contains, equal, scenario
 from steps.topic import Topic
 
@@ -86,7 +87,7 @@ def empty_majority_joins_the_cluster_of_a_listed_voter(cluster, admin):
 
 
 @scenario
-def broker_refuses_a_cluster_that_was_founded_again(cluster, admin):
+def broker_refuses_a_cluster_that_was_founded_again(cluster: Cluster, admin: Admin) -> None:
     broker, controller = cluster.form(controllers=1, brokers=1)
     topic = admin.create("kept", [1])
     topic.write("record")

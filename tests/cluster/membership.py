@@ -2,9 +2,9 @@
 
 import shutil
 
-from cluster import BROKER, COMBINED, new_cluster_id, until_equal
+from cluster import BROKER, COMBINED, Cluster, new_cluster_id, until_equal
 from steps import quorum
-from steps.admin import ALL_BROKERS, config_on
+from steps.admin import ALL_BROKERS, Admin, config_on
 from steps.errors import Error
 from steps.scenario import NO_TIMEOUTS, contains, equal, scenario
 from steps.topic import batch
@@ -62,7 +62,7 @@ def e23_second_broker_with_a_live_id_is_refused(cluster, admin):
 
 
 @scenario
-def clone_of_a_running_node_is_refused(cluster, admin):
+def clone_of_a_running_node_is_refused(cluster: Cluster, admin: Admin) -> None:
     cluster.form(combined=3, brokers=1, settings=NO_TIMEOUTS)
     topic = admin.create("undisturbed", [3, 4])
     topic.write("before")

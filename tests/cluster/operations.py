@@ -5,9 +5,9 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import server as harness
-from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, claim_port, until, until_equal
+from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, Cluster, claim_port, until, until_equal
 from steps import quorum
-from steps.admin import THROTTLE_SIDES, config_on
+from steps.admin import THROTTLE_SIDES, Admin, config_on
 from steps.operator import CommandLine, Http, expect_refusal
 from steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
 from steps.topic import NO_LEADER, all_topics, numbered
@@ -88,7 +88,7 @@ def health_names_the_faults_of_a_lost_broker(cluster, admin):
 
 
 @scenario
-def dead_node_is_one_fault_and_the_advised_commands_work(cluster, admin):
+def dead_node_is_one_fault_and_the_advised_commands_work(cluster: Cluster, admin: Admin) -> None:
     first, _, third = cluster.form(combined=3, settings={"min.insync.replicas": 2})
     topic, operator = admin.create("kept", [1, 2, 3]), CommandLine(first)
     third.kill()
@@ -101,7 +101,7 @@ def dead_node_is_one_fault_and_the_advised_commands_work(cluster, admin):
 
 
 @scenario
-def health_names_brokers_that_advertise_one_address(cluster, _admin):
+def health_names_brokers_that_advertise_one_address(cluster: Cluster, _admin: Admin) -> None:
     (first,) = cluster.form(combined=1)
     cluster.add(2, BROKER, {"advertised.listeners": f"PLAINTEXT://{first.bootstrap}"}).start()
     until(

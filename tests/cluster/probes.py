@@ -1,6 +1,6 @@
 """What the probes of a node answer while it starts."""
 
-from cluster import Cluster, Node, until, until_equal
+from cluster import Cluster, Node, until
 from steps.admin import Admin
 from steps.scenario import NO_TIMEOUTS, contains, equal, scenario
 
@@ -8,10 +8,6 @@ from steps.scenario import NO_TIMEOUTS, contains, equal, scenario
 def expect_waiting(node: Node, reason: str) -> None:
     until(lambda: node.request("GET", "/health/ready"), f"{node} reports {reason}", lambda it: reason in it[1])
     equal([200, 503], [node.request("GET", f"/health/{it}")[0] for it in ("live", "ready")], "the statuses")
-
-
-def expect_ready(node: Node) -> None:
-    until_equal(200, lambda: node.request("GET", "/health/ready")[0], f"the readiness of {node}")
 
 
 @scenario
@@ -25,7 +21,7 @@ def waiting_nodes_and_controllers_answer_probes(cluster: Cluster, _admin: Admin)
     contains(controller.request("GET", "/metrics")[1], "millstream_quorum_waiting 1")
     cluster.start()
     for node in cluster.nodes:
-        expect_ready(node)
+        node.wait_caught_up()
         contains(node.request("GET", "/metrics")[1], "millstream_build_info", "millstream_quorum_epoch")
     equal(404, controller.request("GET", "topics")[0], "the status of the API on a controller")
 
@@ -39,9 +35,9 @@ def restarted_broker_is_ready_once_it_is_in_sync(cluster: Cluster, admin: Admin)
     leader.freeze()
     expect_waiting(follower.start(), "to catch up")
     leader.thaw()
-    expect_ready(follower)
+    follower.wait_caught_up()
     equal({2, 3}, set(topic.seen_by(follower)[0].isr), "the in-sync replicas")
     # A partition without a leader delays nobody.
     follower.stop()
     leader.stop()
-    expect_ready(follower.start())
+    follower.start().wait_caught_up()

@@ -158,6 +158,10 @@ class Node:
         until(is_ready, f"{self} is ready", seconds=server.READY_SECONDS_MAX)
         return self
 
+    def wait_caught_up(self) -> None:
+        """Waits for the readiness probe, which includes the node's vote and its replicas."""
+        until_equal(200, lambda: self.request("GET", "/health/ready")[0], f"the readiness of {self}")
+
     def start(self):
         return self.launch().wait_ready()
 
