@@ -94,7 +94,7 @@ const STAGES: &[Stage] = &[
         command: &["nice", "-19", "cargo", "build", "--workspace", "--all-targets"],
         environment: LINTED,
     },
-    // About 10 s.
+    // About 30 s.
     Stage {
         name: "released",
         limit_seconds: 300,

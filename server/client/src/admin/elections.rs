@@ -8,6 +8,7 @@ use protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartit
 use super::answer_of;
 use super::probe::partition_from;
 use super::state::Selection;
+use crate::retry::Retry;
 use crate::{CallContext, Client, Error, Target};
 
 const NO_REPLICA_HINT: &str = "no running broker has a usable replica; start a broker that has one. If the only \
@@ -18,7 +19,7 @@ const NO_PREFERRED_HINT: &str = "the first replica is down or out of sync; try a
 pub enum Election {
     /// Makes the first replica the leader if it is in sync.
     Preferred = 0,
-    /// Gives a partition without a leader any live replica. Committed records may be lost.
+    /// Gives a partition without a leader the live replica with the most complete log. Committed records may be lost.
     Unclean = 1,
 }
 
@@ -53,6 +54,25 @@ impl Client {
                 ..Default::default()
             }]);
         }
+        // An unclean election waits for every running replica to report its log.
+        let awaits_report = |result: &Result<(), Error>| {
+            result
+                .as_ref()
+                .is_err_and(|error| error.code() == ErrorCode::LeaderNotAvailable)
+        };
+        let (mut elected, mut retry) = (Elected::new(), Retry::within(self.options().call_wait_max));
+        loop {
+            let round = self.elect_once(context, request.clone()).await?;
+            // A partition that is no longer listed has got a leader meanwhile.
+            elected.retain(|_, result| result.is_ok());
+            elected.extend(round);
+            if !elected.values().any(awaits_report) || !retry.pause().await {
+                return Ok(elected);
+            }
+        }
+    }
+
+    async fn elect_once(&self, context: &CallContext, request: ElectLeadersRequest) -> Result<Elected, Error> {
         self.administer(context, Target::AnyBroker, request, |response| {
             let response = answer_of!(response, ElectLeaders);
             Error::check(response.error_code, None, || "electing leaders".to_owned())?;

@@ -82,8 +82,8 @@ impl ClusterFault {
     }
 }
 
-const ELECT_REMEDY: &str = "If that data is gone, `millstream cluster elect --unclean` elects another replica and loses \
-    the records that it lacks.";
+const ELECT_REMEDY: &str = "If that data is gone, `millstream cluster elect --unclean` elects the most complete of the \
+    other logs, and loses the records that it lacks.";
 const ONLY_REPLICA_REMEDY: &str = "If a partition's only replica is gone, delete the topic. Or restart the partition \
     empty: run a broker with the same node.id, and set unclean.leader.election.enable=true on the topic.";
 

@@ -82,12 +82,19 @@ impl Client {
             discount_stopped_replicas(&mut state);
             configs.extend(self.configs_of_lagging(context, &entry, &state).await);
         }
+        let running = BTreeSet::from_iter(state.brokers.keys().copied().filter(|id| state.is_running(*id)));
         for (name, partition) in &mut state.partitions {
             if let Some(values) = configs.get(name.topic.as_str()) {
                 partition.min_in_sync = values.get(MIN_IN_SYNC).and_then(|text| text.parse().ok());
                 partition.throttled = THROTTLED_REPLICAS.iter().any(|key| values.contains_key(*key));
             }
             partition.awaited = awaited.get(name).cloned().unwrap_or_default();
+            // A replica that crashed does not lead before the controller has compared its log with others.
+            let down = Vec::from_iter(partition.replicas.iter().copied().filter(|id| !running.contains(id)));
+            let has_returned = !partition.awaited.is_empty() && partition.awaited.iter().all(|id| running.contains(id));
+            if has_returned && !down.is_empty() {
+                partition.awaited = down;
+            }
         }
         Ok(state)
     }

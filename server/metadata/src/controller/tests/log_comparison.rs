@@ -146,3 +146,19 @@ fn with_a_broker_that_cannot_report_the_last_leader_leads_as_in_kafka() {
     report(&mut cluster, 2, &ending(1));
     assert_eq!(leader(&cluster), Some(2));
 }
+
+#[test]
+fn a_report_does_not_count_after_the_partition_has_had_a_leader() {
+    let mut cluster = crash(three(), &[0, 1]);
+    report(&mut cluster, 1, &ending(5));
+    report(&mut cluster, 0, &ending(9));
+    assert_eq!(leader(&cluster), Some(0));
+    cluster.pass(8_000);
+    cluster.fence(0);
+    report(&mut cluster, 0, &ending(9));
+    assert_eq!(
+        leader(&cluster),
+        None,
+        "broker 1 may have copied records since its report"
+    );
+}

@@ -14,7 +14,7 @@ use crate::output::{counted, ignore_closed_pipe, print_json, tell};
 pub(crate) struct ElectArgs {
     #[command(flatten)]
     filter: FilterArgs,
-    /// Give partitions without a leader any live replica. This can lose committed records.
+    /// Give partitions without a leader the live replica with the most complete log. This can lose committed records.
     #[arg(long)]
     unclean: bool,
     #[command(flatten)]

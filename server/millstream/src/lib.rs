@@ -1,0 +1,22 @@
+//! The `millstream` program: its commands, and the wiring of a node's roles.
+//!
+//! It is a library because cargo starts a binary only when all other crates are compiled, and a library beside them.
+
+mod cli;
+mod commands;
+mod config;
+mod connection_quotas;
+mod controller_channel;
+mod directories;
+mod entry;
+mod figures;
+mod listeners;
+mod membership;
+mod node;
+mod output;
+mod plugin_host;
+mod serve;
+mod service_manager;
+mod telemetry;
+
+pub use entry::main;

@@ -1,0 +1,148 @@
+"""Disasters, and the ways back that docs/recovery.md describes. The scenarios run the commands of that page."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+
+import server as harness
+from cluster import WAIT_SECONDS, until, until_equal
+from steps.operator import CommandLine
+from steps.scenario import contains, equal, scenario
+from steps.topic import NO_LEADER, numbered
+
+VALUES = numbered(20)
+SETTINGS = {"min.insync.replicas": 2, "broker.session.timeout.ms": 4000}
+SECTIONS = {
+    section.split("\n", 1)[0]: re.findall(r"^```sh\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
+    for section in (harness.ROOT / "docs/recovery.md").read_text().split("\n## ")[1:]
+}
+
+
+def run(commands, node):
+    """Runs a block of the manual in the node's directory. Returns whether it succeeds."""
+    script = f'millstream() {{ "$BINARY" "$@"; }}\n{commands}'
+    variables = {"BINARY": harness.binary().resolve(), "MILLSTREAM_BOOTSTRAP": node.bootstrap}
+    options = {"cwd": node.directory, "env": os.environ | variables, "timeout": WAIT_SECONDS}
+    ended = subprocess.run(["bash", "-ec", script], capture_output=True, text=True, **options)
+    return ended.returncode == 0 or Failure(ended.stdout + ended.stderr)
+
+
+class Failure(str):
+    """The output of commands that failed."""
+
+    def __bool__(self):
+        return False
+
+
+def succeed(commands, node):
+    assert (outcome := run(commands, node)), f"{commands}{outcome}"
+
+
+def crash(*nodes):
+    """As at a power failure, no node sees the others end."""
+    for node in nodes:
+        node.freeze()
+    for node in nodes:
+        node.kill()
+
+
+def snapshot(node):
+    node.freeze()
+    copy = shutil.copytree(node.data_directory, node.directory / "snapshot")
+    node.thaw()
+    return copy
+
+
+def restore(node, copy):
+    node.wipe()
+    shutil.copytree(copy, node.data_directory)
+
+
+def faults(node):
+    return {fault["code"]: fault for fault in CommandLine(node).health()["faults"]}
+
+
+@scenario
+def two_nodes_serve_after_a_crash_of_all_and_the_third_is_replaced(cluster, admin):
+    (check,), (wait,) = SECTIONS["All nodes crashed"], SECTIONS["One node is lost"]
+    first, second, third = cluster.form(combined=3, settings=SETTINGS)
+    topic = admin.create("orders", [3, 1, 2])
+    topic.write(*VALUES)
+    topic.wait_in_sync()
+    crash(first, second, third)
+    cluster.start(first, second)
+    topic.expect(isr={1, 2})
+    topic.write("after")
+    until(lambda: run(check, first), "health names the missing node")
+    third.wipe()
+    third.start()
+    succeed(wait, first)
+    topic.expect_stored(cluster.brokers, [*VALUES, "after"])
+
+
+@scenario
+def last_leader_from_an_old_snapshot_does_not_lead(cluster, admin):
+    first, second, third, _ = cluster.form(controllers=1, brokers=3, settings=SETTINGS)
+    topic = admin.create("orders", [3, 1, 2])
+    topic.write(*VALUES[:2])
+    old = snapshot(third)
+    topic.write(*VALUES[2:])
+    for node in (first, second, third):
+        node.kill()
+        until(lambda: all(node.id not in it.live_brokers() for it in cluster.brokers), f"{node} is fenced")
+    restore(third, old)
+    third.start()
+    topic.expect(leader=NO_LEADER)
+    contains(faults(third)["offline_partitions"]["remedy"], "Start broker")
+    first.start()
+    topic.expect(leader=first.id, isr={1, 3})
+    second.start()
+    topic.expect_stored(cluster.brokers, VALUES)
+    until_equal({}, lambda: faults(first), "the faults")
+
+
+@scenario
+def unclean_election_takes_the_longest_log_and_health_names_what_it_cost(cluster, admin):
+    (elect,), (dump, delete) = SECTIONS["Partitions stay offline"], SECTIONS["Records were truncated"]
+    first, second, third, _ = cluster.form(controllers=1, brokers=3)
+    topic = admin.create("orders", [1, 2, 3])
+    for node, value in ((first, "on three"), (second, "on two"), (third, "on one")):
+        topic.write(value)
+        node.kill()
+    cluster.start(first, second)
+    topic.expect(leader=NO_LEADER)
+    succeed(elect, first)
+    topic.expect(leader=second.id, isr={1, 2})
+    equal(["on three", "on two"], topic.read(), "records")
+
+    third.start()
+    fault = until(lambda: faults(first).get("truncated_records"), "health reports the truncation")
+    equal(["orders-0"], fault["partitions"], "the partitions")
+    succeed(dump, third)
+    lines = map(json.loads, (third.directory / "lost.json").read_text().splitlines())
+    equal(["on one"], [line["value"] for line in lines if "value" in line], "the saved records")
+    succeed(delete, third)
+    until_equal({}, lambda: faults(first), "the faults")
+
+
+@scenario
+def last_node_recovers_the_quorum_and_the_cluster_grows_back(cluster, admin):
+    recover, elect, add_voters = SECTIONS["The quorum is lost"]
+    first, *lost = cluster.form(combined=3, settings=SETTINGS)
+    topic = admin.create("orders", [3, 1, 2])
+    topic.write(*VALUES)
+    topic.wait_in_sync()
+    crash(first, *lost)
+    succeed(recover, first)
+    first.start()
+    topic.expect(leader=NO_LEADER)
+    succeed(elect, first)
+    for node in lost:
+        node.wipe()
+    cluster.start()
+    succeed(add_voters, first)
+    until_equal({}, lambda: faults(first), "the faults")
+    topic.write("after")
+    topic.expect_stored(cluster.brokers, [*VALUES, "after"])
