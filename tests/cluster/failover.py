@@ -7,7 +7,7 @@ from confluent_kafka import Producer
 from steps.errors import Error, refused
 from steps.load import client_config
 from steps.scenario import equal, extended_scenario, scenario
-from steps.topic import NO_LEADER, batch, produce_result
+from steps.topic import NO_LEADER, batch, new_producer_id, produce_result
 
 
 def check_failover(admin, topic, before, live):
@@ -135,6 +135,27 @@ def e25_client_finds_the_new_leader_from_any_broker(cluster, admin):
     later = admin.create("later", [3, 2])
     send_with_each(later, "new")
     equal(["new"] * 3, later.read(), "records of a new topic")
+
+
+@scenario
+def no_batch_overtakes_one_that_the_previous_leader_refused(cluster, admin):
+    first, second, _ = cluster.form(controllers=1, brokers=2)
+    topic = admin.create("orders", [1, 2], configs={"min.insync.replicas": 2})
+    topic.write("old")
+    producer_id = new_producer_id(second)
+    refused, later = batch("refused", producer_id, 0), batch("later", producer_id, 1)
+    second.stop()
+    topic.expect(isr={1})
+    equal(Error.NOT_ENOUGH_REPLICAS, topic.produce(first, refused), "the first batch")
+    second.start()
+    topic.wait_in_sync()
+    first.stop()
+    first.start()
+    topic.expect(leader=2, isr={1, 2})
+    equal(Error.LEADER_NOT_AVAILABLE, topic.produce(second, later), "the second batch, on the next leader")
+    topic.append(refused)
+    topic.append(later)
+    equal(["old", "refused", "later"], topic.read(), "records")
 
 
 @scenario

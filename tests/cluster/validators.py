@@ -3,10 +3,10 @@
 from cluster import until_equal
 from processors import upload
 from steps.scenario import equal, scenario
-from steps.topic import Topic, batch
+from steps.topic import Topic, batch, new_producer_id
 
 LEADER_NOT_AVAILABLE, INVALID_RECORD = 5, 87
-GOOD, BAD = '{"id":1}', "{}"
+GOOD, LATER, BAD = '{"id":1}', '{"id":2}', "{}"
 
 
 @scenario
@@ -34,7 +34,12 @@ def restarted_broker_accepts_no_write_until_it_knows_the_validators(cluster, adm
 
     restart_without_deployments()
     until_equal(LEADER_NOT_AVAILABLE, lambda: orders.produce(second, batch(BAD)), "the error before the bindings are read")
+    producer_id = new_producer_id(second)
+    refused, later = batch(GOOD, producer_id, 0), batch(LATER, producer_id, 1)
+    equal(LEADER_NOT_AVAILABLE, orders.produce(second, refused), "the first batch of a producer")
     first.start()
-    orders.write(GOOD)
     until_equal(INVALID_RECORD, lambda: orders.produce(second, batch(BAD)), "the error after the bindings are read")
-    equal([BAD, GOOD], orders.read(), "the records")
+    equal(LEADER_NOT_AVAILABLE, orders.produce(second, later), "the batch after the refused one")
+    orders.append(refused)
+    orders.append(later)
+    equal([BAD, GOOD, LATER], orders.read(), "the records")

@@ -12,6 +12,7 @@ use crate::cleaner::{Cleaner, CleanerFigures};
 use crate::cleaning_state::CompactionProgress;
 use crate::coordinators::Groups;
 use crate::follower_sessions::FollowerSessions;
+use crate::handlers::produce::ProducerOrder;
 use crate::mover::Mover;
 use crate::node::Broker;
 use crate::partitions::DirectoryFigures;
@@ -27,6 +28,7 @@ pub struct Workers {
     pub(crate) broker: Arc<Broker>,
     pub(crate) groups: Groups,
     pub(crate) producer_ids: ProducerIds,
+    pub(crate) producer_order: ProducerOrder,
     pub(crate) validator: BatchValidator,
     pub(crate) topic_validators: Validators,
     pub(crate) sessions: FollowerSessions,
@@ -69,6 +71,7 @@ impl Workers {
         Arc::new(Workers {
             groups: Groups::new(broker.clone()),
             producer_ids: ProducerIds::default(),
+            producer_order: ProducerOrder::default(),
             validator: BatchValidator::default(),
             topic_validators: Validators::default(),
             sessions: FollowerSessions::default(),

@@ -51,6 +51,7 @@ impl Progress {
 #[derive(Debug)]
 pub(crate) struct Leader {
     epoch_start: Offset,
+    elected_at: Monotonic,
     followers: BTreeMap<BrokerId, Progress>,
     pending: Option<PendingChange>,
 }
@@ -59,6 +60,7 @@ impl Leader {
     pub(crate) fn new(state: &PartitionState, epoch_start: Offset, now: Monotonic) -> Self {
         let mut leader = Leader {
             epoch_start,
+            elected_at: now,
             followers: BTreeMap::new(),
             pending: None,
         };
@@ -68,6 +70,10 @@ impl Leader {
 
     pub(crate) fn epoch_start(&self) -> Offset {
         self.epoch_start
+    }
+
+    pub(crate) fn elected_at(&self) -> Monotonic {
+        self.elected_at
     }
 
     /// Applies a change of the replicas or in-sync replicas within this epoch.

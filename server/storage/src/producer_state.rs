@@ -2,7 +2,8 @@
 //! to return the original offset for a duplicate batch and to reject out-of-order batches.
 //!
 //! A producer is tracked while its last batch is newer than `producer.id.expiration.ms` or it has an open transaction.
-//! An unknown producer may start at any sequence number, because its earlier batches may have been deleted.
+//! An unknown producer may start at any sequence number, because its earlier batches may have been deleted. The
+//! caller must make sure that none of them is still to come.
 
 mod snapshot;
 
@@ -241,6 +242,11 @@ impl ProducerStates {
             };
             (*id, last)
         })
+    }
+
+    #[must_use]
+    pub fn contains(&self, id: ProducerId) -> bool {
+        self.producers.contains_key(&id.get())
     }
 
     #[must_use]

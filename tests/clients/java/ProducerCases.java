@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.Random;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -36,6 +37,7 @@ final class ProducerCases {
             suite.add("core", "topic_stores_what_it_gets_as_" + codec, () -> cases.topicCodec(codec));
         }
         suite.add("core", "idempotent_producer_gets_consecutive_offsets", cases::idempotent);
+        suite.add("core", "idempotent_producer_goes_on_in_a_recreated_topic", cases::recreated);
         suite.add("core", "headers_arrive_in_order", cases::headers);
         suite.add("core", "null_and_empty_keys_and_values_stay_apart", cases::nulls);
         suite.add("core", "record_of_nearly_a_mebibyte_arrives", cases::largeRecord);
@@ -107,6 +109,16 @@ final class ProducerCases {
             for (int number = 0; number < 2000; number++) {
                 Check.equal((long) number, sent.get(number).get().offset(), "offset");
             }
+        }
+    }
+
+    private void recreated() throws Exception {
+        String topic = fixture.topic(1);
+        try (KafkaProducer<byte[], byte[]> producer = fixture.producer()) {
+            Check.equal(0L, producer.send(Fixture.record(topic, 0, null, "old")).get().offset(), "offset");
+            fixture.admin().deleteTopics(List.of(topic)).all().get();
+            fixture.admin().createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get();
+            Check.equal(0L, producer.send(Fixture.record(topic, 0, null, "new")).get().offset(), "offset in the new topic");
         }
     }
 

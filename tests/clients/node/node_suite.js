@@ -112,6 +112,23 @@ add("core", "kafkajs_idempotent_producer_gets_consecutive_offsets", async (boots
   }
 });
 
+add("core", "kafkajs_idempotent_producer_goes_on_in_a_recreated_topic", async (bootstrap) => {
+  const to = await topic(bootstrap);
+  const producer = client(bootstrap).producer({ idempotent: true, maxInFlightRequests: 1 });
+  const offsetOfNext = async () => (await producer.send({ topic: to, messages: numbered(1) }))[0].baseOffset;
+  await producer.connect();
+  try {
+    assert.equal(await offsetOfNext(), "0");
+    await withAdmin(bootstrap, async (admin) => {
+      await admin.deleteTopics({ topics: [to] });
+      await admin.createTopics({ topics: [{ topic: to, numPartitions: 1 }], waitForLeaders: true });
+    });
+    assert.equal(await offsetOfNext(), "0");
+  } finally {
+    await producer.disconnect();
+  }
+});
+
 add("core", "kafkajs_maps_keys_like_java", async (bootstrap) => {
   const to = await topic(bootstrap, 7);
   const producer = client(bootstrap).producer({ createPartitioner: Partitioners.DefaultPartitioner });

@@ -89,6 +89,20 @@ def add_to(suite):
         suite.add("core", f"kafka_python_records_arrive_compressed_by_{codec or 'none'}", codec_case(codec))
 
     @case("core")
+    def kafka_python_idempotent_producer_goes_on_in_a_recreated_topic(bootstrap):
+        to = topic(bootstrap)
+        client = KafkaProducer(bootstrap_servers=bootstrap, enable_idempotence=True)
+        admin = KafkaAdminClient(bootstrap_servers=bootstrap)
+        try:
+            equal(0, client.send(to, b"old").get(60).offset, "offset")
+            admin.delete_topics([to])
+            admin.create_topics([NewTopic(to, 1, 1)])
+            equal(0, client.send(to, b"new").get(60).offset, "offset in the recreated topic")
+        finally:
+            admin.close()
+            client.close()
+
+    @case("core")
     def kafka_python_keys_headers_and_nulls_arrive(bootstrap):
         to = topic(bootstrap)
         headers = [("a", b"1"), ("a", b"2")]

@@ -175,6 +175,27 @@ def add_to(suite):
         equal([(0, number) for number in range(2000)], places, "places")
 
     @case("core")
+    def librdkafka_idempotent_producer_goes_on_in_an_emptied_and_a_recreated_topic(bootstrap):
+        to, admin_client = topic(bootstrap), admin(bootstrap)
+        client = producer(bootstrap, enable_idempotence=True, linger_ms=0, batch_num_messages=1)
+
+        def offsets_of_three():
+            found = []
+            for _ in range(3):
+                client.produce(to, b"value", on_delivery=lambda error, message: found.append(error or message.offset()))
+            client.flush(READ_SECONDS_MAX)
+            return found
+
+        equal([0, 1, 2], offsets_of_three(), "offsets")
+        for future in admin_client.delete_records([TopicPartition(to, 0, 3)]).values():
+            future.result(60)
+        equal([3, 4, 5], offsets_of_three(), "offsets after all records were deleted")
+        admin_client.delete_topics([to])[to].result(60)
+        admin_client.create_topics([NewTopic(to, 1, 1)])[to].result(60)
+        eventually("the new topic answers", lambda: _answer(bootstrap, to, 1))
+        equal([0, 1, 2], offsets_of_three(), "offsets in the recreated topic")
+
+    @case("core")
     def librdkafka_keys_headers_and_nulls_arrive(bootstrap):
         to = topic(bootstrap)
         headers = [("a", b"1"), ("a", b"2"), ("none", None), ("empty", b"")]

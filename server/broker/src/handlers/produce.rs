@@ -7,7 +7,10 @@
 //! - acks=all responds when the high watermark has passed the batch, or fails with REQUEST_TIMED_OUT.
 //! - A batch may state the offset that it must get. See [`client::conditional`].
 //! - A topic's validator plugin can refuse records. See [`crate::validators`].
+//! - No batch of an idempotent producer overtakes one that was refused. See [`replication::RefusedBatches`].
 //! - Transactional batches are rejected, because there is no transaction coordinator.
+
+mod ordering;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -21,7 +24,7 @@ use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, 
 use protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
-use replication::Produced;
+use replication::{BatchSequence, Produced, ProducerHistory};
 use storage::{IncomingBatch, Origin, ValidatedBatch};
 use tokio::time::{Instant, timeout_at};
 
@@ -31,6 +34,7 @@ use crate::node::Broker;
 use crate::partitions::{Committed, Partition, TopicKey};
 use crate::validators::LoadDeadline;
 use crate::workers::Workers;
+pub(crate) use ordering::ProducerOrder;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 3..=13;
 pub(crate) const ADVERTISED: RangeInclusive<i16> = 0..=13;
@@ -60,6 +64,7 @@ struct Accepted {
     place: BatchPosition,
     partition: Arc<Partition>,
     batch: Bytes,
+    sequence: Option<BatchSequence>,
     /// Set if the batch was validated ahead of the append.
     validated: Option<ValidatedBatch>,
     expected_offset: Option<Offset>,
@@ -86,7 +91,7 @@ pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext
         Arc::ptr_eq(&one.partition, &next.partition) && one.expected_offset.or(next.expected_offset).is_none()
     };
     for together in accepted.chunk_by(go_together) {
-        append(&workers.broker, together, &mut started);
+        append_in_order(workers, together, &mut started);
     }
     started.into_iter().map(Started::answer).collect()
 }
@@ -114,6 +119,7 @@ async fn accept(
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
+            let sequence = ordering::sequence_of(&topic, data);
             let checked = async {
                 let (partition, batch) = check(broker, context, request.acks, transactional, &topic, data)?;
                 let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
@@ -127,6 +133,7 @@ async fn accept(
                     place: (request_at, topic_at, partition_at),
                     partition,
                     batch,
+                    sequence,
                     validated,
                     expected_offset: client::conditional::expected_offset(data)?,
                     wait: request.acks == ACKS_ALL,
@@ -142,6 +149,7 @@ async fn accept(
                 }
                 Err(refusal) => {
                     started.failed = true;
+                    note_outcome(workers, sequence, Some(&refusal));
                     failure(data.index, &refusal)
                 }
             };
@@ -196,8 +204,36 @@ fn check(
     Ok((partition, batch))
 }
 
-/// Appends the batches for one partition.
-fn append(broker: &Arc<Broker>, together: &[Accepted], started: &mut [Started]) {
+/// Appends the batches for one partition. If the log does not know one of their producers, each batch depends on the
+/// outcome of the one before, and is appended alone.
+fn append_in_order(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
+    let now = workers.broker.clock().monotonic();
+    let history = |batch: BatchSequence| together[0].partition.producer_history(batch.producer(), now);
+    let mut sequences = together.iter().filter_map(|accepted| accepted.sequence);
+    if sequences.all(|batch| history(batch) == ProducerHistory::Known) {
+        return append(workers, together, started);
+    }
+    for accepted in together {
+        let check = |batch| workers.producer_order.check(batch, history(batch), now);
+        match accepted.sequence.map_or(Ok(()), check) {
+            Ok(()) => append(workers, std::slice::from_ref(accepted), started),
+            Err(refusal) => {
+                note_outcome(workers, accepted.sequence, Some(&refusal));
+                started[accepted.place.0].refuse(accepted.place, &refusal);
+            }
+        }
+    }
+}
+
+fn note_outcome(workers: &Workers, sequence: Option<BatchSequence>, refusal: Option<&Refusal>) {
+    if let Some(batch) = sequence {
+        let now = workers.broker.clock().monotonic();
+        workers.producer_order.note(batch, refusal, now);
+    }
+}
+
+/// Passes batches for one partition to its log.
+fn append(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
     let produced = together.iter().map(|accepted| Produced {
         batch: match &accepted.validated {
             Some(validated) => IncomingBatch::Validated(validated),
@@ -211,10 +247,11 @@ fn append(broker: &Arc<Broker>, together: &[Accepted], started: &mut [Started]) 
         &produced,
         together[0].expected_offset,
         Origin::Client,
-        broker.clock().now(),
+        workers.broker.clock().now(),
     );
     let log_start_offset = partition.ends().log_start_offset.get();
-    for (Accepted { place, .. }, outcome) in together.iter().zip(outcomes) {
+    for (Accepted { place, sequence, .. }, outcome) in together.iter().zip(outcomes) {
+        note_outcome(workers, *sequence, outcome.as_ref().err());
         let started = &mut started[place.0];
         let response = &mut started.response.responses[place.1].partition_responses[place.2];
         match outcome {
@@ -228,15 +265,18 @@ fn append(broker: &Arc<Broker>, together: &[Accepted], started: &mut [Started]) 
                     reached,
                 }));
             }
-            Err(refusal) => {
-                *response = failure(response.index, &refusal);
-                started.failed = true;
-            }
+            Err(refusal) => started.refuse(*place, &refusal),
         }
     }
 }
 
 impl Started {
+    fn refuse(&mut self, (_, topic_at, partition_at): BatchPosition, refusal: &Refusal) {
+        let response = &mut self.response.responses[topic_at].partition_responses[partition_at];
+        *response = failure(response.index, refusal);
+        self.failed = true;
+    }
+
     fn answer(self) -> Answer {
         match self.acks {
             0 if self.failed => Answer::Close,

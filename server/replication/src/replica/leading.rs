@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::record_batch::Batches;
-use model::{ErrorCode, Monotonic, Offset, Timestamp};
+use model::{ErrorCode, LeaderEpoch, Monotonic, Offset, ProducerId, Timestamp};
 use storage::{
     AppendError, Appended, DeleteRecordsError, Disk, IncomingBatch, LogReader, Origin, ReadError, ReadRequest, Wait,
 };
@@ -13,6 +13,7 @@ use crate::fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds};
 use crate::fetch_session::SessionRead;
 use crate::in_sync_replicas::{Proposal, ProposalOutcome};
 use crate::leader::{FollowerStatus, Leader};
+use crate::refused_batches::{IN_FLIGHT_MAX, ProducerHistory};
 use crate::waiters::WaiterId;
 
 /// A batch to append.
@@ -68,6 +69,21 @@ impl<D: Disk> Replica<D> {
             self.want_sync(effects);
         }
         Ok(outcomes)
+    }
+
+    /// Returns what this replica knows about the earlier batches of a producer.
+    #[must_use]
+    pub fn producer_history(&self, producer: ProducerId, now: Monotonic) -> ProducerHistory {
+        let is_established = |leader: &Leader| {
+            self.state.leader_epoch == LeaderEpoch::ZERO || now.since(leader.elected_at()) >= IN_FLIGHT_MAX
+        };
+        if self.log.producers().contains(producer) {
+            ProducerHistory::Known
+        } else if self.log.log_end_offset() > Offset::ZERO && self.leader().is_ok_and(is_established) {
+            ProducerHistory::Unknown
+        } else {
+            ProducerHistory::Doubtful
+        }
     }
 
     /// Returns the high watermark once it is at least as high as that of every earlier leader (KIP-207).

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::record_batch::BatchHeader;
-use model::{ErrorCode, Offset, Timestamp};
-use replication::Produced;
+use model::{ErrorCode, Monotonic, Offset, ProducerId, Timestamp};
+use replication::{Produced, ProducerHistory};
 use storage::{Appended, Origin};
 
 use super::{Committed, Partition, State};
@@ -72,6 +72,11 @@ impl Partition {
         let state = self.lock();
         let producers = state.replica.log().producers();
         BatchHeader::parse(batch).is_ok_and(|header| matches!(producers.check(&header), Ok(Some(_))))
+    }
+
+    /// As [`replication::Replica::producer_history`].
+    pub(crate) fn producer_history(&self, producer: ProducerId, now: Monotonic) -> ProducerHistory {
+        self.lock().replica.producer_history(producer, now)
     }
 
     /// # Errors

@@ -6,7 +6,7 @@ use model::{PartitionIndex, Uuid};
 use storage::Wait;
 
 use super::*;
-use crate::{FollowerIdentity, ProposalOutcome, SessionRead};
+use crate::{FollowerIdentity, ProducerHistory, ProposalOutcome, SessionRead};
 
 const LAG_MAX: Duration = Duration::from_secs(30);
 
@@ -103,6 +103,21 @@ fn a_former_leader_fails_its_producers_and_drops_what_the_new_leader_lacks() {
     assert_eq!(b.latest_offset(), Err(ErrorCode::OffsetNotAvailable));
     fetch(&mut a, &mut b);
     assert_eq!(b.latest_offset(), Ok(Offset::new(1)));
+}
+
+#[test]
+fn an_empty_log_and_a_new_leader_doubt_an_unknown_producer() {
+    let [mut a, mut b, _] = replicas(Durability::Replicated, &[1, 2]);
+    let history = |replica: &Replica<SimDisk>, millis| {
+        replica.producer_history(model::ProducerId::new(7), Monotonic::from_millis(millis))
+    };
+    assert_eq!(history(&a, 60_000), ProducerHistory::Doubtful);
+    append(&mut a, &["x"], false);
+    assert_eq!(history(&a, 0), ProducerHistory::Unknown);
+    fetch(&mut b, &mut a);
+    tell(&mut b, state(2, 1, 1, &[1, 2]));
+    assert_eq!(history(&b, 59_999), ProducerHistory::Doubtful);
+    assert_eq!(history(&b, 60_000), ProducerHistory::Unknown);
 }
 
 #[test]

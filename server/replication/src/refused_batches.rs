@@ -1,0 +1,203 @@
+//! Keeps the batches of an idempotent producer in order while the log does not know that producer.
+//!
+//! A log checks sequences only from a producer's first stored batch on. That batch may have any sequence, because the
+//! earlier ones may have expired or gone with a deleted topic (KIP-360). If it overtakes a batch that the producer is
+//! about to retry, the retry is refused for good, and librdkafka even reports it as delivered (KAFKA-15591).
+//!
+//! - After a retriable refusal, the producer's later batches are refused until the refused one returns.
+//! - Where this broker may have missed such a refusal, it refuses a first batch with a sequence above 0 once. Clients
+//!   retry in order, so the lowest sequence that comes a second time has no predecessor left.
+//!
+//! These refusals must be retriable. OUT_OF_ORDER_SEQUENCE_NUMBER is fatal to a librdkafka producer that only continues
+//! its sequence in a recreated topic.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::record_batch::BatchHeader;
+use model::{Monotonic, ProducerEpoch, ProducerId, Sequence};
+
+/// The longest default request timeout of the clients. A batch that was sent before a refusal or an election arrives
+/// within this time.
+pub(crate) const IN_FLIGHT_MAX: Duration = Duration::from_mins(1);
+/// The most refusals that are kept, in about 10 MB.
+const REFUSALS_MAX: usize = 100_000;
+
+/// What a leader's log knows about the earlier batches of a producer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ProducerHistory {
+    /// The log has one, and checks the sequence itself.
+    Known,
+    /// The log has none. Any that is still in flight was sent to this broker.
+    Unknown,
+    /// The log never had a record, or its leader is new. A batch may be in flight to another broker.
+    Doubtful,
+}
+
+/// The place of a batch among those that its producer sends to one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchSequence {
+    sender: Sender,
+    first: Sequence,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Sender {
+    producer: ProducerId,
+    epoch: ProducerEpoch,
+    partition: u64,
+}
+
+/// The lowest refused sequence of each producer and partition on one broker.
+#[derive(Debug, Default)]
+pub struct RefusedBatches {
+    lowest: BTreeMap<Sender, (Sequence, Monotonic)>,
+    /// When refusals were last dropped for lack of room.
+    overflowed_at: Option<Monotonic>,
+}
+
+impl BatchSequence {
+    /// Returns `None` unless the producer is idempotent. `partition` is any number that tells its partitions apart. A
+    /// refused request may name a partition that the broker does not know yet.
+    #[must_use]
+    pub fn of(header: &BatchHeader, partition: impl FnOnce() -> u64) -> Option<Self> {
+        Some(BatchSequence {
+            first: header.base_sequence()?,
+            sender: Sender {
+                producer: header.producer_id()?,
+                epoch: header.producer_epoch()?,
+                partition: partition(),
+            },
+        })
+    }
+
+    #[must_use]
+    pub fn producer(&self) -> ProducerId {
+        self.sender.producer
+    }
+}
+
+impl RefusedBatches {
+    /// Whether the batch may be passed to the log. If not, the caller refuses it with a retriable error and calls
+    /// [`RefusedBatches::on_refused`].
+    #[must_use]
+    pub fn admits(&self, batch: BatchSequence, history: ProducerHistory, now: Monotonic) -> bool {
+        let has_forgotten = self.overflowed_at.is_some_and(|at| is_recent(at, now));
+        match (history, self.awaited(batch, now)) {
+            (ProducerHistory::Known, _) => true,
+            (_, Some(awaited)) if awaited == batch.first => true,
+            (_, Some(awaited)) if precedes(awaited, batch.first) => false,
+            _ => batch.first == Sequence::ZERO || (history == ProducerHistory::Unknown && !has_forgotten),
+        }
+    }
+
+    /// The batch was refused with a retriable error.
+    pub fn on_refused(&mut self, batch: BatchSequence, now: Monotonic) {
+        if self.awaited(batch, now).is_some_and(|it| precedes(it, batch.first)) {
+            return;
+        }
+        if self.lowest.len() >= REFUSALS_MAX {
+            self.lowest.retain(|_, (_, at)| is_recent(*at, now));
+            // Freeing only a few places would repeat this scan for every batch.
+            if self.lowest.len() > REFUSALS_MAX / 2 {
+                self.lowest.clear();
+                self.overflowed_at = Some(now);
+            }
+        }
+        self.lowest.insert(batch.sender, (batch.first, now));
+    }
+
+    /// The batch was appended or refused for good, so its producer will not send it again.
+    pub fn on_settled(&mut self, batch: BatchSequence) {
+        if self.lowest.get(&batch.sender).is_some_and(|it| it.0 == batch.first) {
+            self.lowest.remove(&batch.sender);
+        }
+    }
+
+    fn awaited(&self, batch: BatchSequence, now: Monotonic) -> Option<Sequence> {
+        let (sequence, at) = self.lowest.get(&batch.sender)?;
+        is_recent(*at, now).then_some(*sequence)
+    }
+}
+
+fn is_recent(at: Monotonic, now: Monotonic) -> bool {
+    now.since(at) < IN_FLIGHT_MAX
+}
+
+/// Sequences wrap around, so the shorter distance decides.
+fn precedes(one: Sequence, other: Sequence) -> bool {
+    (1..=i32::MAX / 2).contains(&other.plus(-one.get()).get())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ProducerHistory::{Doubtful, Known, Unknown};
+    use super::*;
+
+    const START: Monotonic = Monotonic::from_millis(0);
+
+    fn batch(partition: u64, first: i32) -> BatchSequence {
+        BatchSequence {
+            sender: Sender {
+                producer: ProducerId::new(7),
+                epoch: ProducerEpoch::ZERO,
+                partition,
+            },
+            first: Sequence::from_wire(first).unwrap(),
+        }
+    }
+
+    /// Offers a batch to partition 0, as a broker does.
+    fn offer(refused: &mut RefusedBatches, first: i32, history: ProducerHistory) -> bool {
+        let is_admitted = refused.admits(batch(0, first), history, START);
+        match is_admitted {
+            true => refused.on_settled(batch(0, first)),
+            false => refused.on_refused(batch(0, first), START),
+        }
+        is_admitted
+    }
+
+    #[test]
+    fn later_batches_are_refused_until_the_refused_one_returns() {
+        for (first, later) in [(0, 3), (500, 501), (i32::MAX, 0)] {
+            let mut refused = RefusedBatches::default();
+            refused.on_refused(batch(0, first), START);
+            assert!(refused.admits(batch(1, later), Unknown, START), "another partition");
+            assert!(refused.admits(batch(0, later), Known, START), "the log decides");
+            assert_eq!(
+                [later, later, first, later].map(|it| offer(&mut refused, it, Unknown)),
+                [false, false, true, true]
+            );
+            assert!(refused.lowest.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_batch_that_may_have_overtaken_another_must_come_twice() {
+        let offers = |sequences: [i32; 4]| {
+            let mut refused = RefusedBatches::default();
+            sequences.map(|it| offer(&mut refused, it, Doubtful))
+        };
+        assert_eq!(offers([5, 6, 0, 0]), [false, false, true, true]);
+        assert_eq!(offers([5, 6, 6, 5]), [false, false, false, true]);
+        assert_eq!(offers([6, 5, 6, 5]), [false, false, false, true]);
+    }
+
+    #[test]
+    fn a_batch_that_never_returns_holds_nothing_back_for_long() {
+        let mut refused = RefusedBatches::default();
+        refused.on_refused(batch(0, 0), START);
+        refused.on_refused(batch(0, 1), Monotonic::from_millis(1000));
+        assert!(refused.admits(batch(0, 1), Unknown, START.plus(IN_FLIGHT_MAX)));
+    }
+
+    #[test]
+    fn memory_is_bounded_and_a_dropped_refusal_lets_no_batch_overtake() {
+        let mut refused = RefusedBatches::default();
+        for partition in 0..=REFUSALS_MAX as u64 {
+            refused.on_refused(batch(partition, 0), START);
+        }
+        assert_eq!(refused.lowest.len(), 1);
+        assert_eq!([1, 0].map(|it| offer(&mut refused, it, Unknown)), [false, true]);
+    }
+}
