@@ -107,7 +107,7 @@ def acks_all_needs_the_minimum_of_in_sync_replicas(cluster, admin):
 
 
 @scenario
-def waiting_write_fails_when_in_sync_replicas_fall_below_the_minimum(cluster, admin):
+def waiting_write_outlasts_a_dip_below_the_minimum_of_in_sync_replicas(cluster, admin):
     leader, follower, _ = cluster.form(controllers=1, brokers=2, settings=NO_TIMEOUTS)
     topic = admin.create("strict", [1, 2], configs={"min.insync.replicas": 2})
     topic.write("committed")
@@ -115,5 +115,7 @@ def waiting_write_fails_when_in_sync_replicas_fall_below_the_minimum(cluster, ad
     request = topic.send(leader, batch("waiting"))
     topic.expect_stored([leader], ["committed", "waiting"])
     follower.kill()
-    # Apache Kafka 4.4.0 lets this request time out instead.
-    equal(Error.NOT_ENOUGH_REPLICAS_AFTER_APPEND, produce_result(request)["ErrorCode"], "the waiting write")
+    topic.expect(isr={1})
+    follower.start()
+    equal(Error.NONE, produce_result(request)["ErrorCode"], "the waiting write")
+    equal(["committed", "waiting"], topic.read(), "records")

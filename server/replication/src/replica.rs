@@ -4,7 +4,8 @@
 //! - One sync runs at a time and covers everything appended before it started (group commit). It starts immediately if
 //!   a request is waiting, and otherwise within the broker's flush interval.
 //! - A failed sync takes the log offline. All waiters and later appends fail.
-//! - A leader that loses its role fails its waiting producers, because other records may take their offsets.
+//! - A leader that loses its role fails its waiting producers, because other records may take their offsets. Below
+//!   `min.insync.replicas` they keep waiting: their records stay in the log, and a retry would store them twice.
 
 mod following;
 mod leading;
@@ -161,8 +162,6 @@ impl<D: Disk> Replica<D> {
         if !self.is_leader() {
             fail(&mut self.producers, ErrorCode::NotLeaderOrFollower, effects);
             fail(&mut self.deletions, ErrorCode::NotLeaderOrFollower, effects);
-        } else if !self.state.has_enough_in_sync() {
-            fail(&mut self.producers, ErrorCode::NotEnoughReplicasAfterAppend, effects);
         }
         self.advance(effects);
         self.want_sync(effects);

@@ -135,12 +135,14 @@ fn a_lagging_follower_blocks_commits_until_the_metadata_shows_its_removal() {
 }
 
 #[test]
-fn nothing_is_committed_below_the_minimum_of_in_sync_replicas() {
-    let [mut a, ..] = replicas(Durability::Replicated, &[1, 2]);
+fn a_write_waits_while_too_few_replicas_are_in_sync() {
+    let [mut a, mut b, _] = replicas(Durability::Replicated, &[1, 2]);
     let waiter = append(&mut a, &["x"], true).0.unwrap();
-    let failed = Effect::Failed(waiter, ErrorCode::NotEnoughReplicasAfterAppend);
-    assert_eq!(tell(&mut a, state(1, 0, 1, &[1])), [failed]);
+    assert_eq!(tell(&mut a, state(1, 0, 1, &[1])), []);
+    fetch(&mut b, &mut a);
+    fetch(&mut b, &mut a);
     assert_eq!(a.high_watermark(), Offset::ZERO);
+    assert_eq!(tell(&mut a, state(1, 0, 2, &[1, 2])), [Effect::Reached(waiter)]);
 }
 
 #[test]
