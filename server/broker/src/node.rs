@@ -12,6 +12,7 @@ use metadata::image::{ConfigResource, ConfigResourceType, FeaturesImage};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicName};
 use protocol::Text;
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 use crate::clock::Clock;
@@ -23,6 +24,9 @@ use crate::view::{View, texts};
 
 /// Within how many fetch waits a live follower reports every partition.
 const FETCH_WAITS_PER_REPORT: u32 = 4;
+
+/// How long a request for offsets waits for the sync of acknowledged records.
+const SYNC_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The dependencies of a broker.
 pub struct BrokerParts {
@@ -166,6 +170,20 @@ impl Broker {
         }
         let period = self.settings().replication.fetch_wait_max * FETCH_WAITS_PER_REPORT;
         partition.check_followed(period.max(Duration::from_secs(1)), self.clock.monotonic())
+    }
+
+    /// Syncs the records that these partitions have acknowledged with acks=1 and can commit alone. A client that has just
+    /// written them then finds their offsets.
+    pub(crate) async fn commit_acknowledged(&self, partitions: Vec<(&str, i32)>) {
+        let partitions = partitions.into_iter();
+        let waits: Vec<_> = partitions
+            .filter_map(|(topic, index)| self.partitions.by_name(topic, index).ok()?.wait_for_acknowledged())
+            .collect();
+        let deadline = Instant::now() + SYNC_WAIT_MAX;
+        for committed in waits {
+            // After a failure, the request is answered from what is committed.
+            let _ = timeout_at(deadline, committed).await;
+        }
     }
 
     /// Records that the controller has accepted a heartbeat sent at `sent_at`, and so keeps this broker's session.

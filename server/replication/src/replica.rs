@@ -60,6 +60,8 @@ pub struct Replica<D: Disk> {
     torn_from: Option<Offset>,
     /// Since when this replica has led with that corruption.
     torn_leader_since: Option<Monotonic>,
+    /// The end of the last batch whose producer did not wait for the commit.
+    acknowledged_end: Offset,
     /// Wait for the high watermark to pass their records.
     producers: Waiters,
     /// Wait for the high watermark to move.
@@ -93,6 +95,7 @@ impl<D: Disk> Replica<D> {
             log,
             torn_from,
             torn_leader_since: None,
+            acknowledged_end: Offset::ZERO,
             state: PartitionState::default(),
             role: Role::Idle,
             producers: Waiters::default(),

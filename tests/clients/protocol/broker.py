@@ -119,10 +119,10 @@ class Broker:
         topics = [{"Name": topic, "Partitions": [{"Timestamp": timestamp}]}]
         return self.call("list_offsets", 7, ReplicaId=-1, Topics=topics)["Topics"][0]["Partitions"][0]["Offset"]
 
-    def produce(self, topic, records, version=9):
+    def produce(self, topic, records, version=9, acks=-1):
         """Returns the result of partition 0."""
         data = [{"Name": topic, "TopicId": self.topic_ids[topic], "PartitionData": [{"Records": records}]}]
-        response = self.call("produce", version, Acks=-1, TimeoutMs=TIMEOUT_MS, TopicData=data)
+        response = self.call("produce", version, Acks=acks, TimeoutMs=TIMEOUT_MS, TopicData=data)
         return response["Responses"][0]["PartitionResponses"][0]
 
     def append(self, topic, records):

@@ -1,7 +1,7 @@
 """Tests when Fetch waits. The maximum wait exceeds the socket timeout, so an unexpected wait fails the case."""
 
 from batches import batch, now
-from broker import LATEST, TIMEOUT_MS, Broker, Error, error_codes
+from broker import LATEST, MAX_TIMESTAMP, TIMEOUT_MS, Broker, Error, error_codes
 from suite import Suite, equal, name
 
 CASES = Suite()
@@ -95,6 +95,23 @@ def list_offsets_refuses_a_partition_that_is_named_twice(broker):
             response = broker.call("list_offsets", version, ReplicaId=-1, Topics=topics)
             codes = [code for result in response["Topics"] for code in error_codes(result["Partitions"])]
             equal([Error.INVALID_REQUEST], codes, f"version {version}")
+
+
+@CASES.case("core")
+def list_offsets_and_delete_records_see_a_record_right_after_acks_1(broker):
+    topic, start = broker.new_topic(), now() - 60_000
+
+    def write(offset):
+        equal(offset, broker.produce(topic, batch(timestamp=start + offset), acks=1)["BaseOffset"], "the offset")
+
+    for offset, (timestamp, expected) in enumerate(((LATEST, 1), (MAX_TIMESTAMP, 1), (start + 2, 2))):
+        write(offset)
+        equal(expected, broker.offset(topic, timestamp), f"the offset for {timestamp}")
+    for offset, before in ((3, 4), (4, -1)):
+        write(offset)
+        topics = [{"Name": topic, "Partitions": [{"Offset": before}]}]
+        (result,) = broker.call("delete_records", 2, Topics=topics, TimeoutMs=TIMEOUT_MS)["Topics"][0]["Partitions"]
+        equal((Error.NONE, offset + 1), (result["ErrorCode"], result["LowWatermark"]), f"deleting before {before}")
 
 
 @CASES.case("core")

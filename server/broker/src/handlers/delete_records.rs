@@ -30,6 +30,11 @@ pub(crate) async fn handle(broker: &Arc<Broker>, mut request: DeleteRecordsReque
         .iter_mut()
         .map(|topic| (&topic.name, &mut topic.partitions));
     keep_last_entries(entries, |asked| asked.partition_index);
+    let named = request.topics.iter().flat_map(|topic| {
+        let asked = topic.partitions.iter();
+        asked.map(|it| (&*topic.name, it.partition_index))
+    });
+    broker.commit_acknowledged(named.collect()).await;
     let broker = broker.clone();
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let started = tokio::task::spawn_blocking(move || {

@@ -10,7 +10,8 @@
 //! - −6 (from version 11): the earliest offset pending upload to tiered storage.
 //!
 //! There is no tiered storage, so −4 equals −2, and −5 and −6 return no offset. A new leader withholds the latest
-//! offset until it cannot be lower than that of its predecessor (KIP-207).
+//! offset until it cannot be lower than that of its predecessor (KIP-207). A leader without in-sync followers first
+//! syncs the records that it has acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -54,6 +55,12 @@ const SPECIAL_TIMESTAMPS: [(i64, i16); 6] = [
 
 /// Runs on the blocking pool because timestamp lookups read from disk.
 pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: ListOffsetsRequest) -> Answer {
+    let recent = request.topics.iter().flat_map(|topic| {
+        let asked = topic.partitions.iter();
+        let asked = asked.filter(|it| it.timestamp >= LATEST || it.timestamp == MAX_TIMESTAMP);
+        asked.map(|it| (&*topic.name, it.partition_index))
+    });
+    broker.commit_acknowledged(recent.collect()).await;
     let broker = broker.clone();
     let version = context.api_version;
     let answered = tokio::task::spawn_blocking(move || answer(&broker, version, &request)).await;

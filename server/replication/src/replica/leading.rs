@@ -61,6 +61,9 @@ impl<D: Disk> Replica<D> {
             let appended = appended?;
             // A duplicate may have been committed long ago, or not yet.
             let end = appended.last_offset.plus(1);
+            if !produced.wait {
+                self.acknowledged_end = self.acknowledged_end.max(end);
+            }
             let waits = produced.wait && end > self.high_watermark;
             Ok((appended, waits.then(|| self.producers.add(end, &mut self.numbers))))
         });
@@ -69,6 +72,19 @@ impl<D: Disk> Replica<D> {
             self.want_sync(effects);
         }
         Ok(outcomes)
+    }
+
+    /// Registers a waiter for the records that were acknowledged before their commit, if they lack only this replica's
+    /// own sync. Kafka commits such records as it appends them, so clients expect to find them.
+    pub fn wait_for_acknowledged(&mut self, effects: &mut Vec<Effect>) -> Option<WaiterId> {
+        let end = self.acknowledged_end.min(self.log.log_end_offset());
+        let commits_alone = self.is_leader() && self.state.in_sync == [self.broker] && self.state.has_enough_in_sync();
+        if !commits_alone || self.offline || end <= self.high_watermark {
+            return None;
+        }
+        let waiter = self.producers.add(end, &mut self.numbers);
+        self.want_sync(effects);
+        Some(waiter)
     }
 
     /// Returns what this replica knows about the earlier batches of a producer.

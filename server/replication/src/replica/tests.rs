@@ -125,6 +125,19 @@ fn a_waiting_consumer_makes_unsynced_bytes_urgent_and_is_woken_by_the_sync() {
 }
 
 #[test]
+fn a_request_can_hasten_the_sync_of_acknowledged_records() {
+    let mut replica = replica(&SimDisk::new(1), Durability::Fsync);
+    let mut effects = Vec::new();
+    append(&mut replica, &["a"], false);
+    let waiter = replica.wait_for_acknowledged(&mut effects).unwrap();
+    assert_eq!(effects, [Effect::Sync]);
+    let handle = replica.begin_sync().unwrap();
+    assert_eq!(finish(&mut replica, handle), [Effect::Reached(waiter)]);
+    append(&mut replica, &["not acknowledged yet"], true);
+    assert_eq!(replica.wait_for_acknowledged(&mut effects), None);
+}
+
+#[test]
 fn in_the_mode_of_the_page_cache_an_append_is_committed_at_once() {
     let mut replica = replica(&SimDisk::new(1), Durability::Replicated);
     let (waiter, effects) = append(&mut replica, &["a"], true);

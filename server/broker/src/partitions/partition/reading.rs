@@ -10,7 +10,7 @@ use replication::{LogEnds, WaiterId};
 use storage::{DamagedRange, ReadError, ReadRequest, Scrubbed, Wait};
 use tokio::sync::Notify;
 
-use super::{Partition, State, Waiting};
+use super::{Committed, Partition, State, Waiting};
 use crate::errors::Refusal;
 
 /// The fetch result of one partition.
@@ -146,6 +146,19 @@ impl Partition {
         waiting.insert(waiter, Waiting::Consumer(grown.clone()));
         self.carry_out(state);
         Some(waiter)
+    }
+
+    /// As [`replication::Replica::wait_for_acknowledged`].
+    pub(crate) fn wait_for_acknowledged(self: &Arc<Self>) -> Option<Committed> {
+        if !self.has_uncommitted() {
+            return None;
+        }
+        let mut state = self.lock();
+        let State { replica, effects, .. } = &mut *state;
+        let waiter = replica.wait_for_acknowledged(effects)?;
+        let committed = state.await_result(waiter);
+        self.carry_out(state);
+        Some(committed)
     }
 
     /// Waits until all records in the log are committed. Returns false if this broker stops leading first.
