@@ -6,7 +6,7 @@ from cluster import WAIT_SECONDS, until
 from confluent_kafka import Producer
 from steps.errors import Error, refused
 from steps.load import client_config
-from steps.scenario import equal, extended_scenario, scenario
+from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
 from steps.topic import NO_LEADER, batch, new_producer_id, produce_result
 
 
@@ -135,6 +135,24 @@ def e25_client_finds_the_new_leader_from_any_broker(cluster, admin):
     later = admin.create("later", [3, 2])
     send_with_each(later, "new")
     equal(["new"] * 3, later.read(), "records of a new topic")
+
+
+@scenario
+def write_that_waits_during_a_handover_is_told_the_new_leader(cluster, admin):
+    first, second, third, _ = cluster.form(controllers=1, brokers=3, settings=NO_TIMEOUTS)
+    topic = admin.create("orders", [1, 2, 3])
+    topic.write("committed")
+    admin.reassign(topic, [2, 1, 3])
+    topic.expect(leader=1, replicas=[2, 1, 3])
+    third.freeze()
+    request = topic.send(first, batch("waiting"))
+    topic.expect_stored([first], ["committed", "waiting"])
+    admin.elect(topic, "preferred")
+    response = request.response()
+    result = response["Responses"][0]["PartitionResponses"][0]
+    equal(Error.NOT_LEADER_OR_FOLLOWER, result["ErrorCode"], "the waiting write")
+    equal({"LeaderId": 2, "LeaderEpoch": topic.partitions()[0].leader_epoch}, result.get("CurrentLeader"), "the hint")
+    equal([second.port], [it["Port"] for it in response["NodeEndpoints"]], "the ports in the hint")
 
 
 @scenario

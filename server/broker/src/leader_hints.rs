@@ -1,5 +1,7 @@
 //! Names the current leader in responses that refuse a client for asking the wrong broker (KIP-951). The client can then
 //! retry there without a metadata request or a delay.
+//!
+//! Hints come from the latest committed metadata. A replica learns its new role before the broker's view shows it.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +60,7 @@ pub(crate) fn add_to_produce(broker: &Broker, context: &RequestContext, response
     if context.api_version < FIRST_PRODUCE_VERSION {
         return;
     }
-    let image = broker.view().image;
+    let image = broker.controller().committed_image();
     let mut hints = Hints::new(broker, &image, context);
     for topic in &mut response.responses {
         for it in &mut topic.partition_responses {
@@ -87,7 +89,7 @@ pub(crate) fn add_to_fetch(broker: &Broker, context: &RequestContext, response: 
     if context.api_version < FIRST_FETCH_VERSION {
         return;
     }
-    let image = broker.view().image;
+    let image = broker.controller().committed_image();
     let mut hints = Hints::new(broker, &image, context);
     for topic in &mut response.responses {
         for it in &mut topic.partitions {

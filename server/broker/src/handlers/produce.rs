@@ -49,6 +49,7 @@ const ACKS_ALL: i16 = -1;
 
 /// A request that has been started.
 struct Started {
+    context: RequestContext,
     acks: i16,
     deadline: Instant,
     response: ProduceResponse,
@@ -83,7 +84,7 @@ pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext
     let mut started = Vec::with_capacity(requests.len());
     let mut accepted = Vec::with_capacity(requests.len());
     for (context, request) in requests {
-        started.push(accept(workers, &context, request, started.len(), &mut accepted).await);
+        started.push(accept(workers, context, request, started.len(), &mut accepted).await);
     }
     // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
@@ -93,18 +94,20 @@ pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext
     for together in accepted.chunk_by(go_together) {
         append_in_order(workers, together, &mut started);
     }
-    started.into_iter().map(Started::answer).collect()
+    started.into_iter().map(|it| it.answer(&workers.broker)).collect()
 }
 
 /// Checks each batch of a request and rejects those that must not reach a log.
 async fn accept(
     workers: &Arc<Workers>,
-    context: &RequestContext,
+    context: RequestContext,
     request: ProduceRequest,
     request_at: usize,
     accepted: &mut Vec<Accepted>,
 ) -> Started {
+    let version = context.api_version;
     let mut started = Started {
+        context,
         acks: request.acks,
         // The timeout starts now, because a connection awaits its responses one at a time.
         deadline: Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)),
@@ -121,7 +124,7 @@ async fn accept(
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
             let sequence = ordering::sequence_of(&topic, data);
             let checked = async {
-                let (partition, batch) = check(broker, context, request.acks, transactional, &topic, data)?;
+                let (partition, batch) = check(broker, version, request.acks, transactional, &topic, data)?;
                 let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
                 let validators = &workers.topic_validators;
                 if validators.may_apply(broker, &partition) {
@@ -162,15 +165,12 @@ async fn accept(
             ..Default::default()
         });
     }
-    if started.failed {
-        leader_hints::add_to_produce(broker, context, &mut started.response);
-    }
     started
 }
 
 fn check(
     broker: &Arc<Broker>,
-    context: &RequestContext,
+    version: i16,
     acks: i16,
     transactional: bool,
     topic: &TopicProduceData,
@@ -179,7 +179,7 @@ fn check(
     if !matches!(acks, ACKS_ALL | 0 | 1) {
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
-    let partition = if context.api_version >= FIRST_WITH_TOPIC_IDS {
+    let partition = if version >= FIRST_WITH_TOPIC_IDS {
         broker.leader(TopicKey::Id(topic.topic_id), data.index, None)?
     } else {
         broker.leader(TopicKey::Name(&topic.name), data.index, None)?
@@ -196,8 +196,8 @@ fn check(
             "the request has no records for this partition",
         ));
     };
-    check_format(context.api_version, &batch)?;
-    refuse_transactions(context.api_version, transactional, &batch)?;
+    check_format(version, &batch)?;
+    refuse_transactions(version, transactional, &batch)?;
     if acks == ACKS_ALL {
         partition.check_in_sync_replicas()?;
     }
@@ -277,18 +277,18 @@ impl Started {
         self.failed = true;
     }
 
-    fn answer(self) -> Answer {
+    fn answer(self, broker: &Arc<Broker>) -> Answer {
         match self.acks {
             0 if self.failed => Answer::Close,
             0 => Answer::Nothing,
-            _ if self.waits.is_empty() => Answer::now(self.response),
-            _ => Answer::Later(Box::pin(self.await_durable())),
+            _ if self.waits.is_empty() => self.respond(broker),
+            _ => Answer::Later(Box::pin(self.await_durable(broker.clone()))),
         }
     }
 
     /// Waits for the high watermark and fills in the result of each pending batch.
-    async fn await_durable(mut self) -> Answer {
-        for wait in self.waits {
+    async fn await_durable(mut self, broker: Arc<Broker>) -> Answer {
+        for wait in std::mem::take(&mut self.waits) {
             let error = match timeout_at(self.deadline, wait.reached).await {
                 Ok(Ok(Ok(()))) => continue,
                 Ok(Ok(Err(code))) => code,
@@ -296,10 +296,15 @@ impl Started {
                 Ok(Err(_)) => ErrorCode::NotLeaderOrFollower,
                 Err(_) => ErrorCode::RequestTimedOut,
             };
-            let (_, topic_at, partition_at) = wait.place;
-            let at = &mut self.response.responses[topic_at].partition_responses[partition_at];
-            *at = failure(at.index, &Refusal::from(error));
+            self.refuse(wait.place, &error.into());
             drop(wait.partition);
+        }
+        self.respond(&broker)
+    }
+
+    fn respond(mut self, broker: &Broker) -> Answer {
+        if self.failed {
+            leader_hints::add_to_produce(broker, &self.context, &mut self.response);
         }
         Answer::now(self.response)
     }
