@@ -87,6 +87,21 @@ def a_fetch_does_not_wait_without_known_partitions_or_after_an_error_in_one(brok
 
 
 @CASES.case("core")
+def a_consumer_that_names_its_last_epoch_is_told_where_the_log_diverges(broker):
+    topic = broker.new_topic()
+    broker.append(topic, batch())
+
+    def fetch(offset, last_epoch):
+        send_fetch(broker, 12, {topic: [{"FetchOffset": offset, "LastFetchedEpoch": last_epoch}]}, MinBytes=1)
+        (found,) = receive_partitions(broker)
+        return found["ErrorCode"], found.get("DivergingEpoch"), len(found["Records"] or b"")
+
+    equal((Error.NONE, None, len(batch())), fetch(0, 0), "within the epoch")
+    equal((Error.NONE, {"Epoch": 0, "EndOffset": 1}, 0), fetch(5, 0), "beyond the end of the epoch")
+    equal((Error.OFFSET_OUT_OF_RANGE, None, 0), fetch(0, 3), "an epoch that the log never had")
+
+
+@CASES.case("core")
 def list_offsets_refuses_a_partition_that_is_named_twice(broker):
     topic, latest = broker.new_topic(), {"Timestamp": LATEST}
     for version in (1, 6, 11):

@@ -6,6 +6,8 @@
 //!   than the response can take, or when a known partition fails. Unknown partitions end the wait only if all requested
 //!   partitions are unknown.
 //! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
+//! - From version 12, a reader may name the epoch of its last record. If the log differs there, the response says where
+//!   the two diverge and has no records (KIP-595).
 //! - Followers must use version 13 or later, as every KRaft broker does.
 
 mod follower;
@@ -15,11 +17,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use model::{BrokerId, ErrorCode, LeaderEpoch};
+use model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use network::{Answer, RequestContext};
 use protocol::messages::fetch_request::{FetchRequest, FetchTopic};
-use protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
+use protocol::messages::fetch_response::{EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData};
 use replication::FollowerIdentity;
 use storage::Wait;
 use tokio::time::Instant;
@@ -45,6 +46,7 @@ struct Wanted {
     index: i32,
     offset: i64,
     leader_epoch: Option<LeaderEpoch>,
+    last_epoch: Option<LeaderEpoch>,
     bytes_max: usize,
     partition: Result<Arc<Partition>, Refusal>,
 }
@@ -61,7 +63,7 @@ struct Fetch {
 struct Found {
     response: FetchResponse,
     bytes: usize,
-    /// A known partition has an error or a preferred replica, which is reported at once.
+    /// A known partition has an error, a preferred replica or a diverging epoch, which is reported at once.
     refused: bool,
     /// A partition has committed records beyond those in the response, so waiting would only slow the consumer down.
     has_more: bool,
@@ -161,6 +163,7 @@ impl Fetch {
                     offset: asked.fetch_offset,
                     bytes_max: usize::try_from(asked.partition_max_bytes).unwrap_or(0),
                     leader_epoch: LeaderEpoch::from_wire(asked.current_leader_epoch),
+                    last_epoch: LeaderEpoch::from_wire(asked.last_fetched_epoch),
                     partition: broker.replica(key, asked.partition),
                 })
                 .collect();
@@ -209,13 +212,20 @@ impl Fetch {
         let room = self.bytes_max.saturating_sub(found.bytes).min(wanted.bytes_max);
         // The first batch of a response is returned regardless of its size.
         let first = found.bytes == 0;
-        let mut preferred = None;
+        let (mut preferred, mut diverging) = (None, None);
         let slice = wanted.partition.as_ref().map_err(Clone::clone).and_then(|partition| {
             let source = self.reader.source(partition, wanted.leader_epoch, wanted.offset)?;
             preferred = source.preferred;
-            partition.read_range(source.range, room, first, wait)
+            if let (None, Some(offset), Some(epoch)) = (preferred, Offset::from_wire(wanted.offset), wanted.last_epoch)
+            {
+                diverging = partition.divergence(offset, epoch)?;
+            }
+            match diverging {
+                Some(_) => Ok(Slice::empty(Some(partition.ends()))),
+                None => partition.read_range(source.range, room, first, wait),
+            }
         });
-        found.refused |= preferred.is_some();
+        found.refused |= preferred.is_some() || diverging.is_some();
         let (slice, code) = match slice {
             Ok(slice) => (slice, ErrorCode::None),
             Err(refusal) => {
@@ -229,15 +239,7 @@ impl Fetch {
                     .ok()
                     .filter(|it| it.is_leader())
                     .map(|it| it.ends());
-                (
-                    Slice {
-                        records: Bytes::new(),
-                        ends,
-                        on_disk: false,
-                        has_more: false,
-                    },
-                    refusal.code,
-                )
+                (Slice::empty(ends), refusal.code)
             }
         };
         found.bytes += slice.records.len();
@@ -251,6 +253,11 @@ impl Fetch {
             log_start_offset: slice.ends.map_or(-1, |ends| ends.log_start_offset.get()),
             aborted_transactions: self.read_committed.then(Vec::new),
             preferred_read_replica: preferred.map_or(-1, BrokerId::get),
+            diverging_epoch: diverging.map_or_else(EpochEndOffset::default, |end| EpochEndOffset {
+                epoch: end.epoch.get(),
+                end_offset: end.end_offset.get(),
+                ..EpochEndOffset::default()
+            }),
             records: Some(slice.records),
             ..PartitionData::default()
         }

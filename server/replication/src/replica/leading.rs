@@ -159,6 +159,28 @@ impl<D: Disk> Replica<D> {
         })
     }
 
+    /// Checks that a reader has seen only records of this log. Two logs that have the same epoch at the same offset are
+    /// equal up to there.
+    ///
+    /// # Errors
+    /// The answer for the reader, if it cannot continue from there.
+    pub fn check_position(&self, position: FetchPosition) -> Result<(), Fetched> {
+        let start = self.log.log_start_offset();
+        let out_of_range = || Fetched::OutOfRange {
+            log_start_offset: Some(start),
+        };
+        if let Some(last_epoch) = position.last_epoch.filter(|_| position.offset >= start) {
+            let end = self.log.reader().end_of_epoch(last_epoch).ok_or_else(out_of_range)?;
+            if end.epoch < last_epoch || end.end_offset < position.offset {
+                return Err(Fetched::Diverged(end));
+            }
+        }
+        match (start..=self.log.log_end_offset()).contains(&position.offset) {
+            true => Ok(()),
+            false => Err(out_of_range()),
+        }
+    }
+
     /// Checks for followers that have lagged for `lag_max`. Call this several times a second.
     pub fn on_tick(&mut self, lag_max: Duration, now: Monotonic, effects: &mut Vec<Effect>) {
         // An offline leader refuses its followers. They must stay in sync to take over.
@@ -208,24 +230,6 @@ impl<D: Disk> Replica<D> {
             // The follower may know of a reassignment before this leader does.
             (false, Some(_)) => Err(ErrorCode::UnknownLeaderEpoch),
             (false, None) => Err(ErrorCode::NotLeaderOrFollower),
-        }
-    }
-
-    /// Two logs that have the same epoch at the same offset are equal up to there.
-    fn check_position(&self, position: FetchPosition) -> Result<(), Fetched> {
-        let start = self.log.log_start_offset();
-        let out_of_range = || Fetched::OutOfRange {
-            log_start_offset: Some(start),
-        };
-        if let Some(last_epoch) = position.last_epoch.filter(|_| position.offset >= start) {
-            let end = self.log.reader().end_of_epoch(last_epoch).ok_or_else(out_of_range)?;
-            if end.epoch < last_epoch || end.end_offset < position.offset {
-                return Err(Fetched::Diverged(end));
-            }
-        }
-        match (start..=self.log.log_end_offset()).contains(&position.offset) {
-            true => Ok(()),
-            false => Err(out_of_range()),
         }
     }
 }

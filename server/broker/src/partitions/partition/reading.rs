@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::record_batch::DecompressionLimit;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
-use replication::{LogEnds, WaiterId};
-use storage::{DamagedRange, ReadError, ReadRequest, Scrubbed, Wait};
+use replication::{FetchPosition, Fetched, LogEnds, WaiterId};
+use storage::{DamagedRange, EpochEnd, ReadError, ReadRequest, Scrubbed, Wait};
 use tokio::sync::Notify;
 
 use super::{Committed, Partition, State, Waiting};
@@ -21,6 +21,17 @@ pub(crate) struct Slice {
     pub(crate) on_disk: bool,
     /// Committed records follow: the read stopped at a size limit or at the end of a segment.
     pub(crate) has_more: bool,
+}
+
+impl Slice {
+    pub(crate) fn empty(ends: Option<LogEnds>) -> Self {
+        Slice {
+            records: Bytes::new(),
+            ends,
+            on_disk: false,
+            has_more: false,
+        }
+    }
 }
 
 /// The result of a ListOffsets lookup.
@@ -64,10 +75,8 @@ impl Partition {
                 has_more: read.next_offset < range.end,
             }),
             Err(storage::ReadError::WouldBlock) => Ok(Slice {
-                records: Bytes::new(),
-                ends: Some(ends),
                 on_disk: true,
-                has_more: false,
+                ..Slice::empty(Some(ends))
             }),
             Err(error) => Err(error.into()),
         }
@@ -128,6 +137,22 @@ impl Partition {
             .reader
             .end_of_epoch(epoch)
             .map(|end| (end.epoch, end.end_offset))
+    }
+
+    /// Returns the last point that this log shares with a reader whose record before `offset` had `last_epoch`, or `None`
+    /// if the reader can continue. Takes the lock.
+    pub(crate) fn divergence(&self, offset: Offset, last_epoch: LeaderEpoch) -> Result<Option<EpochEnd>, ErrorCode> {
+        let position = FetchPosition {
+            leader_epoch: None,
+            offset,
+            last_epoch: Some(last_epoch),
+            log_start_offset: Offset::ZERO,
+        };
+        match self.lock().replica.check_position(position) {
+            Ok(()) => Ok(None),
+            Err(Fetched::Diverged(end)) => Ok(Some(end)),
+            Err(_) => Err(ErrorCode::OffsetOutOfRange),
+        }
     }
 
     /// Registers for a wake-up when the high watermark has passed `seen`; `None` if it has, or never will.
