@@ -42,6 +42,11 @@ pub trait ControllerChannel: Send + Sync + 'static {
         Arc::default()
     }
 
+    /// The level of `kraft.version`. The quorum's control records hold it, so no image does.
+    fn kraft_version(&self) -> i16 {
+        0
+    }
+
     /// Returns the last known committed end offset of the metadata log, or `None` if it is unknown. The records of all
     /// forwarded requests that have completed are below this offset.
     fn committed_end(&self) -> Option<Offset>;
@@ -70,6 +75,11 @@ impl ControllerClient {
     /// As [`ControllerChannel::committed_image`].
     pub(crate) fn committed_image(&self) -> Arc<Image> {
         self.0.committed_image()
+    }
+
+    /// As [`ControllerChannel::kraft_version`].
+    pub(crate) fn kraft_version(&self) -> i16 {
+        self.0.kraft_version()
     }
 
     /// As [`ControllerChannel::forward`].

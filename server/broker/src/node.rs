@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use metadata::config_keys::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
-use metadata::image::{ConfigResource, ConfigResourceType, FeaturesImage};
+use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicName};
 use protocol::Text;
 use tokio::sync::watch;
@@ -190,11 +190,6 @@ impl Broker {
     pub(crate) fn renew_lease(&self, sent_at: Monotonic) {
         self.lease_end
             .store(Arc::new(sent_at.plus(self.settings().heartbeat.session_timeout)));
-    }
-
-    /// Returns the name, minimum level and maximum level of each supported feature.
-    pub(crate) fn supported_features(&self) -> &'static [(&'static str, i16, i16)] {
-        &FeaturesImage::SUPPORTED
     }
 
     /// The broker epoch; -1 before it is registered.

@@ -6,6 +6,8 @@ from suite import Suite, equal, name
 
 CASES = Suite()
 TOPIC_OPERATIONS, GROUP_OPERATIONS = 3576, 3400
+# EndTxn, ConsumerGroupHeartbeat, ShareGroupHeartbeat and StreamsGroupHeartbeat.
+FEATURE_API_KEYS = {"transaction.version": 26, "group.version": 68, "share.version": 76, "streams.version": 88}
 
 
 def check_api_versions(listener, identity, mismatch):
@@ -24,6 +26,18 @@ def check_api_versions(listener, identity, mismatch):
         fields = {"ClusterId": cluster_id, "NodeId": node_id, "ClientSoftwareName": software}
         response = listener.call("api_versions", 5, ClientSoftwareVersion="1", **fields)
         equal((expected, expected == Error.NONE), (response["ErrorCode"], bool(response["ApiKeys"])), fields)
+
+
+@CASES.case("core")
+def api_versions_lists_a_feature_only_with_its_requests(broker):
+    response = broker.call("api_versions", 4, ClientSoftwareName="test", ClientSoftwareVersion="1")
+    keys = {it["ApiKey"] for it in response["ApiKeys"]}
+    finalized = {it["Name"]: it["MaxVersionLevel"] for it in response["FinalizedFeatures"]}
+    listed = finalized.keys() | {it["Name"] for it in response["SupportedFeatures"]}
+    for feature, key in FEATURE_API_KEYS.items():
+        equal(key in keys, feature in listed, feature)
+    if broker.is_millstream:
+        equal(1, finalized.get("kraft.version"), "kraft.version")
 
 
 @CASES.case("core")

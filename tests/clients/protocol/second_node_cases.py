@@ -101,7 +101,7 @@ def describe_cluster_reports_authorized_operations_on_both_ports(broker, control
 
 def register_mock_broker(broker, controller):
     """Registers a second broker that lacks the client listener. Returns a function that fences or unfences it."""
-    versions = broker.call("api_versions", 4, ClientSoftwareName="test", ClientSoftwareVersion="1")
+    versions = controller.call("api_versions", 4, ClientSoftwareName="test", ClientSoftwareVersion="1")
     registration = controller.call(
         "broker_registration",
         4,

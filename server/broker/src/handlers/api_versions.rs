@@ -3,10 +3,13 @@
 //! The response header is always version 0, so any client can read it. The connection layer responds to versions that
 //! are too new. From version 5, a request names the expected cluster and node. A mismatch returns REBOOTSTRAP_REQUIRED
 //! (KIP-1242).
+//!
+//! The metadata finalizes Kafka's features, also those whose requests this broker does not serve. They are left out.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use metadata::image::FeaturesImage;
 use model::ErrorCode;
 use network::{Answer, ApiVersionRange, RequestContext};
 use protocol::Text;
@@ -35,6 +38,11 @@ pub(crate) fn handle(
         return refuse(ErrorCode::RebootstrapRequired);
     }
     let view = broker.view();
+    let served = FeaturesImage::SERVED.iter().filter(|(_, _, max)| *max > 0);
+    let level_of = |name: &str| match name {
+        FeaturesImage::KRAFT => broker.controller().kraft_version(),
+        _ => view.image.features.level(name),
+    };
     Answer::now(ApiVersionsResponse {
         api_keys: ranges
             .iter()
@@ -45,9 +53,8 @@ pub(crate) fn handle(
                 ..ApiVersion::default()
             })
             .collect(),
-        supported_features: broker
-            .supported_features()
-            .iter()
+        supported_features: served
+            .clone()
             // Up to version 3, a range that starts at 0 is indistinguishable from "not supported" (KAFKA-17011).
             .filter(|(_, min, _)| context.api_version >= FIRST_WITH_FEATURES_FROM_ZERO || *min > 0)
             .map(|(name, min_version, max_version)| SupportedFeatureKey {
@@ -58,12 +65,11 @@ pub(crate) fn handle(
             })
             .collect(),
         finalized_features_epoch: view.image.end_offset.get() - 1,
-        finalized_features: view
-            .image
-            .features
-            .iter()
+        finalized_features: served
+            .map(|(name, _, max)| (name, level_of(name).min(*max)))
+            .filter(|(_, level)| *level > 0)
             .map(|(name, level)| FinalizedFeatureKey {
-                name: name.clone(),
+                name: Text::from(*name),
                 max_version_level: level,
                 min_version_level: level,
                 ..FinalizedFeatureKey::default()
