@@ -41,6 +41,10 @@ impl ControllerChannel for QuorumChannel {
     fn committed_image(&self) -> Arc<Image> {
         self.handle.image()
     }
+
+    fn kraft_version(&self) -> i16 {
+        self.handle.status().kraft_version.level()
+    }
 }
 
 fn convert(error: ChannelError) -> ControllerError {
