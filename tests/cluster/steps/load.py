@@ -86,16 +86,19 @@ class LibrdkafkaLoad(Load):
         self._consumer.join()
 
     def _produce(self, bootstrap):
-        # With more in flight, librdkafka 2.16 can skip a batch at a leader change, raise its epoch and write duplicates.
+        # At a leader change, librdkafka 2.16 can skip a batch that awaits its retry, raise its epoch and write
+        # duplicates, even with max.in.flight=1. With one undelivered record per partition it has nothing to skip to.
         # The Java producer and the chaos test keep five requests in flight.
-        producer, number = Producer(client_config(bootstrap, {"enable.idempotence": True, "max.in.flight": 1})), 0
+        producer, number, busy = Producer(client_config(bootstrap, {"enable.idempotence": True})), 0, set()
+
+        def delivered(error, message):
+            busy.discard(message.partition())
+            self._record(self.acknowledged, error, message)
+
         while not self._producer_stops.wait(1 / RECORDS_PER_SECOND):
-            producer.produce(
-                self.topic.name,
-                str(number),
-                partition=number % len(self.partitions),
-                on_delivery=lambda error, message: self._record(self.acknowledged, error, message),
-            )
+            if (partition := number % len(self.partitions)) not in busy:
+                busy.add(partition)
+                producer.produce(self.topic.name, str(number), partition=partition, on_delivery=delivered)
             producer.poll(0)
             number += 1
         equal(0, producer.flush(WAIT_SECONDS), "undelivered records")
