@@ -116,6 +116,8 @@ impl Publisher {
     pub(crate) fn publish(&self, delta: &Delta, image: Arc<Image>) {
         let mut shared = self.lock();
         let is_first = !std::mem::replace(&mut shared.has_image, true);
+        // First, so that no subscriber is ahead of the latest image.
+        self.latest.send_replace(image.clone());
         // Remove the slots of dropped subscribers.
         shared.slots.retain(|slot| Arc::strong_count(slot) > 1);
         for slot in &shared.slots {
@@ -134,7 +136,6 @@ impl Publisher {
             });
             slot.arrived.notify_one();
         }
-        self.latest.send_replace(image);
     }
 
     pub(crate) fn end(&self) {
