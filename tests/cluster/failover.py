@@ -6,6 +6,7 @@ from cluster import WAIT_SECONDS, until
 from confluent_kafka import Producer
 from steps.errors import Error, refused
 from steps.load import client_config
+from steps.relay import Relay
 from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
 from steps.topic import NO_LEADER, batch, new_producer_id, produce_result
 
@@ -174,6 +175,22 @@ def no_batch_overtakes_one_that_the_previous_leader_refused(cluster, admin):
     topic.append(refused)
     topic.append(later)
     equal(["old", "refused", "later"], topic.read(), "records")
+
+
+@scenario
+def leader_that_nobody_reaches_hands_over(cluster, admin):
+    settings = {"broker.session.timeout.ms": 3000, "replica.lag.time.max.ms": 4000}
+    first, *_ = cluster.define(controllers=1, brokers=3, settings=settings)
+    relay = Relay(first)
+    cluster.start()
+    busy, idle = admin.create("busy", [1, 2, 3], configs={"min.insync.replicas": 2}), admin.create("idle", [1, 2])
+    busy.write("before")
+    relay.block()
+    busy.produce(first, batch("not copied"), acks=1)
+    for topic in (busy, idle):
+        topic.expect(leader=2)
+        topic.write("after")
+    equal(["before", "after"], busy.read(), "records")
 
 
 @scenario

@@ -1,7 +1,7 @@
 //! The fetch sessions of this broker's followers. A request takes its session out and puts it back with the response.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ pub(crate) struct FollowerSession {
 #[derive(Default)]
 pub(crate) struct FollowerSessions {
     state: Mutex<State>,
+    has_request: AtomicBool,
     pub(crate) throttle: SharedThrottle,
     pub(crate) sent_bytes: AtomicU64,
 }
@@ -40,6 +41,7 @@ struct State {
 impl FollowerSessions {
     /// Returns the session that a request continues, or a new one.
     pub(crate) fn take(&self, follower: BrokerId, request: &FetchRequest) -> Result<FollowerSession, ErrorCode> {
+        self.has_request.store(true, Ordering::Relaxed);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let idle = state.idle.entry(follower).or_default();
         let at = idle.iter().position(|(_, it)| it.session.id() == request.session_id);
@@ -56,6 +58,11 @@ impl FollowerSessions {
             session: FetchSession::new(id),
             changed: Arc::default(),
         })
+    }
+
+    /// Whether any follower has sent a request since the last call.
+    pub(crate) fn take_has_request(&self) -> bool {
+        self.has_request.swap(false, Ordering::Relaxed)
     }
 
     pub(crate) fn put(&self, follower: BrokerId, session: FollowerSession, now: Monotonic) {

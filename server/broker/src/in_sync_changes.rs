@@ -1,15 +1,21 @@
 //! Lets leaders check their followers, and sends their proposals for in-sync replicas to the controller (KIP-497).
+//!
+//! A broker that its followers cannot reach leaves the in-sync replicas instead of removing them. It does so like one
+//! that cannot write. See [`crate::withdrawal`].
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use metadata::image::LOST_DIRECTORY;
 use protocol::Response;
-use replication::PartitionKey;
 use replication::alter_partition::{self, Proposals};
+use replication::{FollowerSilence, PartitionKey, Reachability};
 use tokio::time::sleep;
 use tracing::warn;
 
 use crate::node::Broker;
+use crate::partitions::Partition;
+use crate::workers::Workers;
 
 /// The interval for lag checks and for repeating failed proposals.
 const TICK_INTERVAL: Duration = Duration::from_millis(250);
@@ -17,7 +23,9 @@ const TICK_INTERVAL: Duration = Duration::from_millis(250);
 const PARTITIONS_MAX: usize = 2000;
 
 /// Runs until the task is aborted.
-pub(crate) async fn watch_followers(broker: Arc<Broker>) {
+pub(crate) async fn watch_followers(workers: Arc<Workers>) {
+    let broker = &workers.broker;
+    let (mut silence, mut reachability) = (FollowerSilence::default(), Reachability::Reachable);
     loop {
         sleep(TICK_INTERVAL).await;
         broker
@@ -27,13 +35,43 @@ pub(crate) async fn watch_followers(broker: Arc<Broker>) {
             .expire(broker.clock().monotonic());
         let mut leaders = broker.partitions().all();
         leaders.retain(|it| it.is_leader() && (it.is_replicated() || it.assignment().is_recovering));
+        let before = std::mem::replace(&mut reachability, judge(&workers, &leaders, &mut silence));
+        if reachability == Reachability::Unreachable {
+            if before != reachability {
+                warn!(
+                    "no follower reaches this broker; handing over its partitions: check advertised.listeners and the network"
+                );
+            }
+            for partition in leaders.iter().filter(|it| it.assignment().in_sync.len() > 1) {
+                let (topic, index) = partition.key();
+                workers.assignments.tell(topic, index, LOST_DIRECTORY);
+            }
+        }
         if leaders.is_empty() {
             continue;
         }
-        let (lag_max, now) = (broker.settings().replication.lag_time_max, broker.clock().monotonic());
+        let lag_max = match reachability {
+            Reachability::Reachable => broker.settings().replication.lag_time_max,
+            Reachability::Doubtful | Reachability::Unreachable => Duration::MAX,
+        };
+        let now = broker.clock().monotonic();
         // Appends that are blocked on a disk may hold partition locks.
         let _ = tokio::task::spawn_blocking(move || leaders.iter().for_each(|it| it.tick(lag_max, now))).await;
     }
+}
+
+fn judge(workers: &Workers, leaders: &[Arc<Partition>], silence: &mut FollowerSilence) -> Reachability {
+    let (broker, settings) = (&workers.broker, workers.broker.settings());
+    if workers.sessions.take_has_request() || !broker.has_lease() {
+        silence.reset();
+    }
+    let in_sync = leaders.iter().flat_map(|it| it.assignment().in_sync.clone());
+    silence.on_tick(
+        in_sync.filter(|id| *id != broker.id()),
+        settings.heartbeat.session_timeout,
+        settings.replication.fetch_wait_max,
+        broker.clock().monotonic(),
+    )
 }
 
 /// Runs until the task is aborted, with one request in flight at a time.

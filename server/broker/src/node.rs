@@ -165,7 +165,7 @@ impl Broker {
         if !partition.is_leader() || partition.is_deleted() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if !partition.is_replicated() || self.clock.monotonic() < **self.lease_end.load() {
+        if !partition.is_replicated() || self.has_lease() {
             return Ok(());
         }
         let period = self.settings().replication.fetch_wait_max * FETCH_WAITS_PER_REPORT;
@@ -184,6 +184,11 @@ impl Broker {
             // After a failure, the request is answered from what is committed.
             let _ = timeout_at(deadline, committed).await;
         }
+    }
+
+    /// Whether the controller still keeps this broker's session.
+    pub(crate) fn has_lease(&self) -> bool {
+        self.clock.monotonic() < **self.lease_end.load()
     }
 
     /// Records that the controller has accepted a heartbeat sent at `sent_at`, and so keeps this broker's session.

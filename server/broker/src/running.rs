@@ -75,7 +75,7 @@ pub async fn start(
         why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
     let heartbeats = tasks.spawn(lifecycle::send_heartbeats(broker.clone(), fail));
-    tasks.spawn(in_sync_changes::watch_followers(broker.clone()));
+    tasks.spawn(in_sync_changes::watch_followers(workers.clone()));
     tasks.spawn(in_sync_changes::send_proposals(broker.clone()));
     tasks.spawn(assignments::report_to_controller(
         broker.clone(),

@@ -30,6 +30,10 @@ class Relay:
         self._listener.shutdown(socket.SHUT_RDWR)
         del self._node.settings["advertised.listeners"]
 
+    def block(self):
+        """Nothing gets through, but the port still accepts connections, so the broker does not look dead."""
+        self._is_cut = True
+
     def _accept(self):
         with contextlib.suppress(OSError), self._listener:
             while True:
