@@ -4,11 +4,18 @@ import shutil
 from contextlib import contextmanager
 
 from cluster import until
+from steps.operator import Http
 from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import NO_LEADER, numbered
+from steps.topic import NO_LEADER, batch, numbered
 
 VALUES = numbered(12)
 TRUNCATED = "truncated the log at records"
+KAFKA_STORAGE_ERROR = 56
+
+
+def faults(node):
+    """The partitions of each fault, by its code."""
+    return {fault["code"]: fault["partitions"] for fault in Http(node).health()["faults"]}
 
 
 @scenario
@@ -25,6 +32,26 @@ def last_leader_with_a_deleted_directory_does_not_empty_the_others(cluster, admi
     admin.elect(topic, "unclean")
     topic.expect(leader=intact.id, isr={1, 2})
     topic.expect_stored([last, intact], VALUES)
+
+
+@scenario
+def directories_deleted_under_a_running_broker_are_refilled_or_reported(cluster, admin):
+    first, second, _ = cluster.form(controllers=1, brokers=2)
+    led, alone = admin.create("led", [1, 2]), admin.create("alone", [1])
+    followed = admin.create("followed", [2, 1], configs={"min.insync.replicas": 2})
+    for topic in (led, followed, alone):
+        topic.write(*VALUES)
+    for topic in (led, followed, alone):
+        shutil.rmtree(first.log_directory / f"{topic.name}-0")
+    until(lambda: faults(second).get("offline_directory"), "health reports the deletion", lambda it: "alone" in str(it))
+    equal(KAFKA_STORAGE_ERROR, alone.produce(first, batch("refused")), "a write to the only replica")
+    equal(VALUES, alone.read(), "the records of the only replica")
+    for topic in (led, followed):
+        topic.expect_stored([first, second], VALUES)
+        topic.expect(leader=2, isr={1, 2})
+    second.kill()
+    led.write("new")
+    equal([*VALUES, "new"], led.read(), "the records of the refilled replica")
 
 
 @scenario

@@ -17,6 +17,7 @@ mod dispatch;
 mod election_reports;
 mod errors;
 mod faults;
+mod file_watch;
 #[cfg(test)]
 mod fixture;
 mod follower_sessions;

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 
 use metadata::Delta;
 use metadata::config_keys::{BrokerSettings, TopicSettings};
-use metadata::image::{ConfigResource, ConfigResourceType, Image, LOST_DIRECTORY, TopicImage};
+use metadata::image::{ConfigResource, ConfigResourceType, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
 use model::{BrokerId, PartitionIndex, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
@@ -186,6 +186,13 @@ impl<'a> Update<'a> {
                 settings,
             };
             match broker.partitions().get(topic.id, index) {
+                Some(running) if running.is_unlinked() && is_given_up(partition, broker.id()) => {
+                    // The log is opened again as after a restart, and refilled from the leader.
+                    self.assign(&running, &assigned);
+                    broker.partitions().remove(topic.id, index);
+                    running.delete();
+                    self.unopened.push(assigned);
+                }
                 Some(running) => {
                     if reconfigure {
                         running.reconfigure(assigned.log_options(broker));
@@ -286,6 +293,13 @@ impl<'a> Update<'a> {
         self.workers.fetchers.follow(self.leaders);
         self.workers.assignments.release();
     }
+}
+
+/// Whether the partition continues elsewhere, and the controller no longer counts on this broker's records.
+fn is_given_up(partition: &PartitionImage, broker: BrokerId) -> bool {
+    partition.leader.is_some()
+        && !partition.in_sync_replicas.contains(&broker)
+        && partition.directory_of(broker) == LOST_DIRECTORY
 }
 
 fn throttles(broker: &Broker, assigned: &Assigned<'_>) -> Throttles {

@@ -13,6 +13,7 @@ use tracing::{info, warn};
 use crate::assignments;
 use crate::directory_watch;
 use crate::election_reports::watch_truncated_records;
+use crate::file_watch;
 use crate::housekeeping;
 use crate::in_sync_changes;
 use crate::lifecycle::{self, Registration, RegistrationError};
@@ -93,6 +94,7 @@ pub async fn start(
         why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
     workers.mover.start();
+    tasks.spawn(file_watch::keep_watch(broker.clone()));
     info!(broker_id = %broker.id(), broker_epoch = epoch, "broker is running");
     Ok(RunningBroker {
         broker,

@@ -1,8 +1,8 @@
 //! Takes replicas that cannot be written out of the in-sync replicas, so that their partitions continue elsewhere.
 //!
-//! The causes are a full or read-only disk and a log that does not open. The broker is alive, so the controller would
-//! leave it the leader. The broker therefore assigns the replica to the *lost* directory (KIP-858). It keeps the log,
-//! rejoins by fetching once it can write, and then reports the real directory again.
+//! The causes are a full or read-only disk, a log that does not open and deleted files. The broker is alive, so the
+//! controller would leave it the leader. The broker therefore assigns the replica to the *lost* directory (KIP-858). It
+//! keeps the log, rejoins by fetching once it can write, and then reports the real directory again.
 //!
 //! An eligible leader replica that must truncate corrupt records gives up its eligibility in the same way.
 
@@ -54,7 +54,18 @@ fn to_withdraw(broker: &Broker) -> Vec<PartitionKey> {
         .iter()
         .filter(|it| !it.is_in_sync() && it.with_replica(|replica| replica.must_withdraw()));
     keys.extend(corrupt.map(|it| it.key()));
+    let unlinked = running.iter().filter(|it| it.is_unlinked()).map(|it| it.key());
+    keys.extend(unlinked.filter(|key| awaits_refill(broker, *key) == Some(true)));
     keys
+}
+
+/// Whether another replica can refill this one, and the controller has not been told that it is lost. Waiting for
+/// `min.insync.replicas` would not help, because deleted files do not come back.
+fn awaits_refill(broker: &Broker, (topic, index): PartitionKey) -> Option<bool> {
+    let image = broker.view().image;
+    let partition = image.topics.by_id(topic)?.partitions.get(&index)?;
+    let has_source = partition.leader.is_some() && partition.in_sync_replicas.iter().any(|id| *id != broker.id());
+    Some(has_source && partition.directory_of(broker.id()) != LOST_DIRECTORY)
 }
 
 /// Whether this broker is in sync, and the others that are can commit without it.

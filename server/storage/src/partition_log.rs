@@ -181,6 +181,18 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.offline.load(Ordering::Acquire)
     }
 
+    /// Whether the file that takes the appends is no longer in the log's directory. Writes and syncs of a deleted file
+    /// succeed, but its records end with the process. Other I/O errors prove nothing.
+    #[must_use]
+    pub fn is_unlinked(&self) -> bool {
+        let path = Kind::Log.path(&self.directory, self.active.base_offset());
+        match self.disk.open(&path, OpenMode::Read).and_then(|file| file.size_bytes()) {
+            // A copy that has replaced the file lacks the later appends.
+            Ok(size_bytes) => size_bytes < self.active.segment.size(),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
+    }
+
     /// The known corrupt ranges. Other records are still served, and appends continue.
     #[must_use]
     pub fn damage(&self) -> Arc<Vec<DamagedRange>> {

@@ -104,6 +104,8 @@ pub(crate) struct Partition {
     /// The partition was deleted, or the node is shutting down.
     closed: AtomicBool,
     deleted: AtomicBool,
+    /// Another program has deleted the log's files.
+    unlinked: AtomicBool,
     queues: Arc<Queues>,
     /// Notified when a sync ends.
     sync_ended: Condvar,
@@ -142,6 +144,7 @@ impl Partition {
             throttles: ArcSwap::default(),
             appended_bytes: AtomicU64::new(0),
             deleted: AtomicBool::new(false),
+            unlinked: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             state: Mutex::new(State {
                 replica,
@@ -266,7 +269,20 @@ impl Partition {
 
     /// Whether the partition is writable. Does not check for a full disk.
     pub(crate) fn is_writable(&self) -> bool {
-        self.current_log.load().disk.failure_kind().is_none() && !self.is_offline()
+        self.current_log.load().disk.failure_kind().is_none() && !self.is_offline() && !self.is_unlinked()
+    }
+
+    /// Whether the log's files were found to be deleted. They are still open, so they serve reads and followers.
+    pub(crate) fn is_unlinked(&self) -> bool {
+        self.unlinked.load(Ordering::Acquire)
+    }
+
+    /// Looks for the log's files, which blocks on the disk. Returns true when it first misses them.
+    pub(crate) fn check_files(&self) -> bool {
+        let state = self.lock();
+        // A deletion closes the partition and takes the lock before it renames the directory.
+        let is_in_use = !self.closed.load(Ordering::Acquire) && self.current_log.load().disk.failure_kind().is_none();
+        is_in_use && state.replica.log().is_unlinked() && !self.unlinked.swap(true, Ordering::AcqRel)
     }
 
     /// Returns the partition's log directory.

@@ -110,7 +110,7 @@ impl Partition {
     /// Returns the position to fetch from `leader`, or `None` if this replica cannot fetch from it now.
     pub(crate) fn fetch_position(&self, leader: BrokerId) -> Option<FetchPosition> {
         // On an idle partition, a fetch would take a replica with a full disk back into the in-sync replicas.
-        let may_fetch = self.is_in_sync() || self.accepts_records();
+        let may_fetch = (self.is_in_sync() && !self.is_unlinked()) || self.accepts_records();
         may_fetch.then(|| self.lock().replica.fetch_position(leader))?
     }
 

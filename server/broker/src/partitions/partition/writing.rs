@@ -43,6 +43,10 @@ impl Partition {
         now: Timestamp,
     ) -> Vec<Result<(Appended, Option<Committed>), Refusal>> {
         let refuse_all = |code: ErrorCode| produced.iter().map(|_| Err(code.into())).collect();
+        if self.is_unlinked() {
+            let refusal = Refusal::new(ErrorCode::KafkaStorageError, "the partition's files were deleted");
+            return produced.iter().map(|_| Err(refusal.clone())).collect();
+        }
         if !self.is_writable() || !self.has_room(origin != Origin::Client) {
             return refuse_all(ErrorCode::KafkaStorageError);
         }
