@@ -17,7 +17,8 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 3] = [
+const KINDS: [FaultKind; 4] = [
+    FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,
     FaultKind::StrayPartitions,
