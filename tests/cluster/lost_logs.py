@@ -3,10 +3,10 @@
 import shutil
 from contextlib import contextmanager
 
-from cluster import until
+from cluster import new_cluster_id, until, until_equal
 from steps.operator import Http
 from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import NO_LEADER, batch, numbered
+from steps.topic import NO_LEADER, Topic, batch, numbered
 
 VALUES = numbered(12)
 TRUNCATED = "truncated the log at records"
@@ -52,6 +52,21 @@ def directories_deleted_under_a_running_broker_are_refilled_or_reported(cluster,
     second.kill()
     led.write("new")
     equal([*VALUES, "new"], led.read(), "the records of the refilled replica")
+
+
+@scenario
+def stray_directory_is_removed_only_if_its_topic_was_deleted(cluster, admin):
+    away, other, _ = cluster.form(controllers=1, brokers=2)
+    deleted, unknown = admin.create("deleted", [1, 2]), Topic(cluster, "unknown")
+    deleted.write(*VALUES)
+    away.stop()
+    admin.delete(deleted)
+    (away.log_directory / "unknown-0").mkdir()
+    (away.log_directory / "unknown-0" / "partition.metadata").write_text(f"version: 0\ntopic_id: {new_cluster_id()}")
+    away.start()
+    until_equal([], lambda: deleted.directories(away), "the list of the deleted topic's directories")
+    reported = until(lambda: faults(other).get("stray_partitions"), "health reports the stray directory")
+    equal((1, 1), (len(reported), len(unknown.directories(away))), "reported and kept directories")
 
 
 @scenario

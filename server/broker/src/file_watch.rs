@@ -18,7 +18,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn keep_watch(broker: Arc<Broker>) {
     loop {
         let broker = broker.clone();
-        let _ = tokio::task::spawn_blocking(move || check_replicas(&broker)).await;
+        let _ = tokio::task::spawn_blocking(move || {
+            check_replicas(&broker);
+            check_strays(&broker);
+        })
+        .await;
         sleep(CHECK_INTERVAL).await;
     }
 }
@@ -34,7 +38,9 @@ fn check_replicas(broker: &Broker) {
     let id = broker.id();
     let fault = (!partitions.is_empty()).then(|| ClusterFault {
         kind: FaultKind::OfflineDirectory,
-        detail: format!("Files of partitions were deleted while broker {id} had them open. These replicas take no writes."),
+        detail: format!(
+            "Files of partitions were deleted while broker {id} had them open. These replicas take no writes."
+        ),
         remedy: format!(
             "A replica is refilled once the others can do without it. If it is the only one, copy its records with a \
              consumer before you restart broker {id}."
@@ -43,6 +49,20 @@ fn check_replicas(broker: &Broker) {
         partitions,
     });
     broker.faults().set(FaultKind::OfflineDirectory, Vec::from_iter(fault));
+}
+
+fn check_strays(broker: &Broker) {
+    let (id, now) = (broker.id(), broker.clock().monotonic());
+    let partitions = broker.directories().sweep_strays(&broker.view().image, now);
+    let fault = (!partitions.is_empty()).then(|| ClusterFault {
+        kind: FaultKind::StrayPartitions,
+        detail: format!("Broker {id} keeps logs that the metadata does not assign to it, in directories that end in -stray."),
+        remedy: "If these topics were deleted or are complete on other brokers, delete the directories. No restart is needed."
+            .to_owned(),
+        nodes: vec![id],
+        partitions,
+    });
+    broker.faults().set(FaultKind::StrayPartitions, Vec::from_iter(fault));
 }
 
 #[cfg(test)]

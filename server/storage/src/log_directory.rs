@@ -514,6 +514,18 @@ impl<D: Disk> LogDirectory<D> {
         self.disk.sync_directory(&self.path)
     }
 
+    /// Renames a `-stray` directory with the suffix `-delete`, like [`LogDirectory::delete_partition`].
+    ///
+    /// # Errors
+    /// Fails if `path` is not a `-stray` directory of this log directory, or on an I/O error.
+    pub fn delete_stray(&self, path: &Path, unique: Uuid) -> io::Result<PathBuf> {
+        let partition = self.folder_at(path, FolderKind::Stray)?.partition;
+        let name = folder::set_aside_name(&partition, unique, FolderKind::Deleted);
+        let target = self.path.join(name);
+        self.disk.rename(path, &target)?;
+        Ok(target)
+    }
+
     pub(crate) fn set_aside(
         &mut self,
         partition: &TopicPartition,

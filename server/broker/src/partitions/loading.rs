@@ -26,6 +26,7 @@ mod known_time;
 mod locating;
 mod moves;
 mod open_files;
+mod strays;
 
 pub use health::DirectoryFigures;
 pub(crate) use health::{DirectoryState, FailedDirectory};
@@ -422,8 +423,8 @@ impl LogDirectories {
         outcome
     }
 
-    /// Marks partitions as stray if they are not in the metadata or are assigned to other brokers. The operator decides
-    /// what to do with them.
+    /// Marks partitions as stray if they are not in the metadata or are assigned to other brokers. See
+    /// [`LogDirectories::sweep_strays`].
     pub(crate) fn set_strays_aside(&self, image: &Image, broker: BrokerId) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
         for directory in state.directories.iter_mut().filter(|it| it.is_writable()) {

@@ -1,6 +1,6 @@
 //! Topics and partitions, with their replicas, in-sync replicas and leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 
@@ -273,14 +273,38 @@ impl TopicImage {
     }
 }
 
+/// How many deletions of topics an image remembers.
+const DELETIONS_MAX: usize = 10_000;
+
 /// All topics, by name and by id.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Default)]
 pub struct TopicsImage {
     by_id: BTreeMap<TopicId, Arc<TopicImage>>,
     ids: BTreeMap<TopicName, TopicId>,
+    /// The latest deletions that were replayed. Snapshots do not have them, so they are not part of the image's value.
+    deleted: Arc<VecDeque<TopicId>>,
+}
+
+impl PartialEq for TopicsImage {
+    fn eq(&self, other: &Self) -> bool {
+        self.by_id == other.by_id
+    }
+}
+
+impl fmt::Debug for TopicsImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
+    }
 }
 
 impl TopicsImage {
+    /// Whether this node has replayed the deletion of the topic. That a topic is missing proves nothing, because the
+    /// metadata may come from a backup.
+    #[must_use]
+    pub fn is_recorded_as_deleted(&self, id: TopicId) -> bool {
+        self.deleted.contains(&id) && !self.by_id.contains_key(&id)
+    }
+
     #[must_use]
     pub fn by_id(&self, id: TopicId) -> Option<&Arc<TopicImage>> {
         self.by_id.get(&id)
@@ -337,6 +361,9 @@ impl TopicsImage {
             .remove(&record.topic_id)
             .ok_or(ReplayError::UnknownTopicId(record.topic_id))?;
         self.ids.remove(&topic.name);
+        let deleted = Arc::make_mut(&mut self.deleted);
+        deleted.truncate(DELETIONS_MAX - 1);
+        deleted.push_front(topic.id);
         Ok(topic.name.clone())
     }
 

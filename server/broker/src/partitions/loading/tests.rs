@@ -2,7 +2,7 @@
 
 use model::ErrorCode;
 use model::record_batch::{BatchBuilder, BatchOptions};
-use protocol::internal_records::metadata::{MetadataRecord, TopicRecord};
+use protocol::internal_records::metadata::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use storage::log_directory::{MetaProperties, format};
 use storage::{Origin, RealDisk, Wait};
 
@@ -66,6 +66,47 @@ fn a_folder_with_the_id_of_another_topic_that_is_there_is_left_alone() {
     assert!(matches!(refused(other), Err(LogDirectoriesError::Foreign(_))));
     directories.set_strays_aside(&image, BrokerId::new(1)).unwrap();
     assert_eq!(folders(temporary.path()), ["t-0"]);
+}
+
+#[test]
+fn only_the_stray_directory_of_a_topic_whose_deletion_is_recorded_is_removed() {
+    let temporary = tempfile::tempdir().unwrap();
+    let directories = directories(temporary.path());
+    let mut replay = metadata::Replay::default();
+    for (name, byte) in [("deleted", 1), ("moved", 2), ("unknown", 3)] {
+        let (topic_id, folder) = (Uuid::from_bytes([byte; 16]), temporary.path().join(format!("{name}-0")));
+        std::fs::create_dir(&folder).unwrap();
+        std::fs::write(
+            folder.join("partition.metadata"),
+            format!("version: 0\ntopic_id: {topic_id}"),
+        )
+        .unwrap();
+        let topic = TopicRecord {
+            name: name.into(),
+            topic_id,
+            ..TopicRecord::default()
+        };
+        if name != "unknown" {
+            replay.record(&topic.into()).unwrap();
+        }
+    }
+    let deletion = RemoveTopicRecord {
+        topic_id: Uuid::from_bytes([1; 16]),
+        ..RemoveTopicRecord::default()
+    };
+    replay.record(&deletion.into()).unwrap();
+    let now = Monotonic::default();
+    directories.set_strays_aside(replay.image(), BrokerId::new(1)).unwrap();
+    let kept = directories.sweep_strays(replay.image(), now);
+    assert_eq!(
+        Vec::from_iter(kept.iter().map(ToString::to_string)),
+        ["moved-0", "unknown-0"]
+    );
+    directories.unlink_due(now);
+    assert_eq!(folders(temporary.path()).len(), 3);
+    directories.unlink_due(now.plus(DELAY));
+    assert_eq!(folders(temporary.path()).len(), 2);
+    assert_eq!(directories.sweep_strays(replay.image(), now), kept);
 }
 
 #[test]
