@@ -14,6 +14,7 @@ mod fetch_wait;
 mod loading;
 mod partition;
 mod queue;
+mod sync_threads;
 
 pub(crate) use fetch_wait::FetchWait;
 pub use loading::{DirectoryFigures, LogDirectories, LogDirectoriesError};

@@ -19,11 +19,11 @@ use arc_swap::ArcSwap;
 use model::{BrokerId, ErrorCode, Monotonic, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 use replication::{Effect, LogEnds, PartitionKey, PartitionState, Replica, WaiterId};
 use storage::disk::FailureKind;
-use storage::{Disk, LogOptions, LogReader, PartitionLog, SyncHandle};
+use storage::{Disk, LogOptions, LogReader, PartitionLog};
 use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
-use super::{LogDisk, Queues};
+use super::{LogDisk, Queues, sync_threads};
 use crate::cleaning_state::CleaningState;
 pub(crate) use reading::{FoundOffset, Slice};
 pub(crate) use replicating::{FollowerFetch, Watcher};
@@ -55,13 +55,18 @@ struct State {
     /// The fetch sessions to wake at the next append.
     watchers: Vec<Watcher>,
     effects: Vec<Effect>,
-    /// A thread is already assigned to the next sync and starts it after [`SYNC_INTERVAL_MIN`].
-    gathering: bool,
+    /// The next sync waits for a thread, or for [`SYNC_INTERVAL_MIN`] to pass.
+    is_sync_queued: bool,
     /// The number of threads waiting on `sync_ended`. Notifying costs a system call even without waiters.
     awaiting_sync: usize,
 }
 
 impl State {
+    /// Returns true if the caller must queue a sync, because none is queued or running.
+    fn claim_sync(&mut self) -> bool {
+        !self.replica.is_syncing() && !std::mem::replace(&mut self.is_sync_queued, true)
+    }
+
     fn await_result(&mut self, waiter: WaiterId) -> Committed {
         let (sender, receiver) = oneshot::channel();
         self.waiting.insert(waiter, Waiting::Result(sender));
@@ -151,7 +156,7 @@ impl Partition {
                 waiting: BTreeMap::new(),
                 watchers: Vec::new(),
                 effects: Vec::new(),
-                gathering: false,
+                is_sync_queued: false,
                 awaiting_sync: 0,
             }),
             queues,
@@ -304,10 +309,8 @@ impl Partition {
 
     /// Starts a sync if there is unsynced data and no sync is running.
     pub(crate) fn start_sync(self: &Arc<Self>) {
-        let handle = self.lock().replica.begin_sync();
-        if let Some(handle) = handle {
-            let partition = self.clone();
-            tokio::task::spawn_blocking(move || partition.sync_until_clean(handle));
+        if self.lock().claim_sync() {
+            self.queue_sync();
         }
     }
 
@@ -375,31 +378,36 @@ impl Partition {
         closed
     }
 
-    /// Syncs repeatedly while requests are waiting for newly appended data.
-    fn sync_until_clean(self: Arc<Self>, handle: SyncHandle<LogDisk>) {
-        let mut next = Some(handle);
-        while let Some(handle) = next.take() {
-            let begun = Instant::now();
-            let done = handle.run();
-            let mut state = self.lock();
-            let State { replica, effects, .. } = &mut *state;
-            if let Err(error) = replica.synced(done, effects) {
-                error!(topic = %self.topic, partition = %self.index, %error, "sync failed: the log is offline");
-            }
-            let again = effects.contains(&Effect::Sync);
-            effects.retain(|effect| *effect != Effect::Sync);
-            state.gathering = again;
-            if state.awaiting_sync > 0 {
-                self.sync_ended.notify_all();
-            }
-            self.carry_out(state);
-            if again {
-                thread::sleep(SYNC_INTERVAL_MIN.saturating_sub(begun.elapsed()));
-                let mut state = self.lock();
-                state.gathering = false;
-                next = state.replica.begin_sync();
-            }
+    fn queue_sync(self: &Arc<Self>) {
+        let partition = self.clone();
+        sync_threads::take_turns(move || partition.sync());
+    }
+
+    /// Syncs all that was appended until now. Returns true if requests already wait for the next sync.
+    fn sync(self: &Arc<Self>) -> bool {
+        let mut state = self.lock();
+        state.is_sync_queued = false;
+        let Some(handle) = state.replica.begin_sync() else {
+            return false;
+        };
+        drop(state);
+        let begun = Instant::now();
+        let done = handle.run();
+        let mut state = self.lock();
+        let State { replica, effects, .. } = &mut *state;
+        if let Err(error) = replica.synced(done, effects) {
+            error!(topic = %self.topic, partition = %self.index, %error, "sync failed: the log is offline");
         }
+        let again = effects.contains(&Effect::Sync);
+        state.is_sync_queued = again;
+        if state.awaiting_sync > 0 {
+            self.sync_ended.notify_all();
+        }
+        self.carry_out(state);
+        if again {
+            thread::sleep(SYNC_INTERVAL_MIN.saturating_sub(begun.elapsed()));
+        }
+        again
     }
 
     /// Replaces the log with the one that `change` returns. No append or sync runs in the meantime. Returns `None` if
@@ -429,11 +437,10 @@ impl Partition {
     fn carry_out(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         let high_watermark = state.replica.high_watermark().get();
         let has_committed = self.high_watermark.swap(high_watermark, Ordering::AcqRel) != high_watermark;
-        let (mut woken, mut watchers, mut sync) = (Vec::new(), Vec::new(), None);
+        let (mut woken, mut watchers, mut sync) = (Vec::new(), Vec::new(), false);
         for effect in std::mem::take(&mut state.effects) {
             match effect {
-                Effect::Sync if state.gathering => {}
-                Effect::Sync => sync = sync.or_else(|| state.replica.begin_sync()),
+                Effect::Sync => sync |= state.claim_sync(),
                 Effect::SyncSoon => self.queues.unsynced.add(self.key()),
                 Effect::Propose => self.queues.proposing.add(self.key()),
                 Effect::WakeFollowers => watchers.append(&mut state.watchers),
@@ -448,9 +455,8 @@ impl Partition {
             }
         }
         drop(state);
-        if let Some(handle) = sync {
-            let partition = self.clone();
-            tokio::task::spawn_blocking(move || partition.sync_until_clean(handle));
+        if sync {
+            self.queue_sync();
         }
         for session in watchers.iter().filter_map(|it| it.changed.upgrade()) {
             session.add(self.key());
