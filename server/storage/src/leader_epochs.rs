@@ -173,8 +173,9 @@ impl LeaderEpochs {
     /// Parses a checkpoint. Returns `None` if `text` is malformed.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
+        // A power loss can cut the file within its last number, and the rest would still parse.
         let mut lines = text.lines();
-        if lines.next()? != "0" {
+        if !text.ends_with('\n') || lines.next()? != "0" {
             return None;
         }
         let count: usize = lines.next()?.parse().ok()?;
@@ -260,6 +261,7 @@ mod tests {
             "0\n1\n0 -1\n",
             "0\n2\n3 0\n2 5\n",
             "0\n1\nx y\n",
+            "0\n1\n3 12",
         ] {
             assert_eq!(LeaderEpochs::from_text(nonsense), None, "{nonsense:?}");
         }

@@ -523,6 +523,11 @@ fn exactly_one_folder_is_the_log_after_every_loss_of_power() {
 }
 
 #[test]
+fn an_epoch_checkpoint_that_is_torn_within_its_last_number_hides_no_records() {
+    run(2_754_620_026, false);
+}
+
+#[test]
 fn exactly_one_folder_is_the_log_when_one_of_two_disks_fails() {
     run_seeds(true);
 }

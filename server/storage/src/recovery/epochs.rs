@@ -125,9 +125,9 @@ impl<D: Disk> Opening<'_, D> {
 
     /// Checks a sample of the batches below `end` against their listed epochs.
     fn is_fitting(&self, epochs: &LeaderEpochs, segments: &[Arc<Segment<D::File>>], end: Offset) -> io::Result<bool> {
+        let base = segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
         if let Some(first) = epochs.entries().first().filter(|_| !self.epochs.know_start) {
             // If Kafka loses its checkpoint, it starts a new one with only the latest epoch.
-            let base = segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
             let log_start = self.start.log_start_offset.max(base);
             let before = batch_before(segments, log_start, first.start_offset)?;
             // The log may begin within a batch.
@@ -141,7 +141,7 @@ impl<D: Disk> Opening<'_, D> {
             if start >= end {
                 break;
             }
-            let first = header_at(segments, start)?.filter(|first| first.last_offset() < end);
+            let first = header_at(segments, start.max(base))?.filter(|first| first.last_offset() < end);
             // If compaction removed all batches of an epoch, the batch found has a later epoch.
             let is_first = first.is_none_or(|first| {
                 let listed = epochs.epoch_of(first.last_offset());

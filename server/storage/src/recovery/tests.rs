@@ -276,6 +276,22 @@ fn epochs_of_an_earlier_time_hide_no_later_batch_and_give_no_offset_away_again()
 }
 
 #[test]
+fn an_epoch_that_starts_before_the_first_segment_is_checked_too() {
+    let temporary = tempfile::tempdir().unwrap();
+    let path = temporary.path().join("t-0");
+    crashed(&path);
+    let is_first_segment = |name: &str| Kind::parse(name).is_some_and(|(_, base)| base == Offset::ZERO);
+    assert!(remove(&path, |name| is_first_segment(name) || name == LEADER_EPOCH_COPY) > 1);
+    fs::write(path.join(LEADER_EPOCH_CHECKPOINT), "0\n2\n3 4\n4 40\n").unwrap();
+    let start = Start {
+        recovery_point: Offset::new(48),
+        ..Start::default()
+    };
+    let (log, _) = open(&path, start);
+    assert_eq!(log.reader().epoch_of(Offset::new(25)), Some(LeaderEpoch::new(2)));
+}
+
+#[test]
 fn a_log_that_is_led_in_an_earlier_epoch_stays_in_its_latest() {
     let temporary = tempfile::tempdir().unwrap();
     let path = temporary.path().join("t-0");
