@@ -73,8 +73,10 @@ def partitions(name):
 
 
 def everything(name):
+    # A window that closes by the clock can add a result between the two requests.
+    count = sum(it["end"] for it in partitions(name))
     page = read(name, "?from=earliest&limit=10000")
-    assert len(page["records"]) == sum(it["end"] for it in partitions(name)), "one page has all records"
+    assert len(page["records"]) >= count, "one page has all records"
     return page["records"]
 
 
