@@ -1370,9 +1370,9 @@ export interface components {
         /** @description Something that needs an operator's attention. */
         ClusterFault: {
             /**
-             * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `offline_directory`, `full_disk`, `fenced_broker`,
-             *     `unreachable_broker`, `under_replicated_partitions`, `replaced_voter`, `lagging_voter` or
-             *     `standalone_configuration`.
+             * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `truncated_records`, `duplicate_address`,
+             *     `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`, `under_replicated_partitions`,
+             *     `replaced_voter`, `lagging_voter`, `standalone_configuration` or `stray_partitions`.
              */
             code: string;
             /** @description What is wrong, and why. */

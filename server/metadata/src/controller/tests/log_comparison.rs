@@ -150,15 +150,18 @@ fn with_a_broker_that_cannot_report_the_last_leader_leads_as_in_kafka() {
 #[test]
 fn a_report_does_not_count_after_the_partition_has_had_a_leader() {
     let mut cluster = crash(three(), &[0, 1]);
-    report(&mut cluster, 1, &ending(5));
     report(&mut cluster, 0, &ending(9));
+    cluster.pass(5_000);
+    report(&mut cluster, 1, &ending(5));
     assert_eq!(leader(&cluster), Some(0));
-    cluster.pass(8_000);
-    cluster.fence(0);
+    cluster.pass(5_000);
+    cluster.register(&registration(0, 3)).unwrap();
     report(&mut cluster, 0, &ending(9));
     assert_eq!(
         leader(&cluster),
         None,
         "broker 1 may have copied records since its report"
     );
+    report(&mut cluster, 1, &ending(12));
+    assert_eq!(leader(&cluster), Some(1));
 }

@@ -80,7 +80,7 @@ fn tell_notes(state: &ClusterState) {
 }
 
 fn print_fault(fault: &ClusterFault) -> std::io::Result<()> {
-    print_line(&format!("{}: {}", fault.severity, fault.detail))?;
+    print_line(&format!("{}: {} [{}]", fault.severity, fault.detail, fault.code))?;
     if let Some(shown) = fault.partitions.chunks(PARTITIONS_SHOWN_MAX).next() {
         let more = match fault.partition_count - shown.len() {
             0 => String::new(),
