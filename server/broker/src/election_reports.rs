@@ -60,7 +60,8 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
             named.join(", ")
         ),
         remedy: "Read the records with `millstream log dump --print-records FILE`, and produce those that you need \
-                 again. Then delete the files."
+                 again. Skip internal topics, copies that another broker has saved too, and keys of compacted topics \
+                 that have been written since. Then delete the files."
             .to_owned(),
         nodes: vec![broker.id()],
         partitions,

@@ -8,6 +8,9 @@ use storage::{Disk, File, SimDisk};
 
 use crate::scenario::LOG_DIRECTORY;
 
+/// The metadata log, and the file that names its founding.
+const METADATA_VOLUME: [&str; 2] = ["__cluster_metadata", ".millstream_quorum"];
+
 /// Each directory, before its contents, and each file with its bytes.
 pub(crate) struct Snapshot(Vec<(PathBuf, Option<Vec<u8>>)>);
 
@@ -17,9 +20,12 @@ impl Snapshot {
         while let Some(directory) = directories.pop() {
             for entry in disk.list(&directory)? {
                 let path = directory.join(&entry.name);
+                if METADATA_VOLUME.iter().any(|name| entry.name.starts_with(name)) {
+                    continue;
+                }
                 if !entry.is_directory {
                     entries.push((path.clone(), Some(read_small_file(disk, &path, usize::MAX)?)));
-                } else if !entry.name.starts_with("__cluster_metadata") {
+                } else {
                     entries.push((path.clone(), None));
                     directories.push(path);
                 }

@@ -8,6 +8,7 @@ use super::state::{BrokerState, ClusterState, NodeSettings, PartitionState, Quor
 
 /// A disk is full if less than a hundredth of it is free, and less than this.
 const FULL_BELOW_BYTES: u64 = 1 << 30;
+const FAULT_TOLERANT_VOTERS: usize = 3;
 const LOCAL_HOSTS: [&str; 4] = ["localhost", "127.0.0.1", "0.0.0.0", "[::1]"];
 
 /// The kinds of faults, worst first.
@@ -111,6 +112,7 @@ impl ClusterState {
                             .and_then(|it| standalone_fault(quorum, voter, it)),
                     );
                 }
+                faults.extend(self.missing_votes(quorum));
             }
             None => faults.push(ClusterFault::new(
                 FaultKind::NoQuorum,
@@ -131,6 +133,22 @@ impl ClusterState {
 
     fn is_fenced(&self, id: BrokerId) -> bool {
         self.brokers.get(&id).is_some_and(|broker| broker.fenced)
+    }
+
+    /// A quorum of fewer than three voters survives no failure, although its controllers might.
+    fn missing_votes(&self, quorum: &Quorum) -> Vec<ClusterFault> {
+        let controllers = self.settings.iter().filter(|(_, it)| it.is_controller);
+        let without_vote = controllers.map(|(id, _)| *id).filter(|id| quorum.voter(*id).is_none());
+        let running: Vec<BrokerId> = without_vote.filter(|id| self.is_running(*id)).collect();
+        if quorum.voters.len() >= FAULT_TOLERANT_VOTERS || quorum.voters.len() + running.len() < FAULT_TOLERANT_VOTERS {
+            return Vec::new();
+        }
+        let faults = running.into_iter().map(|id| {
+            let detail = format!("Controller {id} has no vote, so the cluster stops if one voter fails.");
+            let remedy = format!("Run `millstream cluster voters add {id}`.");
+            ClusterFault::new(FaultKind::ReplacedVoter, &[id], detail, remedy)
+        });
+        faults.collect()
     }
 
     /// A node that is down, with its consequences for the partitions and the quorum.
@@ -218,9 +236,12 @@ impl ClusterState {
                 count => format!("{count} partitions are"),
             };
             let condition = match kind {
-                FaultKind::OfflinePartitions => "offline, so reads and writes fail. The committed records are on",
+                FaultKind::OfflinePartitions => {
+                    "offline, so reads and writes fail. Acknowledged records may be only on"
+                }
                 FaultKind::UnderMinInSync => {
-                    "below min.insync.replicas, so writes with acks=all fail. Replicas are out of sync on"
+                    "below min.insync.replicas, so writes with acks=all fail and reads can lack the latest records. \
+                     Replicas are out of sync on"
                 }
                 _ => "under-replicated. Reads and writes still work. Replicas are out of sync on",
             };
@@ -240,11 +261,12 @@ impl ClusterState {
         self.stranded(partition).or_else(|| worst_fault(partition))
     }
 
-    /// Without a controller, a partition stays with its dead leader.
+    /// Without a controller, a partition stays with its dead leader. After a crash of all nodes it does so until that
+    /// broker is fenced, and its other replicas cannot catch up meanwhile.
     fn stranded(&self, partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
         let leader = partition
             .leader
-            .filter(|id| self.quorum.is_none() && !self.is_running(*id))?;
+            .filter(|id| !self.is_running(*id) && (self.quorum.is_none() || worst_fault(partition).is_some()))?;
         Some((FaultKind::OfflinePartitions, vec![leader]))
     }
 
@@ -517,6 +539,34 @@ mod tests {
                 ..quorum.voters[1].clone()
             });
             assert_eq!(found(&state), [expected]);
+        }
+    }
+
+    #[test]
+    fn replicas_do_not_catch_up_with_a_leader_that_does_not_answer() {
+        let mut state = cluster("aaa", &[&[1, 2, 3]]);
+        state.brokers.get_mut(&BrokerId::new(1)).unwrap().directories = None;
+        state.partitions.values_mut().next().unwrap().in_sync = ids(&[1]);
+        assert_eq!(found(&state), ["offline_partitions [1]", "unreachable_broker [1]"]);
+    }
+
+    #[test]
+    fn controllers_without_a_vote_are_a_fault_if_they_would_make_the_quorum_survive_a_failure() {
+        for (nodes, voters, expected) in [
+            ("aaa", 1, "replaced_voter [2]replaced_voter [3]"),
+            ("aaa", 2, "replaced_voter [3]"),
+            ("aa", 1, ""),
+            ("aaaa", 3, ""),
+        ] {
+            let mut state = cluster(nodes, &[]);
+            state.quorum.as_mut().unwrap().voters.truncate(voters);
+            let settings = NodeSettings {
+                is_controller: true,
+                bootstrap_servers: vec!["elsewhere:9093".into()],
+                ..Default::default()
+            };
+            state.settings = state.brokers.keys().map(|id| (*id, settings.clone())).collect();
+            assert_eq!(found(&state).concat(), expected);
         }
     }
 

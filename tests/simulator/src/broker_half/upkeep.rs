@@ -14,7 +14,16 @@ use crate::surroundings::Surroundings;
 impl BrokerHalf {
     pub(super) fn keep_logs(&mut self, around: &mut Surroundings) -> Step {
         let (now, is_due) = (around.world.moment(), around.world.random.percent(5));
-        for ((_, index), Hosted { replica, effects, .. }) in &mut self.hosted {
+        for (
+            (_, index),
+            Hosted {
+                replica,
+                effects,
+                checked,
+                ..
+            },
+        ) in &mut self.hosted
+        {
             around
                 .readers
                 .insert((*index, self.process.node), replica.log().reader());
@@ -22,7 +31,9 @@ impl BrokerHalf {
                 let high_watermark = replica.high_watermark();
                 replica.log_mut().enforce_retention(now.wall, high_watermark)?;
             }
-            if replica.log().options().compact && around.world.random.percent(40) {
+            if replica.log().options().compact && around.world.random.percent(40) && replica.log().damage().is_empty() {
+                // The checkers must see each committed record before compaction removes it.
+                around.checkers.after_replica_step(*index, replica, checked)?;
                 around.checkers.records(*index).check_values(replica)?;
                 let removed_to = replica.log().reader().tombstones_removed_to();
                 compact(replica, &mut self.directory, &name_of(*index), now.wall)?;

@@ -42,6 +42,12 @@ pub(super) async fn run(Session { client, context }: &Session, args: ElectArgs) 
         "{} elected",
         counted(elected.len() - failures.len(), "leader")
     ));
+    if args.unclean && elected.len() > failures.len() {
+        tell(
+            "warning: a group whose offset is beyond a partition's new end skips new records; check with \
+             `millstream group describe`, and run `millstream group seek` before producers resume",
+        );
+    }
     match failures.first() {
         Some(first) => anyhow::bail!("{} failed; {first}", counted(failures.len(), "election")),
         None => Ok(()),
