@@ -10,7 +10,7 @@ import server as harness
 from cluster import WAIT_SECONDS, until, until_equal
 from steps.operator import CommandLine
 from steps.scenario import contains, equal, scenario
-from steps.topic import NO_LEADER, numbered
+from steps.topic import NO_LEADER, Topic, numbered
 
 VALUES = numbered(20)
 SETTINGS = {"min.insync.replicas": 2, "broker.session.timeout.ms": 4000}
@@ -69,10 +69,14 @@ def two_nodes_serve_after_a_crash_of_all_and_the_third_is_replaced(cluster, admi
     (check,), (wait,) = SECTIONS["All nodes crashed"], SECTIONS["One node is lost"]
     first, second, third = cluster.form(combined=3, settings=SETTINGS)
     topic = admin.create("orders", [3, 1, 2])
-    topic.write(*VALUES)
-    topic.wait_in_sync()
+    by_default = admin.create("default", [3, 1, 2], [1, 2, 3], configs={"min.insync.replicas": 1})
+    for each in (topic, by_default):
+        each.write(*VALUES)
+        each.wait_in_sync()
     crash(first, second, third)
     cluster.start(first, second)
+    by_default.expect(isr={1, 2})
+    equal(VALUES, by_default.read(), "the records of a topic that needs one replica in sync")
     topic.expect(isr={1, 2})
     topic.write("after")
     until(lambda: run(check, first), "health names the missing node")
@@ -101,6 +105,45 @@ def last_leader_from_an_old_snapshot_does_not_lead(cluster, admin):
     second.start()
     topic.expect_stored(cluster.brokers, VALUES)
     until_equal({}, lambda: faults(first), "the faults")
+
+
+@scenario
+def intact_node_keeps_its_records_from_a_quorum_that_went_back_to_a_snapshot(cluster, admin):
+    dump, recover = SECTIONS["A snapshot rolled the metadata back"]
+    nodes = cluster.form(combined=3, settings=SETTINGS)
+    leader = admin.describe_quorum().leader
+    intact, restored, stale = sorted(nodes, key=lambda node: node.id != leader)
+    topic = admin.create("orders", [intact.id, restored.id, stale.id])
+    topic.write(*VALUES[:2])
+    topic.wait_in_sync()
+    old = snapshot(restored)
+    stale.kill()
+    topic.expect(isr={intact.id, restored.id})
+    topic.write(*VALUES[2:])
+    forked_at = admin.describe_quorum().high_watermark
+    admin.create("later", [intact.id]).write("later")
+    # The node learns with a short delay which metadata it must never give up.
+    checkpoint = intact.log_directory / "__cluster_metadata-0/committed-offset-checkpoint"
+    until(lambda: int(checkpoint.read_text().split()[-1]) > forked_at, "the checkpoint moves")
+    crash(intact, restored)
+    restore(restored, old)
+    cluster.start(restored, stale)
+
+    intact.launch()
+    equal(1, intact.wait_exit(), "the exit code")
+    contains(intact.log(), "the controllers have lost metadata")
+    succeed(dump, intact)
+    lines = map(json.loads, (intact.directory / "saved.json").read_text().splitlines())
+    equal(VALUES, [line["value"] for line in lines if "value" in line], "the saved records")
+    crash(restored, stale)
+    succeed(recover, intact)
+    intact.start()
+    admin.elect(topic, "unclean")
+    for node in (restored, stale):
+        node.wipe()
+    cluster.start()
+    topic.expect_stored(cluster.brokers, VALUES)
+    equal(["later"], Topic(cluster, "later").read(), "the topic that the snapshot lacked")
 
 
 @scenario
@@ -135,10 +178,14 @@ def last_node_recovers_the_quorum_and_the_cluster_grows_back(cluster, admin):
     topic.write(*VALUES)
     topic.wait_in_sync()
     crash(first, *lost)
+    # As if the crash had come before the first checkpoint of the high watermark.
+    (first.log_directory / "replication-offset-checkpoint").unlink(missing_ok=True)
     succeed(recover, first)
     first.start()
     topic.expect(leader=NO_LEADER)
     succeed(elect, first)
+    topic.expect(leader=first.id)
+    contains(run("millstream topic consume orders --exit", first), "until enough replicas are in sync")
     for node in lost:
         node.wipe()
     cluster.start()

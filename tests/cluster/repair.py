@@ -1,9 +1,12 @@
 """Replicas that lose a disk or hold a damaged batch are restored from their peers."""
 
 import shutil
+import subprocess
 
-from cluster import until
+import server as harness
+from cluster import until, until_equal
 from steps.errors import Error
+from steps.operator import CommandLine
 from steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
 from steps.topic import NO_LEADER, numbered, records_in
 
@@ -189,3 +192,46 @@ def replicas_with_different_damage_repair_each_other(cluster, admin):
     for node, offsets in damaged.items():
         read_until_repaired(topic, lambda: node, offsets)
     expect_repaired(topic, cluster[3])
+
+
+@scenario
+def segments_that_were_deleted_on_a_stopped_broker_are_copied_back(cluster, admin):
+    first, *_ = cluster.form(controllers=1, brokers=3)
+    policies = {"delete": slice(0, 2), "compact": slice(1, 2)}
+    settings = SMALL_SEGMENTS | {"min.compaction.lag.ms": 3_600_000}
+    topics = [admin.create(it, [1, 2, 3], configs=settings | {"cleanup.policy": it}) for it in policies]
+    for topic in topics:
+        topic.write(*VALUES, key="key")
+    first.stop()
+    for topic in topics:
+        for segment in topic.segments(first)[policies[topic.name]]:
+            for path in segment.parent.glob(f"{segment.stem}.*"):
+                path.unlink()
+    first.start()
+    for topic in topics:
+        topic.wait_in_sync()
+        admin.elect(topic, "preferred")
+        topic.expect(leader=first.id)
+        topic.expect_stored(cluster.brokers, VALUES)
+
+
+@scenario
+def health_names_records_that_no_replica_has_until_they_are_trimmed(cluster, admin):
+    *nodes, _ = cluster.form(controllers=1, brokers=2)
+    topic = admin.create("orders", [1, 2], configs=SMALL_SEGMENTS)
+    topic.write(*VALUES)
+    ends = [int(topic.segments(node)[1].stem) for node in nodes]
+    for node in nodes:
+        node.stop()
+        topic.segments(node)[0].unlink()
+    cluster.start()
+
+    def corrupt():
+        faults = CommandLine(nodes[0]).health()["faults"]
+        return [it["partitions"] for it in faults if it["code"] == "corrupt_records"]
+
+    until(corrupt, "health names the partition", lambda it: ["orders-0"] in it)
+    trim = [harness.binary(), "--bootstrap", cluster.bootstrap, "topic", "trim", "orders", "--yes"]
+    subprocess.run([*trim, "--before", str(max(ends))], check=True, capture_output=True)
+    until_equal([], corrupt, "the partitions with corrupt records")
+    equal(VALUES[max(ends) :], topic.read(), "the records")

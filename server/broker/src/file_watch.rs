@@ -1,4 +1,4 @@
-//! Compares the partition directories on disk with the replicas that run, and reports the differences to health.
+//! Reports to health what is wrong in the partition directories: corrupt and truncated records, deleted files and strays.
 //!
 //! A replica whose files another program has deleted takes no more records. It hands over and is refilled if it can
 //! ([`crate::withdrawal`]). Otherwise it serves reads from its open files, which may be the last copy.
@@ -11,20 +11,83 @@ use tokio::time::sleep;
 use tracing::error;
 
 use crate::node::Broker;
+use crate::partitions::shown;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Only one check in this many reads every partition's directory.
+const CHECKS_PER_SCAN: u32 = 5;
+const FILES_NAMED_MAX: usize = 3;
 
 /// Runs until the task is aborted.
 pub(crate) async fn keep_watch(broker: Arc<Broker>) {
-    loop {
+    for check in (0..CHECKS_PER_SCAN).cycle() {
         let broker = broker.clone();
         let _ = tokio::task::spawn_blocking(move || {
-            check_replicas(&broker);
-            check_strays(&broker);
+            let faults = broker.faults();
+            faults.set(FaultKind::CorruptRecords, Vec::from_iter(corrupt_records(&broker)));
+            faults.set(FaultKind::TruncatedRecords, Vec::from_iter(truncated_records(&broker)));
+            if check == 0 {
+                check_replicas(&broker);
+                check_strays(&broker);
+            }
         })
         .await;
         sleep(CHECK_INTERVAL).await;
     }
+}
+
+fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
+    let mut corrupt = broker.partitions().all();
+    corrupt.retain(|partition| !partition.damage().is_empty());
+    let (id, first) = (broker.id(), corrupt.first()?);
+    let range = *first.damage().first()?;
+    Some(ClusterFault {
+        kind: FaultKind::CorruptRecords,
+        detail: format!(
+            "Broker {id} has corrupt or missing records, for example from offset {} of {} up to offset {}. Reads of them fail.",
+            range.from,
+            first.place(),
+            range.to
+        ),
+        remedy: format!(
+            "The broker copies them from another replica if it can, and logs why if it cannot. If another replica is intact, \
+             stop broker {id}, move the partition's directory away and start it. Otherwise restore the segment from a backup, \
+             or delete the log up to there with `millstream topic trim`."
+        ),
+        nodes: vec![id],
+        partitions: corrupt.iter().map(|partition| partition.place()).collect(),
+    })
+}
+
+fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
+    let (mut partitions, mut files) = (Vec::new(), Vec::new());
+    for partition in broker.partitions().all() {
+        if !partition.reader().may_have_saved_tails() {
+            continue;
+        }
+        // A directory that cannot be listed is a fault of its own.
+        let saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
+        partitions.extend((!saved.is_empty()).then(|| partition.place()));
+        files.extend(saved);
+    }
+    files.sort();
+    let mut named: Vec<String> = files.iter().take(FILES_NAMED_MAX).map(|path| shown(path)).collect();
+    named.extend((files.len() > FILES_NAMED_MAX).then(|| format!("and {} more", files.len() - FILES_NAMED_MAX)));
+    (!files.is_empty()).then(|| ClusterFault {
+        kind: FaultKind::TruncatedRecords,
+        detail: format!(
+            "Broker {} discarded records that may have been acknowledged, after an unclean election or corruption. \
+             Consumers no longer see them. A copy is in {}.",
+            broker.id(),
+            named.join(", ")
+        ),
+        remedy: "Read the records with `millstream log dump --print-records FILE`, and produce those that you need \
+                 again. Skip internal topics, copies that another broker has saved too, and keys of compacted topics \
+                 that have been written since. Then delete the files."
+            .to_owned(),
+        nodes: vec![broker.id()],
+        partitions,
+    })
 }
 
 fn check_replicas(broker: &Broker) {

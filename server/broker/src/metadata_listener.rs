@@ -66,6 +66,9 @@ pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: 
     if let Some(epoch) = epoch {
         broker.set_epoch(epoch);
         update.restarts_fetchers = fetchers != broker.settings().replication.fetchers;
+        if !delta.topics.is_empty() {
+            broker.directories().write_in_sync_epochs(&image, broker.id());
+        }
         update.visit_changes(delta, broker_changed || !was_registered);
         for (assigned, error) in update.open() {
             error!(topic = %assigned.topic.name, partition = %assigned.index, error = describe(&error), "cannot open the log");
@@ -218,10 +221,9 @@ impl<'a> Update<'a> {
         if unopened.is_empty() {
             return failed;
         }
-        for (opened, assigned) in opening::open(self.workers, self.image, &unopened)
-            .into_iter()
-            .zip(unopened)
-        {
+        let opened = opening::open(self.workers, self.image, &unopened);
+        broker.directories().write_in_sync_epochs(self.image, broker.id());
+        for (opened, assigned) in opened.into_iter().zip(unopened) {
             let Assigned { topic, index, .. } = assigned;
             match opened {
                 Ok(running) => {

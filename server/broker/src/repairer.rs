@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use model::{BrokerId, Offset};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
-use replication::PartitionKey;
+use protocol::messages::fetch_response::PartitionData;
+use replication::{PartitionKey, tombstones_removed_to};
 use storage::compaction::{CleanError, Repair, SwapError};
 use tokio::runtime::Handle;
 use tracing::{info, warn};
@@ -34,6 +34,11 @@ const FETCH_WAIT_MAX: Duration = Duration::from_secs(5);
 enum RepairError {
     #[error("no reachable replica has a valid copy of offset {0}")]
     NoCopy(Offset),
+    #[error(
+        "the other replicas have not removed the same tombstones as this one, so their copy of offset {0} could bring deleted \
+         keys back"
+    )]
+    OtherTombstones(Offset),
     #[error(transparent)]
     Write(CleanError),
     #[error(transparent)]
@@ -122,37 +127,47 @@ impl Repairer {
                 Ok(None) => return,
                 Err(error) => return warn!(%topic, partition = %index, %error, "cannot repair corrupt records"),
             };
-            from = repair.end();
-            match self.rewrite(runtime, partition, &repair) {
-                Ok(()) => info!(%topic, partition = %index, "repaired corrupt records from another replica"),
-                Err(error) => {
-                    warn!(%topic, partition = %index, error = describe(&error), "cannot repair corrupt records")
+            from = match self.rewrite(runtime, partition, &repair) {
+                Ok(end) => {
+                    info!(%topic, partition = %index, "repaired corrupt records from another replica");
+                    end
                 }
-            }
+                Err(error) => {
+                    warn!(%topic, partition = %index, error = describe(&error), "cannot repair corrupt records");
+                    repair.end()
+                }
+            };
         }
     }
 
+    /// Returns the offset after the repaired segment.
     fn rewrite(
         &self,
         runtime: &Handle,
         partition: &Arc<Partition>,
         repair: &Repair<LogDisk>,
-    ) -> Result<(), RepairError> {
+    ) -> Result<Offset, RepairError> {
+        let mut refused = None;
         let mut copies = |from| {
             let (view, assignment) = (self.broker.view(), partition.assignment());
             let others = assignment.replicas.iter().filter(|id| **id != self.broker.id());
             let live = others.filter(|id| view.live_broker(**id).is_some());
-            live.filter_map(|id| runtime.block_on(self.fetch(*id, partition, from)))
-                .collect()
+            let (fitting, others): (Vec<_>, Vec<_>) = live
+                .filter_map(|id| runtime.block_on(self.fetch(*id, partition, from)))
+                .partition(|copy| partition.reader().can_repair_from(from, tombstones_removed_to(copy)));
+            refused = (!others.is_empty()).then_some(from);
+            fitting.into_iter().filter_map(|copy| copy.records).collect()
         };
         let mut pace = |_| match self.thread.is_stopping() || !partition.is_writable() {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         };
         let repaired = repair.run(&mut copies, &mut pace).map_err(|error| match error {
+            CleanError::Damaged(offset) if refused == Some(offset) => RepairError::OtherTombstones(offset),
             CleanError::Damaged(offset) => RepairError::NoCopy(offset),
             error => RepairError::Write(error),
         })?;
+        let end = repaired.end();
         // The directory may belong to another partition by now.
         let removed = partition.with_replica(|replica| match partition.is_writable() {
             true => replica.log_mut().complete_repair(repaired),
@@ -161,10 +176,10 @@ impl Repairer {
         self.broker.unlink_later(partition.topic(), removed.files);
         self.segments.fetch_add(1, Ordering::Relaxed);
         partition.cleaning_state().uncleanable = None;
-        Ok(())
+        Ok(end)
     }
 
-    async fn fetch(&self, peer: BrokerId, partition: &Partition, from: Offset) -> Option<Bytes> {
+    async fn fetch(&self, peer: BrokerId, partition: &Partition, from: Offset) -> Option<PartitionData> {
         let asked = FetchPartition {
             partition: partition.index().get(),
             fetch_offset: from.get(),
@@ -185,6 +200,6 @@ impl Repairer {
         };
         let peer = peers::connect(&self.broker, peer, "repair").await.ok()?;
         let mut response = peers::fetch(&peer, request, FETCH_WAIT_MAX).await.ok()?;
-        response.responses.pop()?.partitions.pop()?.records
+        response.responses.pop()?.partitions.pop()
     }
 }

@@ -12,7 +12,6 @@ use tracing::{info, warn};
 
 use crate::assignments;
 use crate::directory_watch;
-use crate::election_reports::watch_truncated_records;
 use crate::file_watch;
 use crate::housekeeping;
 use crate::in_sync_changes;
@@ -83,7 +82,6 @@ pub async fn start(
         workers.assignments.clone(),
     ));
     tasks.spawn(withdraw_unwritable(broker.clone(), workers.assignments.clone()));
-    tasks.spawn(watch_truncated_records(broker.clone()));
     housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
     workers.cleaner.start();
     workers.scrubber.start();

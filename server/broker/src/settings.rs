@@ -60,6 +60,7 @@ pub(crate) fn log_options(topic: &TopicSettings, broker: &BrokerSettings, jitter
             .flush_messages
             .map_or(i64::MAX, |messages| i64::try_from(messages).unwrap_or(i64::MAX)),
         flush_ms: topic.flush.map_or(i64::MAX, millis),
+        ..LogOptions::default()
     }
 }
 

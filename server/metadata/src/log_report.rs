@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! for each partition: topic id | index i32 | leader epoch i32 | flags u8 | summary, if the flags say so
-//! summary: end i64 | high watermark i64 | count u8 | for each epoch: epoch i32 | start offset i64
+//! summary: end i64 | high watermark i64 | in-sync epoch i32 | count u8 | for each epoch: epoch i32 | start offset i64
 //! ```
 
 use std::collections::BTreeMap;
@@ -33,6 +33,8 @@ pub struct LogSummary {
     pub end: Offset,
     /// The records below it are committed. After a crash, later ones may be committed too.
     pub high_watermark: Offset,
+    /// The last leader epoch in which the replica was in sync, as its own disk has it.
+    pub in_sync_epoch: Option<LeaderEpoch>,
     /// The last [`LogSummary::EPOCHS_MAX`] epochs that have records, each with its start offset, ascending.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// Whether the replica syncs records before it acknowledges them, so that a crash loses none.
@@ -46,6 +48,13 @@ impl LogSummary {
     /// The log with the greater position has the later records.
     pub(crate) fn position(&self) -> (Option<LeaderEpoch>, Offset) {
         (self.epoch_before(self.end), self.end)
+    }
+
+    /// The last epoch at whose start this log had all committed records, and whether it has records of that epoch. Without
+    /// those, it may end in records that the leader of that epoch did not have.
+    pub(crate) fn currency(&self) -> (Option<LeaderEpoch>, bool) {
+        let last = self.epoch_before(self.end);
+        (last.max(self.in_sync_epoch), last >= self.in_sync_epoch)
     }
 
     /// Whether this log has the records that `other` has below `end`. Two logs with the same epoch at an offset are
@@ -93,6 +102,7 @@ impl LogReports {
             bytes.put_u8(HAS_LOG | (IS_DURABLE * u8::from(log.is_durable)) | (IS_CORRUPT * u8::from(log.is_corrupt)));
             bytes.put_i64(log.end.get());
             bytes.put_i64(log.high_watermark.get());
+            bytes.put_i32(log.in_sync_epoch.map_or(-1, LeaderEpoch::get));
             bytes.put_u8(u8::try_from(epochs.len()).expect("the list was cut"));
             for (epoch, start) in epochs {
                 bytes.put_i32(epoch.get());
@@ -117,6 +127,7 @@ impl LogReports {
                 _ => Some(LogSummary {
                     end: offset(bytes)?,
                     high_watermark: offset(bytes)?,
+                    in_sync_epoch: LeaderEpoch::from_wire(bytes.try_get_i32().ok()?),
                     epochs: (0..bytes.try_get_u8().ok()?)
                         .map(|_| epoch(bytes).zip(offset(bytes)))
                         .collect::<Option<_>>()?,
@@ -139,6 +150,7 @@ mod tests {
         let summary = LogSummary {
             end: Offset::new(9),
             high_watermark: Offset::new(7),
+            in_sync_epoch: Some(LeaderEpoch::new(3)),
             epochs: vec![(LeaderEpoch::new(2), Offset::new(3))],
             is_durable: false,
             is_corrupt: true,

@@ -10,6 +10,7 @@
 //! in this directory, because the log directory's checkpoint belongs to the broker.
 
 mod batches;
+mod committed_offset;
 mod error;
 mod pending_write;
 mod snapshots;
@@ -37,6 +38,7 @@ use storage::{
 use crate::identity_file;
 use crate::snapshot_file::{self, append_control, leader_epoch};
 pub(crate) use batches::{BATCH_BYTES_MAX, note_voters, replay_batch, replay_snapshot};
+use committed_offset::CommittedOffset;
 pub use error::MetadataLogError;
 pub use snapshots::{SnapshotJob, WrittenSnapshot};
 
@@ -101,6 +103,7 @@ pub(crate) struct MetadataLog<D: Disk> {
     /// Whether the file `pending-write` may exist.
     has_pending_write: bool,
     history: VoterHistory,
+    committed: CommittedOffset,
     /// `controller.quorum.voters`
     listed_voters: VoterSet,
 }
@@ -176,9 +179,11 @@ impl<D: Disk> MetadataLog<D> {
             receiving: None,
             has_pending_write: false,
             history: VoterHistory::default(),
+            committed: CommittedOffset::default(),
             listed_voters,
         };
         this.repair(newest, recovery.damage, now)?;
+        this.load_committed_offset();
         let loaded = this.load(newest)?;
         // The last process may have been killed before its removal of `pending-write` was durable.
         if this.voters().len() > 1 {

@@ -200,6 +200,7 @@ impl<D: Disk> Node<D> {
         if self.is_identity_unsaved {
             self.save_identity(self.raft.identity())?;
         }
+        self.save_committed_offset(now)?;
         // After a pause of the process, the leader must resign before it takes the silence for expired sessions.
         self.proceed(now)?;
         if let Role::Active(active) = &mut self.role {

@@ -79,4 +79,6 @@ pub enum Exclusion {
     OtherFounding(Address),
     /// The quorum was recovered from a shorter log than this node's.
     Recovered,
+    /// The leader has another batch of the same epoch at this offset.
+    Forked(Offset),
 }

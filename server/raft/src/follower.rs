@@ -3,13 +3,16 @@
 //! A voter becomes prospective when it has not fetched for `controller.quorum.fetch.timeout.ms`, or as soon as it knows
 //! that the leader is gone.
 
+mod log_check;
 mod membership;
 
+use model::record_batch::BatchHeader;
 use model::{ErrorCode, Monotonic, Offset};
 
 use crate::local::{FETCH_WAIT_MAX, Local, PAUSE, Purpose, Step, Transition};
 use crate::message::{Body, FetchSnapshot, Reply, Rpc};
-use crate::{Address, Effect, SendError, SnapshotId};
+use crate::{Address, Effect, Exclusion, SendError, SnapshotId};
+use log_check::{LogCheck, is_forked};
 use membership::Membership;
 
 /// The outcome of the last fetch.
@@ -32,6 +35,7 @@ pub(crate) struct Follower {
     leader_high_watermark: Option<Offset>,
     /// The snapshot being fetched, and the number of bytes received.
     download: Option<(SnapshotId, u64)>,
+    check: LogCheck,
 }
 
 impl Follower {
@@ -44,6 +48,7 @@ impl Follower {
             has_epoch_ended: false,
             leader_high_watermark: None,
             download: None,
+            check: LogCheck::Due,
         }
     }
 
@@ -70,7 +75,13 @@ impl Follower {
             })),
             None => {
                 let wait_max = FETCH_WAIT_MAX.min(tuning.fetch_timeout.min(tuning.request_timeout) / 4);
-                local.fetch(wait_max, tuning.fetch_bytes_max, step.log)
+                let mut rpc = local.fetch(wait_max, tuning.fetch_bytes_max, step.log);
+                if let Some(Rpc::Fetch(fetch)) = &mut rpc
+                    && let Some(offset) = self.check.fetch_offset(step.log)
+                {
+                    (fetch.log_end.offset, fetch.bytes_max) = (offset, 1);
+                }
+                rpc
             }
         };
         if let Some(rpc) = rpc {
@@ -103,7 +114,8 @@ impl Follower {
             tuning.retry_backoff
         };
         local.pause(Purpose::Replicate, &self.leader, step.now.plus(backoff));
-        self.contact = Contact::Failed;
+        // Another process may answer the next fetch.
+        (self.contact, self.check) = (Contact::Failed, LogCheck::Due);
         if is_gone && !self.has_epoch_ended {
             let ids = step.log.voters().iter().map(|voter| voter.key.id);
             let turn = ids
@@ -115,6 +127,23 @@ impl Follower {
 
     fn apply(&mut self, body: Body, step: &mut Step<'_>) {
         let download = self.download.take();
+        if let LogCheck::Fetching(own) = self.check {
+            match &body {
+                Body::Records { bytes, .. } if bytes.is_empty() => return,
+                Body::Records { bytes, .. } => {
+                    match BatchHeader::parse(bytes).is_ok_and(|leaders| is_forked(&own, &leaders)) {
+                        true => step
+                            .effects
+                            .push(Effect::Exclude(Exclusion::Forked(own.first_offset()))),
+                        false => self.check = LogCheck::Done,
+                    }
+                    return;
+                }
+                // The leader no longer has the batch. It may still have the next one.
+                Body::Snapshot(_) => return self.check = LogCheck::Done,
+                _ => {}
+            }
+        }
         match body {
             Body::Records {
                 bytes, high_watermark, ..
@@ -127,6 +156,7 @@ impl Follower {
             Body::Diverging(theirs) => {
                 let ours = step.log.end_of_epoch(theirs.epoch).unwrap_or_default();
                 step.effects.push(Effect::Truncate(ours.offset.min(theirs.offset)));
+                self.check = LogCheck::Due;
             }
             Body::Snapshot(id) => self.download = Some((id, 0)),
             Body::SnapshotPart {

@@ -10,6 +10,21 @@ use storage::EpochEnd;
 /// The tagged field of a partition in a response that holds `tombstones_removed_to`. Kafka ignores it.
 const TOMBSTONES_TAG: u32 = 0x4d54;
 
+/// The offset below which the sender's log may lack tombstones.
+#[must_use]
+pub fn tombstones_removed_to(data: &PartitionData) -> Offset {
+    let field = data.unknown_tagged_fields.get(TOMBSTONES_TAG);
+    let offset = field.and_then(|field| Offset::from_wire(i64::from_be_bytes(*field.first_chunk()?)));
+    offset.unwrap_or_default()
+}
+
+pub fn set_tombstones_removed_to(data: &mut PartitionData, offset: Offset) {
+    if offset > Offset::ZERO {
+        let field = Bytes::copy_from_slice(&offset.get().to_be_bytes());
+        data.unknown_tagged_fields.push(TOMBSTONES_TAG, field);
+    }
+}
+
 /// The sender of a follower fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FollowerIdentity {
@@ -128,11 +143,7 @@ impl Fetched {
         match LeaderEpoch::from_wire(diverging.epoch).zip(Offset::from_wire(diverging.end_offset)) {
             Some((epoch, end_offset)) => Fetched::Diverged(EpochEnd { epoch, end_offset }),
             None => Fetched::Records {
-                tombstones_removed_to: data
-                    .unknown_tagged_fields
-                    .get(TOMBSTONES_TAG)
-                    .and_then(|field| Offset::from_wire(i64::from_be_bytes(*field.first_chunk()?)))
-                    .unwrap_or_default(),
+                tombstones_removed_to: tombstones_removed_to(&data),
                 records: data.records.unwrap_or_default(),
                 ends: LogEnds {
                     log_start_offset: log_start_offset.unwrap_or_default(),
@@ -156,10 +167,7 @@ impl Fetched {
                 ends,
                 tombstones_removed_to,
             } => {
-                if tombstones_removed_to > Offset::ZERO {
-                    let field = Bytes::copy_from_slice(&tombstones_removed_to.get().to_be_bytes());
-                    data.unknown_tagged_fields.push(TOMBSTONES_TAG, field);
-                }
+                set_tombstones_removed_to(&mut data, tombstones_removed_to);
                 data.records = Some(records);
                 data.high_watermark = ends.high_watermark.get();
                 data.last_stable_offset = ends.high_watermark.get();

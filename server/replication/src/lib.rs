@@ -19,7 +19,7 @@ mod shared_reads;
 mod throttle;
 mod waiters;
 
-pub use fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds};
+pub use fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds, set_tombstones_removed_to, tombstones_removed_to};
 pub use fetch_session::{FetchSession, SessionRead};
 pub use fetcher::{Fetcher, FetcherOptions};
 pub use follower::FollowError;

@@ -25,6 +25,8 @@ pub const LOG_START_CHECKPOINT: &str = "log-start-offset-checkpoint";
 pub const CLEANER_CHECKPOINT: &str = "cleaner-offset-checkpoint";
 /// High watermarks.
 pub const HIGH_WATERMARK_CHECKPOINT: &str = "replication-offset-checkpoint";
+/// The last leader epoch in which each replica was in sync, in place of an offset. Kafka ignores this file.
+pub const IN_SYNC_EPOCH_CHECKPOINT: &str = "in-sync-epoch-checkpoint";
 
 /// The checkpoints that have a checksummed copy.
 const COPIED: [&str; 2] = [LOG_START_CHECKPOINT, CLEANER_CHECKPOINT];
@@ -92,11 +94,7 @@ pub(crate) fn read_copy<D: Disk>(disk: &D, directory: &Path, name: &str) -> io::
         &directory.join([name, COPY_SUFFIX].concat()),
         CHECKPOINT_BYTES_MAX,
     )?;
-    Ok(bytes.and_then(|bytes| {
-        let copy = std::str::from_utf8(&bytes).ok()?;
-        let (_, text) = copy.split_once('\n').filter(|(_, text)| with_checksum(text) == copy)?;
-        parse(text).ok()
-    }))
+    Ok(bytes.and_then(|bytes| parse(without_checksum(&bytes)?).ok()))
 }
 
 pub(crate) fn is_copy(file_name: &str) -> bool {
@@ -105,8 +103,15 @@ pub(crate) fn is_copy(file_name: &str) -> bool {
         .is_some_and(|name| COPIED.contains(&name))
 }
 
-fn with_checksum(text: &str) -> String {
+pub(crate) fn with_checksum(text: &str) -> String {
     format!("{:08x}\n{text}", model::checksum::crc32c(text.as_bytes()))
+}
+
+/// Returns the text after the line that [`with_checksum`] adds, or `None` if the checksum is wrong.
+pub(crate) fn without_checksum(bytes: &[u8]) -> Option<&str> {
+    let whole = std::str::from_utf8(bytes).ok()?;
+    let (_, text) = whole.split_once('\n')?;
+    (with_checksum(text) == whole).then_some(text)
 }
 
 fn to_text(offsets: &Offsets) -> String {

@@ -9,6 +9,8 @@ pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub(crate) const LEADER_EPOCH_COPY: &str = "leader-epoch-checkpoint.copy";
 /// See [`crate::LogReader::tombstones_removed_to`]. Kafka ignores this file.
 pub(crate) const REMOVED_TOMBSTONES: &str = "removed-tombstones-checkpoint";
+/// See [`crate::segment_list`]. Kafka ignores this file.
+pub(crate) const SEGMENT_LIST: &str = "segment-checkpoint";
 
 /// The kinds of files whose names are offsets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -24,13 +24,14 @@ mod retention;
 mod scan;
 mod scrub;
 mod segment;
+mod segment_list;
 mod survey;
 mod time_index;
 pub mod transfer;
 
 pub use checkpoint::{
-    CLEANER_CHECKPOINT, CheckpointError, HIGH_WATERMARK_CHECKPOINT, LOG_START_CHECKPOINT, Offsets,
-    RECOVERY_POINT_CHECKPOINT, read_checkpoint, write_checkpoint,
+    CLEANER_CHECKPOINT, CheckpointError, HIGH_WATERMARK_CHECKPOINT, IN_SYNC_EPOCH_CHECKPOINT, LOG_START_CHECKPOINT,
+    Offsets, RECOVERY_POINT_CHECKPOINT, read_checkpoint, write_checkpoint,
 };
 pub use disk::{Disk, File, GuardedDisk, RealDisk, SimDisk};
 pub use leader_epochs::{EpochEnd, EpochStart, LeaderEpochs};

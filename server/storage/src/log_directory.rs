@@ -21,12 +21,12 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::slice;
 
-use model::{Offset, TopicId, TopicPartition, Uuid};
+use model::{LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
 use tracing::{error, warn};
 
 use crate::checkpoint::{
-    CLEANER_CHECKPOINT, CheckpointError, HIGH_WATERMARK_CHECKPOINT, LOG_START_CHECKPOINT, Offsets,
-    RECOVERY_POINT_CHECKPOINT, read_checkpoint, write_checkpoint,
+    CLEANER_CHECKPOINT, CheckpointError, HIGH_WATERMARK_CHECKPOINT, IN_SYNC_EPOCH_CHECKPOINT, LOG_START_CHECKPOINT,
+    Offsets, RECOVERY_POINT_CHECKPOINT, read_checkpoint, write_checkpoint,
 };
 use crate::disk::{Disk, File, OpenMode, is_full, read_file_if_there, replace_file};
 use crate::file_names::Kind;
@@ -75,6 +75,7 @@ pub struct LogDirectory<D: Disk> {
     log_starts: Offsets,
     high_watermarks: Offsets,
     cleaned_to: Offsets,
+    in_sync_epochs: Offsets,
 }
 
 /// Writes the identity of a directory, as `storage format` does.
@@ -126,6 +127,7 @@ impl<D: Disk> LogDirectory<D> {
         let log_starts = checked_offsets::log_starts(&disk, path)?;
         let high_watermarks = read_checkpoint_or_empty(&disk, path, HIGH_WATERMARK_CHECKPOINT)?;
         let cleaned_to = checked_offsets::cleaned_to(&disk, path)?;
+        let in_sync_epochs = read_checkpoint_or_empty(&disk, path, IN_SYNC_EPOCH_CHECKPOINT)?;
         let path = path.to_owned();
         Ok(LogDirectory {
             disk,
@@ -137,6 +139,7 @@ impl<D: Disk> LogDirectory<D> {
             log_starts,
             high_watermarks,
             cleaned_to,
+            in_sync_epochs,
         })
     }
 
@@ -227,6 +230,35 @@ impl<D: Disk> LogDirectory<D> {
         write_checkpoint(&self.disk, &self.path, CLEANER_CHECKPOINT, &self.cleaned_to)
     }
 
+    /// The last leader epoch that [`LogDirectory::write_in_sync_epochs`] has recorded for the partition.
+    #[must_use]
+    pub fn in_sync_epoch_of(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
+        LeaderEpoch::from_wire(self.in_sync_epochs.get(partition)?.get().try_into().ok()?)
+    }
+
+    /// Durably records the leader epochs in which replicas are in sync, if any is new.
+    ///
+    /// # Errors
+    /// Returns any I/O error. The next call then tries again.
+    pub fn write_in_sync_epochs<'a>(
+        &mut self,
+        epochs: impl IntoIterator<Item = (&'a TopicPartition, LeaderEpoch)>,
+    ) -> io::Result<()> {
+        let mut new: Vec<_> = epochs.into_iter().collect();
+        new.retain(|(partition, epoch)| self.in_sync_epoch_of(partition) != Some(*epoch));
+        if new.is_empty() {
+            return Ok(());
+        }
+        let mut all = self.in_sync_epochs.clone();
+        all.extend(
+            new.iter()
+                .map(|(partition, epoch)| ((*partition).clone(), Offset::new(epoch.get().into()))),
+        );
+        write_checkpoint(&self.disk, &self.path, IN_SYNC_EPOCH_CHECKPOINT, &all)?;
+        self.in_sync_epochs = all;
+        Ok(())
+    }
+
     pub fn set_recovery_point(&mut self, partition: &TopicPartition, offset: Offset) {
         self.recovery_points.insert(partition.clone(), offset);
     }
@@ -289,6 +321,7 @@ impl<D: Disk> LogDirectory<D> {
             (LOG_START_CHECKPOINT, &mut self.log_starts),
             (HIGH_WATERMARK_CHECKPOINT, &mut self.high_watermarks),
             (CLEANER_CHECKPOINT, &mut self.cleaned_to),
+            (IN_SYNC_EPOCH_CHECKPOINT, &mut self.in_sync_epochs),
         ] {
             let forgotten = partitions
                 .iter()

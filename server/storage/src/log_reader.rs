@@ -205,6 +205,12 @@ impl<D: Disk> LogReader<D> {
         self.shared.damage.load_full()
     }
 
+    /// Whether [`crate::PartitionLog::saved_tails`] may find any.
+    #[must_use]
+    pub fn may_have_saved_tails(&self) -> bool {
+        self.shared.has_saved_tails.load(Ordering::Acquire)
+    }
+
     /// The bytes of all segments.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {

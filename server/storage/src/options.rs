@@ -73,6 +73,8 @@ pub struct LogOptions {
     pub flush_messages: i64,
     /// `flush.ms`
     pub flush_ms: i64,
+    /// Whether the partition has other replicas, from which lost segments can be copied.
+    pub is_replicated: bool,
 }
 
 impl Default for LogOptions {
@@ -101,6 +103,7 @@ impl Default for LogOptions {
             producer_id_expiration_ms: DAY_MS,
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,
+            is_replicated: false,
         }
     }
 }

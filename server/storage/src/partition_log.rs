@@ -35,7 +35,8 @@ use crate::file_names::Kind;
 use crate::log_reader::{DamagedRange, LogReader, Shared};
 use crate::options::{Durability, LogOptions};
 use crate::producer_state::ProducerStates;
-use crate::segment::{Segment, set_limits};
+use crate::segment::{Indexes, Segment, set_limits};
+use crate::segment_list::SegmentList;
 
 pub(crate) use active::Active;
 pub(crate) use sync::SyncState;
@@ -89,6 +90,8 @@ pub struct PartitionLog<D: Disk> {
     epochs_unwritten: bool,
     /// The log end offset at the last clean close, if any.
     closed_at: Option<Offset>,
+    /// See [`SegmentList::last_with_gaps`].
+    last_with_gaps: Option<Offset>,
 }
 
 /// The state that recovery passes to a newly opened log.
@@ -108,6 +111,7 @@ pub(crate) struct Parts<D: Disk> {
     pub(crate) is_closed: bool,
     /// Whether the epoch files are valid and were written during the current boot.
     pub(crate) are_epochs_written: bool,
+    pub(crate) last_with_gaps: Option<Offset>,
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -117,6 +121,7 @@ impl<D: Disk> PartitionLog<D> {
         PartitionLog {
             epochs_unwritten: !parts.are_epochs_written,
             closed_at,
+            last_with_gaps: parts.last_with_gaps,
             disk: parts.disk,
             directory: parts.directory,
             options: parts.options,
@@ -254,7 +259,7 @@ impl<D: Disk> PartitionLog<D> {
 
     fn append_as_follower(&mut self, records: &[u8], now: Timestamp) -> Result<Appended, AppendError> {
         let mut notes = Vec::new();
-        let mut size = 0;
+        let (mut size, mut has_gap) = (0, false);
         let mut log_end = self.log_end_offset();
         for batch in Batches::new(records) {
             let batch = match batch {
@@ -267,9 +272,7 @@ impl<D: Disk> PartitionLog<D> {
             if first < log_end {
                 return Err(AppendError::OffsetsGoBack { first, log_end });
             }
-            if first > log_end {
-                self.note_compacted();
-            }
+            has_gap |= first > log_end;
             log_end = batch.header.next_offset();
             size += batch.bytes().len();
             notes.push((batch.header, marker(&batch.header, batch.payload())));
@@ -277,7 +280,44 @@ impl<D: Disk> PartitionLog<D> {
         if notes.is_empty() {
             return Err(AppendError::InvalidBatch("there is no batch to append"));
         }
+        if has_gap {
+            self.note_gap(&notes, size, now).map_err(AppendError::from_write)?;
+        }
         self.write(&[IoSlice::new(&records[..size])], &notes, now)
+    }
+
+    /// Durably marks the segment that these batches go to. After a crash, their gap would look like a corrupt offset.
+    fn note_gap(&mut self, notes: &[Note], size_bytes: usize, now: Timestamp) -> io::Result<()> {
+        self.note_compacted();
+        self.roll_if_full(notes, size_bytes, now)?;
+        let base = Some(self.active.base_offset());
+        if self.last_with_gaps < base {
+            self.write_segment_list(base, self.active.base_offset())?;
+            self.last_with_gaps = base;
+        }
+        Ok(())
+    }
+
+    /// Lists the segments before `next_base`.
+    fn write_segment_list(&self, last_with_gaps: Option<Offset>, next_base: Offset) -> io::Result<()> {
+        let segments = self.segments();
+        let sealed = segments.iter().filter(|it| it.base_offset < next_base && it.size() > 0);
+        let sealed = sealed.map(|segment| segment.base_offset).collect();
+        SegmentList { last_with_gaps, sealed }.write(&self.disk, &self.directory)
+    }
+
+    /// Rolls the active segment if it has no room for these batches. Returns their greatest timestamp.
+    #[inline]
+    fn roll_if_full(&mut self, notes: &[Note], size_bytes: usize, now: Timestamp) -> io::Result<i64> {
+        let max_timestamp = notes.iter().map(|(header, _)| header.max_timestamp).max().unwrap_or(-1);
+        if let (Some((first, _)), Some((last, _))) = (notes.first(), notes.last())
+            && self
+                .active
+                .is_full_for(size_bytes, last.last_offset(), max_timestamp, &self.options, now)
+        {
+            self.roll_to(first.first_offset(), now)?;
+        }
+        Ok(max_timestamp)
     }
 
     /// Writes finalized batches and updates the indexes, epochs and producer state.
@@ -287,15 +327,10 @@ impl<D: Disk> PartitionLog<D> {
             [(only, _)] => (only, only),
             [] => return Err(AppendError::InvalidBatch("there is no batch to append")),
         };
-        let max_timestamp = notes.iter().map(|(header, _)| header.max_timestamp).max().unwrap_or(-1);
         let size_bytes = parts.iter().map(|part| part.len()).sum();
-        if self
-            .active
-            .is_full_for(size_bytes, last.last_offset(), max_timestamp, &self.options, now)
-        {
-            self.roll_to(first.first_offset(), now)
-                .map_err(AppendError::from_write)?;
-        }
+        let max_timestamp = self
+            .roll_if_full(notes, size_bytes, now)
+            .map_err(AppendError::from_write)?;
         self.write_epochs(notes).map_err(AppendError::from_write)?;
         if self.active.is_empty()
             && let Err(error) = self.active.make_index_files(&self.disk, &self.directory)
@@ -371,15 +406,34 @@ impl<D: Disk> PartitionLog<D> {
             self.shared.offline.store(true, Ordering::Release);
             return Err(error);
         }
+        if self.shared.has_gaps.load(Ordering::Relaxed) {
+            self.write_segment_list(self.last_with_gaps, base_offset)?;
+        }
         let next = Active::create(&self.disk, &self.directory, base_offset, now)?;
         let left = std::mem::replace(&mut self.active, next);
         self.sync
             .note_roll(left.segment.log.clone(), [&index_files[..], &[snapshot]].concat());
         let [offsets, times] = index_files;
         left.segment
-            .with_indexes(|indexes| *indexes = crate::segment::Indexes::Files { offsets, times });
+            .with_indexes(|indexes| *indexes = Indexes::Files { offsets, times });
         let mut segments = self.segments().to_vec();
         segments.push(self.active.segment.clone());
+        self.publish_segments(segments);
+        Ok(())
+    }
+
+    /// Durably adds a sealed segment for records that are known to be lost. A repair then fills it.
+    pub(crate) fn insert_empty_segment(&mut self, base_offset: Offset) -> io::Result<()> {
+        let create = |kind: Kind| {
+            self.disk
+                .open(&kind.path(&self.directory, base_offset), OpenMode::Create)
+        };
+        let (offsets, times) = (create(Kind::OffsetIndex)?, create(Kind::TimeIndex)?);
+        let segment = Segment::new(base_offset, create(Kind::Log)?, 0, Indexes::Files { offsets, times });
+        self.disk.sync_directory(&self.directory)?;
+        let mut segments = self.segments().to_vec();
+        let at = segments.partition_point(|it| it.base_offset < base_offset);
+        segments.insert(at, Arc::new(segment));
         self.publish_segments(segments);
         Ok(())
     }

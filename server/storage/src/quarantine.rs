@@ -126,7 +126,7 @@ impl<D: Disk> Shared<D> {
     }
 
     /// Records a range of missing offsets.
-    fn note_lost(&self, from: Offset, to: Offset) {
+    pub(crate) fn note_lost(&self, from: Offset, to: Offset) {
         let mut state = self.quarantine.lock();
         if state.lost.iter().any(|range| range.from <= from && to <= range.to) {
             return;

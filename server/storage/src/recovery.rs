@@ -9,6 +9,7 @@
 //! Indexes, leader epochs and producer state are rebuilt from the batches read. Recovery is idempotent.
 
 mod epochs;
+mod lost_segments;
 mod replay;
 mod resume;
 
@@ -24,7 +25,9 @@ use tracing::warn;
 use crate::batch_bases::BatchBases;
 use crate::compaction::{complete_swaps, read_removed_tombstones};
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, is_full, remove_file_if_there};
-use crate::file_names::{CLEANED_SUFFIX, DELETED_SUFFIX, Kind, REMOVED_TOMBSTONES, TEMPORARY_SUFFIX, TRUNCATED_SUFFIX};
+use crate::file_names::{
+    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, REMOVED_TOMBSTONES, SEGMENT_LIST, TEMPORARY_SUFFIX, TRUNCATED_SUFFIX,
+};
 use crate::log_reader::{DamagedRange, Shared};
 use crate::options::{Durability, LogOptions};
 use crate::partition_log::{Active, PartitionLog, Parts, rewrite_index_files};
@@ -33,6 +36,7 @@ use crate::quarantine::{
 };
 use crate::scan::{self, Check};
 use crate::segment::{Indexes, Segment, Wait, set_limits};
+use crate::segment_list::SegmentList;
 use crate::survey::{Gaps, Rules, survey};
 use crate::{offset_index, time_index};
 
@@ -107,6 +111,11 @@ impl<D: Disk> PartitionLog<D> {
             indexed: Vec::new(),
             lost: Vec::new(),
             without_log: Vec::new(),
+            segment_list: match names.iter().any(|entry| entry.name == SEGMENT_LIST) {
+                true => SegmentList::read(&disk, directory)?,
+                false => SegmentList::default(),
+            },
+            has_completed_swap: false,
             replay: Replay::default(),
             snapshots: Vec::new(),
             snapshot_at: Offset::ZERO,
@@ -137,8 +146,12 @@ impl<D: Disk> PartitionLog<D> {
             last.publish(last.size(), opened.end);
         }
         opening.find_lost(&opened.segments)?;
+        let lost_start = opening.find_lost_start(opened.segments[0].base_offset);
         opening.recheck_quarantined(&recorded, &opened)?;
-        let log_start = opening.log_start(&opened)?;
+        let log_start = match lost_start {
+            Some((log_start, _)) => log_start,
+            None => opening.log_start(&opened)?,
+        };
         opening.write_epochs(log_start, &opened.segments)?;
         let Opening {
             epochs,
@@ -146,6 +159,7 @@ impl<D: Disk> PartitionLog<D> {
             mut recovery,
             replay,
             names_changed,
+            segment_list,
             ..
         } = opening;
         let segments = opened.segments;
@@ -167,7 +181,7 @@ impl<D: Disk> PartitionLog<D> {
             epochs: RwLock::new(epochs.all),
             damage: ArcSwap::default(),
             offline: AtomicBool::new(false),
-            has_gaps: AtomicBool::new(options.compact),
+            has_gaps: AtomicBool::new(options.compact || segment_list.last_with_gaps.is_some()),
             // A value that is too high only makes a follower copy the log again.
             tombstones_removed_to: AtomicI64::new(tombstones_removed_to.unwrap_or(opened.end).get()),
             has_saved_tails: AtomicBool::new(has_saved_tails),
@@ -187,7 +201,12 @@ impl<D: Disk> PartitionLog<D> {
             names_changed,
             is_closed: opened.is_closed,
             are_epochs_written: epochs.are_of_this_boot,
+            last_with_gaps: segment_list.last_with_gaps,
         });
+        // The quarantine file records the loss by now, so a crash cannot leave the empty segment unexplained.
+        if let Some((_, base)) = lost_start {
+            log.insert_empty_segment(base)?;
+        }
         if !appends_here {
             // Do not append to a corrupt segment, unless there is no space for a new one.
             match log.roll(now) {
@@ -216,6 +235,8 @@ struct Opening<'a, D: Disk> {
     lost: Vec<DamagedRange>,
     /// The base offsets of segments that have indexes but no log file.
     without_log: Vec<Offset>,
+    segment_list: SegmentList,
+    has_completed_swap: bool,
     replay: Replay,
     /// The offsets of the producer snapshots found, ascending.
     snapshots: Vec<Offset>,
@@ -248,7 +269,7 @@ impl<D: Disk> Opening<'_, D> {
     /// Removes leftover files from the directory. Returns the base offsets of the segments, ascending.
     fn tidy(&mut self, mut entries: Vec<DirectoryEntry>) -> Result<Vec<Offset>, OpenError> {
         if complete_swaps(self.disk, self.directory, &entries)? {
-            self.names_changed = true;
+            (self.names_changed, self.has_completed_swap) = (true, true);
             entries = self.disk.list(self.directory)?;
         }
         let mut bases = Vec::new();
@@ -507,17 +528,18 @@ impl<D: Disk> Opening<'_, D> {
             Some(next) => self.first_epoch(next)?,
             None => None,
         };
+        let gaps = match options.compact {
+            _ if self.segment_list.last_with_gaps >= Some(base) => Gaps::Copied,
+            true => Gaps::AfterOthers,
+            false => Gaps::Nowhere,
+        };
         let replay = &mut self.replay;
         let rules = Rules {
             base,
             start: (0, base),
             limit: next_base,
             recorded: self.start.recovery_point,
-            gaps: if options.compact {
-                Gaps::AfterOthers
-            } else {
-                Gaps::Nowhere
-            },
+            gaps,
             epochs: Some(&known_epochs),
             newer_from: match (self.epochs.are_trusted, self.epochs.are_of_this_boot) {
                 (true, true) => Offset::MAX,
@@ -538,7 +560,7 @@ impl<D: Disk> Opening<'_, D> {
         let lost_to = match next_base {
             Some(next) if self.drops_what_follows(reached, next) => reached,
             // Gaps between segments are not data loss if they come from the cleaner or from the leader's log.
-            Some(next) if found.tail.is_some() || !self.options.compact => next,
+            Some(next) if found.tail.is_some() || gaps == Gaps::Nowhere => next,
             Some(_) => reached,
             // A batch with a valid checksum is not torn, even if its offset is wrong.
             None => match found.tail {
@@ -591,30 +613,6 @@ impl<D: Disk> Opening<'_, D> {
         let found = survey(file, size, rules, Check::Checksums, |_, _| Ok(()))?;
         // A batch with a wrong offset counts too.
         Ok(found.next_offset > base || found.tail.is_some_and(|tail| tail.offsets > 0))
-    }
-
-    /// Uses index files to detect missing or emptied segments. Retention and truncation leave orphaned indexes only
-    /// before the first or after the last segment. The cleaner can leave them anywhere.
-    fn find_lost(&mut self, segments: &[Arc<Segment<D::File>>]) -> io::Result<()> {
-        for segment in segments.iter().filter(|segment| segment.size() == 0) {
-            if let Some(limit) = segment.limit()
-                && segment.lacks(segment.base_offset, Wait::Allowed)?
-            {
-                self.lose(segment.base_offset, limit);
-            }
-        }
-        if self.options.compact || !self.listed.is_empty() {
-            return Ok(());
-        }
-        for base in std::mem::take(&mut self.without_log) {
-            let after = segments.partition_point(|segment| segment.base_offset < base);
-            if after > 0
-                && let Some(next) = segments.get(after)
-            {
-                self.lose(base, next.base_offset);
-            }
-        }
-        Ok(())
     }
 
     /// Rechecks the quarantined segments and restores the list of missing ranges.

@@ -162,7 +162,7 @@ impl<D: Disk> PartitionLog<D> {
         segments
             .iter()
             .take_while(|segment| {
-                let goes = segment.size() > 0 && segment.size() <= excess;
+                let goes = excess > 0 && segment.size() <= excess;
                 excess = excess.saturating_sub(segment.size());
                 goes
             })

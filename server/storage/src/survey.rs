@@ -57,7 +57,10 @@ pub(crate) enum Gaps {
     Nowhere,
     /// Only after other gaps. A leader writes none, but a follower of a compacted log receives many.
     AfterOthers,
+    /// Unless the gap or the batch covers the checkpointed log end offset.
     Anywhere,
+    /// A follower is known to have copied gaps. Its checkpoint may be the leader's high watermark, which can lie in one.
+    Copied,
 }
 
 /// The known facts that a segment is checked against.
@@ -320,10 +323,11 @@ impl<F: File> Walk<'_, F> {
             let crosses = expected < self.rules.recorded && self.rules.recorded < header.next_offset();
             let may_be = match self.rules.gaps {
                 Gaps::Nowhere => false,
-                Gaps::AfterOthers => self.has_gap,
-                Gaps::Anywhere => true,
+                Gaps::AfterOthers => self.has_gap && !crosses,
+                Gaps::Anywhere => !crosses,
+                Gaps::Copied => true,
             };
-            return Ok(self.rules.limit.is_some() || may_be && !crosses);
+            return Ok(self.rules.limit.is_some() || may_be);
         }
         let Some(next) = self.window.header(behind)? else {
             return Ok(true);

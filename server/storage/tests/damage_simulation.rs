@@ -255,7 +255,8 @@ impl World {
             .list(&self.folder())
             .unwrap()
             .into_iter()
-            .filter(|entry| entry.name != "partition.metadata")
+            // These two have tests of their own.
+            .filter(|entry| !["partition.metadata", "segment-checkpoint"].contains(&entry.name.as_str()))
             .map(|entry| self.folder().join(entry.name))
             .collect();
         files.extend(CHECKPOINTS.map(|name| Path::new(ROOT).join(name)));

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use bytes::Bytes;
-use model::record_batch::{BatchBuilder, BatchOptions};
+use model::record_batch::{BatchBuilder, BatchHeader, BatchOptions};
 use model::{LeaderEpoch, Offset, Timestamp};
 use storage::{AppendAs, Disk, LogOptions, Origin, PartitionLog, Read, ReadRequest, SimDisk, Start, Wait};
 
@@ -17,28 +17,39 @@ const ACTIVE: &str = "/log/t-0/00000000000000000016.log";
 type Log = PartitionLog<SimDisk>;
 
 fn open(disk: &SimDisk, recovery_point: Offset) -> Log {
+    open_with(disk, recovery_point, LogOptions::default())
+}
+
+fn open_with(disk: &SimDisk, recovery_point: Offset, options: LogOptions) -> Log {
     let start = Start {
         recovery_point,
         ..Start::default()
     };
-    PartitionLog::open(disk.clone(), Path::new("/log/t-0"), LogOptions::default(), start, NOW)
+    PartitionLog::open(disk.clone(), Path::new("/log/t-0"), options, start, NOW)
         .unwrap()
         .0
 }
 
 /// Three segments, each with four batches of two records. The next epoch begins at offset 20.
 fn filled(seed: u64, epoch: i32) -> Log {
+    fill(empty(seed, LogOptions::default()), epoch)
+}
+
+fn empty(seed: u64, options: LogOptions) -> Log {
     let disk = SimDisk::new(seed);
     disk.create_directory(Path::new("/log")).unwrap();
     disk.sync_directory(Path::new("/")).unwrap();
-    let mut log = open(&disk, Offset::ZERO);
+    open_with(&disk, Offset::ZERO, options)
+}
+
+fn fill(mut log: Log, epoch: i32) -> Log {
     for number in 0..12 {
         if number % 4 == 0 {
             log.roll(NOW).unwrap();
         }
         let mut batch = BatchBuilder::new(BatchOptions::default());
         for _ in 0..2 {
-            batch.append(NOW, None, Some(&[number]), &[]).unwrap();
+            batch.append(NOW, Some(&[]), Some(&[number]), &[]).unwrap();
         }
         let (epoch, origin) = (LeaderEpoch::new(epoch + i32::from(number >= 10)), Origin::Client);
         log.append(&batch.build().unwrap(), AppendAs::Leader { epoch, origin }, NOW)
@@ -144,4 +155,145 @@ fn the_first_batch_of_an_epoch_is_repaired_although_its_entry_was_lost_too() {
     assert_eq!(contents(&log), contents(&peer));
     disk.restart();
     assert_eq!(contents(&open(&disk, END)), contents(&peer));
+}
+
+fn compacted() -> LogOptions {
+    LogOptions {
+        compact: true,
+        ..LogOptions::default()
+    }
+}
+
+/// Removes the files of a segment whose names end in `suffix`.
+fn remove_segment(disk: &SimDisk, base: i64, suffix: &str) {
+    let folder = Path::new("/log/t-0");
+    for entry in disk.list(folder).unwrap() {
+        if entry.name.starts_with(&format!("{base:020}")) && entry.name.ends_with(suffix) {
+            disk.remove_file(&folder.join(entry.name)).unwrap();
+        }
+    }
+    disk.sync_directory(folder).unwrap();
+}
+
+fn damage(log: &Log) -> Vec<(i64, i64)> {
+    Vec::from_iter(log.damage().iter().map(|it| (it.from.get(), it.to.get())))
+}
+
+/// Reads each batch on its own, because the segments of two logs can end at different offsets.
+fn batches(log: &Log) -> Vec<Option<Bytes>> {
+    let first_batch = |bytes: Bytes| bytes.slice(..BatchHeader::parse(&bytes).unwrap().size_bytes());
+    contents(log).into_iter().map(|it| it.map(first_batch)).collect()
+}
+
+#[test]
+fn a_missing_segment_of_a_compacted_log_is_noticed_and_restored() {
+    for suffix in [".log", ""] {
+        let (disk, peer) = (fill(empty(1, compacted()), 3).disk().clone(), filled(0, 3));
+        remove_segment(&disk, 8, suffix);
+        let mut log = open_with(&disk, END, compacted());
+        assert_eq!(damage(&log), [(8, 16)], "{suffix}");
+        repair(&mut log, &peer).unwrap();
+        disk.restart();
+        assert_eq!(batches(&open_with(&disk, END, compacted())), batches(&peer));
+    }
+}
+
+#[test]
+fn missing_first_segments_are_restored_one_by_one_also_across_a_crash() {
+    let peer = filled(0, 3);
+    for (compact, suffix) in [(false, ".log"), (false, ""), (true, "")] {
+        let options = LogOptions {
+            is_replicated: true,
+            segment_size_bytes: 400,
+            compact,
+            ..LogOptions::default()
+        };
+        for call in 0.. {
+            let disk = fill(empty(call, options.clone()), 3).disk().clone();
+            remove_segment(&disk, 0, suffix);
+            remove_segment(&disk, 8, suffix);
+            disk.crash_at_call(disk.calls() + call);
+            let start = Start {
+                recovery_point: END,
+                ..Start::default()
+            };
+            if let Ok((mut log, _)) =
+                PartitionLog::open(disk.clone(), Path::new("/log/t-0"), options.clone(), start, NOW)
+            {
+                assert_eq!((log.log_start_offset(), damage(&log)), (Offset::ZERO, vec![(0, 16)]));
+                repair(&mut log, &peer);
+                assert!(disk.has_crashed() || damage(&log) == [(12, 16)], "{:?}", damage(&log));
+            }
+            let has_crashed = disk.has_crashed();
+            disk.crash_at_call(u64::MAX);
+            disk.restart();
+            let mut log = open_with(&disk, END, options.clone());
+            for _ in 0..3 {
+                repair(&mut log, &peer);
+            }
+            assert_eq!((damage(&log), batches(&log)), (vec![], batches(&peer)), "call {call}");
+            if !has_crashed {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn an_only_replica_starts_at_its_first_segment_as_in_kafka() {
+    let disk = filled(1, 3).disk().clone();
+    remove_segment(&disk, 0, "");
+    let log = open(&disk, END);
+    assert_eq!((log.log_start_offset().get(), damage(&log)), (8, vec![]));
+}
+
+#[test]
+fn lost_first_segments_do_not_hold_up_retention_by_size() {
+    let options = LogOptions {
+        is_replicated: true,
+        retention_bytes: Some(1),
+        ..LogOptions::default()
+    };
+    let disk = filled(1, 3).disk().clone();
+    remove_segment(&disk, 0, "");
+    let mut log = open_with(&disk, END, options);
+    log.enforce_retention(NOW, END).unwrap();
+    assert_eq!((log.log_start_offset().get(), damage(&log)), (16, vec![]));
+}
+
+#[test]
+fn a_copied_gap_before_the_last_batch_is_not_corruption_after_a_crash() {
+    let batches = batches(&filled(0, 3));
+    for (options, copied) in [
+        (compacted(), &[6][..]),
+        (compacted(), &[0, 6]),
+        (LogOptions::default(), &[0, 6]),
+    ] {
+        let mut log = empty(1, options.clone());
+        for offset in copied {
+            log.append(batches[*offset].as_ref().unwrap(), AppendAs::Follower, NOW)
+                .unwrap();
+        }
+        log.sync_now().unwrap();
+        log.disk().restart();
+        for recovery_point in [0, 4, 8] {
+            let log = open_with(log.disk(), Offset::new(recovery_point), options.clone());
+            assert_eq!((log.log_end_offset().get(), damage(&log)), (8, vec![]));
+        }
+    }
+}
+
+#[test]
+fn a_peer_that_has_removed_other_tombstones_is_no_source() {
+    let disk = fill(empty(1, compacted()), 3).disk().clone();
+    remove_segment(&disk, 8, "");
+    let mut log = open_with(&disk, END, compacted());
+    // The offsets below which this log and the peer have removed tombstones. Offsets 8 to 15 are lost.
+    let fitting = [(0, 0), (0, 8), (8, 2), (12, 12), (16, 20), (20, 20)];
+    let conflicting = [(0, 10), (10, 12), (12, 10), (20, 0), (20, 18)];
+    for (own, peer) in fitting.into_iter().chain(conflicting) {
+        log.set_tombstones_removed_to(Offset::new(own)).unwrap();
+        let fits = log.reader().can_repair_from(Offset::new(8), Offset::new(peer));
+        assert_eq!(fits, fitting.contains(&(own, peer)), "{own} {peer}");
+    }
 }

@@ -194,6 +194,8 @@ impl BrokerHalf {
             PartitionState::of(partition, self.scenario.in_sync_min),
         );
         if *before != state {
+            let (name, epoch) = (name_of(key.1), partition.in_sync_epoch(self.process.node));
+            self.directory.write_in_sync_epochs(epoch.map(|epoch| (&name, epoch)))?;
             world.note(format_args!(
                 "  broker {}, partition {}: {state:?}",
                 self.process.node, key.1

@@ -1370,9 +1370,9 @@ export interface components {
         /** @description Something that needs an operator's attention. */
         ClusterFault: {
             /**
-             * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `truncated_records`, `duplicate_address`,
-             *     `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`, `under_replicated_partitions`,
-             *     `replaced_voter`, `lagging_voter`, `standalone_configuration` or `stray_partitions`.
+             * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
+             *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
+             *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration` or `stray_partitions`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -1711,8 +1711,8 @@ export interface components {
         /** @description Something that needs an operator's attention. */
         Fault: {
             /**
-             * @description A code of `/api/v1/cluster/health`, or `disk_filling`, `groups_behind`, `processor_failed`, `processor_rejecting`
-             *     or `processor_retrying`.
+             * @description A code of `/api/v1/cluster/health`, or `disk_filling`, `group_beyond_end`, `groups_behind`, `processor_failed`,
+             *     `processor_rejecting` or `processor_retrying`.
              */
             code: string;
             /** @description The cause, as far as it is known. */
@@ -1785,7 +1785,7 @@ export interface components {
             end: number | null;
             /**
              * Format: int64
-             * @description The end offset minus the committed offset.
+             * @description The end offset minus the committed offset. Null if either is unknown, or the committed offset is beyond the end.
              */
             lag: number | null;
             /** @description The id of the member that the partition is assigned to. */

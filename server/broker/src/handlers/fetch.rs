@@ -200,7 +200,10 @@ impl Fetch {
                 ..FetchableTopicResponse::default()
             };
             for wanted in wanted {
-                let data = self.read(wanted, wait, &mut found);
+                let mut data = self.read(wanted, wait, &mut found);
+                if let (true, Ok(partition)) = (self.reader.is_repairing(), &wanted.partition) {
+                    replication::set_tombstones_removed_to(&mut data, partition.reader().tombstones_removed_to());
+                }
                 answer.partitions.push(data);
             }
             found.response.responses.push(answer);

@@ -37,7 +37,10 @@ impl Assigned<'_> {
     }
 
     pub(super) fn log_options(&self, broker: &Broker) -> LogOptions {
-        log_options(&self.settings, &broker.settings(), jitter(self.topic.id, self.index))
+        LogOptions {
+            is_replicated: self.partition.replicas.len() > 1,
+            ..log_options(&self.settings, &broker.settings(), jitter(self.topic.id, self.index))
+        }
     }
 }
 

@@ -17,11 +17,12 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 4] = [
+const KINDS: [FaultKind; 5] = [
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,
     FaultKind::StrayPartitions,
+    FaultKind::CorruptRecords,
 ];
 
 impl ClusterFault {

@@ -81,7 +81,7 @@ pub(crate) struct GroupOffset {
     /// The partition's end offset, or null if unavailable.
     #[schema(required)]
     end: Option<i64>,
-    /// The end offset minus the committed offset.
+    /// The end offset minus the committed offset. Null if either is unknown, or the committed offset is beyond the end.
     #[schema(required)]
     lag: Option<i64>,
     /// The id of the member that the partition is assigned to.
@@ -156,7 +156,8 @@ pub(crate) async fn describe(
                 end: end.map(|end| end.get()),
                 lag: committed
                     .zip(end)
-                    .map(|(committed, end)| end.since(committed.offset).max(0)),
+                    .map(|(committed, end)| end.since(committed.offset))
+                    .filter(|lag| *lag >= 0),
                 member: readers.get(partition).map(|member| (*member).to_owned()),
                 metadata: committed
                     .map(|committed| committed.metadata.clone())

@@ -24,8 +24,8 @@ const ABANDONED_AFTER_MS: i64 = DAY_MS;
 /// Something that needs an operator's attention.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(crate) struct Fault {
-    /// A code of `/api/v1/cluster/health`, or `disk_filling`, `groups_behind`, `processor_failed`, `processor_rejecting`
-    /// or `processor_retrying`.
+    /// A code of `/api/v1/cluster/health`, or `disk_filling`, `group_beyond_end`, `groups_behind`, `processor_failed`,
+    /// `processor_rejecting` or `processor_retrying`.
     pub(crate) code: &'static str,
     #[schema(inline)]
     pub(crate) severity: Severity,
@@ -56,7 +56,8 @@ pub(crate) struct Faults(Vec<Fault>);
 impl Faults {
     /// All faults, worst first.
     pub(crate) fn with_groups(&self, groups: &Groups, now: i64) -> Vec<Fault> {
-        let mut faults: Vec<Fault> = self.0.iter().cloned().chain(of_groups(groups, now)).collect();
+        let of_groups = [of_skipping_groups(groups), of_groups(groups, now)];
+        let mut faults: Vec<Fault> = self.0.iter().cloned().chain(of_groups.into_iter().flatten()).collect();
         faults.sort_by_key(|fault| fault.severity);
         faults
     }
@@ -125,6 +126,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         FaultKind::OfflinePartitions => counted(count, "offline partition"),
         FaultKind::UnderMinInSync => format!("Too few in-sync replicas in {}", counted(count, "partition")),
         FaultKind::UnderReplicated => counted(count, "under-replicated partition"),
+        FaultKind::CorruptRecords => format!("Broker {id} has corrupt records in {}", counted(count, "partition")),
         FaultKind::TruncatedRecords => format!("Broker {id} has set committed records aside"),
         FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
         FaultKind::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
@@ -220,6 +222,35 @@ fn of_processor(status: &ProcessorStatus) -> Option<Fault> {
         })
     });
     faults.min_by_key(|fault| (fault.severity, fault.code))
+}
+
+/// One fault for all groups whose offset is beyond the end of a partition. It explains the first.
+fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
+    let mut skipping = groups.by_name.iter().filter_map(|(name, group)| {
+        let beyond = group.current.positions.iter().filter(|it| it.is_beyond_end);
+        let partitions = Vec::from_iter(beyond.take(PARTITIONS_NAMED_MAX).map(|it| it.partition.to_string()));
+        (!partitions.is_empty()).then_some((name, partitions))
+    });
+    let (name, partitions) = skipping.next()?;
+    Some(Fault {
+        code: "group_beyond_end",
+        severity: Severity::Warning,
+        title: match skipping.count() {
+            0 => format!("Group {name} may skip new records"),
+            others => format!(
+                "Group {name} and {} may skip new records",
+                counted(others, "other group")
+            ),
+        },
+        detail: format!(
+            "Its committed offset is beyond the end of {}, as after an unclean election.",
+            partitions[0]
+        ),
+        remedy: "Move it to the end or to an earlier offset with `millstream group seek`, before producers resume."
+            .to_owned(),
+        subject: SubjectKind::Group.named(name),
+        partitions,
+    })
 }
 
 /// One fault for all groups. It explains the worst.

@@ -83,6 +83,9 @@ pub(crate) struct Position {
     pub(crate) waiting: Waiting,
     /// How far the offset has moved since the previous sample.
     advance: Option<i64>,
+    /// The committed offset in the previous sample.
+    previous: Option<i64>,
+    pub(super) is_beyond_end: bool,
 }
 
 /// A former member of a group.
@@ -258,7 +261,9 @@ impl GroupFigures {
                     (written, read) = (known_sum([written, log.written]), known_sum([read, count]));
                 }
                 if let Some((start, end)) = log.start.zip(log.end) {
-                    position.lag = Some((end - position.committed).max(0));
+                    // A sample reads the ends first, so only an offset from the previous one proves this.
+                    position.is_beyond_end = position.previous.min(Some(position.committed)) > Some(end);
+                    position.lag = Some((end - position.committed).max(0)).filter(|_| !position.is_beyond_end);
                     position.waiting.observe(position.committed.max(start), end, tick.now);
                 }
             }
@@ -278,7 +283,8 @@ impl GroupFigures {
         let positions = found.committed.iter().map(|(partition, offset)| {
             while earlier.next_if(|it| it.partition < *partition).is_some() {}
             let before = earlier.next_if(|it| it.partition == *partition);
-            let advance = tick.growth(before.as_ref().map(|it| it.committed), Some(offset.get()));
+            let previous = before.as_ref().map(|it| it.committed);
+            let advance = tick.growth(previous, Some(offset.get()));
             let (rate_read, waiting) = before.map(|it| (it.rate_read, it.waiting)).unwrap_or_default();
             Position {
                 partition: partition.clone(),
@@ -287,6 +293,8 @@ impl GroupFigures {
                 rate_read,
                 waiting,
                 advance,
+                previous,
+                is_beyond_end: false,
             }
         });
         self.positions = positions.collect();

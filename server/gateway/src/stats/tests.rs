@@ -247,6 +247,23 @@ fn a_group_falls_behind_catches_up_stalls_and_is_abandoned() {
 }
 
 #[test]
+fn a_group_beyond_the_end_is_a_fault_and_a_fast_reader_is_not() {
+    let mut script = Script::new();
+    script.committed = 50;
+    script.run(STEP_MS, 0, 0);
+    assert!(script.fault("group_beyond_end").is_none());
+    script.run(STEP_MS, 0, 0);
+    let fault = script.fault("group_beyond_end").unwrap();
+    assert_eq!(
+        (&*fault.title, script.group().lag),
+        ("Group g may skip new records", None)
+    );
+    script.committed = 0;
+    script.run(STEP_MS, 0, 0);
+    assert!(script.fault("group_beyond_end").is_none());
+}
+
+#[test]
 fn records_written_before_a_group_existed_do_not_count_in_its_trend() {
     let mut script = Script::new();
     script.stats.groups.by_name.clear();

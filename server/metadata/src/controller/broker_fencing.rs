@@ -2,6 +2,8 @@
 //!
 //! The record order matches Kafka. Fencing changes the partitions first. Unfencing changes the registration first.
 
+use std::time::Duration;
+
 use model::{BrokerId, DirectoryId, Monotonic};
 use protocol::internal_records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 
@@ -9,11 +11,39 @@ use super::partition_change::ReplicaLog;
 use super::{Controller, Outcome};
 use crate::image::{BrokerEpoch, BrokerRegistration, LOST_DIRECTORY};
 
+/// The longest that a restarted broker waits for others to be fenced. It gives up its registration after a minute.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(30);
+
 impl Controller {
     /// Ends the session of a broker whose process is known to have died. [`Controller::fence_stale_broker`] then fences
     /// it, and another incarnation may register. A later heartbeat starts a new session.
     pub fn end_session(&mut self, broker: BrokerId, epoch: BrokerEpoch) {
         self.heartbeats.end(broker, epoch);
+        if self.image().cluster.broker(broker).is_some_and(|it| it.epoch == epoch) {
+            self.reported_logs.forget(broker);
+            self.maintenance.invalidate();
+        }
+    }
+
+    /// Notes that a broker whose session this controller has inherited runs again on the same disk.
+    pub fn note_restart(&mut self, broker: BrokerId) {
+        self.heartbeats.restarted.insert(broker);
+    }
+
+    /// Whether a restarted broker must stay in sync until silent brokers have answered or are fenced.
+    ///
+    /// After a crash of all nodes, those that return would otherwise leave the in-sync replicas first. If the dead ones are
+    /// enough to commit, only they would be known to have all records, and the partition would wait for them.
+    pub(super) fn must_wait_its_turn(&self, broker: BrokerId, now: Monotonic) -> bool {
+        let is_awaited = |id: &&BrokerId| self.heartbeats.is_awaited(**id, TURN_WAIT_MAX, now);
+        let has_restarted = |id: &BrokerId| self.heartbeats.restarted.contains(id);
+        let mut changes = self.changes_where(|partition| partition.in_sync_replicas.contains(&broker));
+        has_restarted(&broker)
+            && changes.any(|change| {
+                let in_sync = &change.next.in_sync_replicas;
+                in_sync.iter().filter(is_awaited).count() >= change.settings.min_in_sync_replicas.max(1)
+                    && in_sync.iter().all(|id| is_awaited(&id) || has_restarted(id))
+            })
     }
 
     /// Fences one broker whose session has expired. Call repeatedly until it returns `None`.
@@ -21,7 +51,9 @@ impl Controller {
     pub fn fence_stale_broker(&self, now: Monotonic) -> Option<Outcome<BrokerId>> {
         let brokers = self.image().cluster.brokers.values();
         let mut unfenced = brokers.filter(|broker| !broker.fenced);
-        let stale = unfenced.find(|broker| self.heartbeats.session(broker, now).is_none())?;
+        let stale = unfenced.find(|broker| {
+            self.heartbeats.session(broker, now).is_none() && !self.must_wait_its_turn(broker.id, now)
+        })?;
         Some(Outcome {
             records: self.fencing_records(stale),
             response: stale.id,

@@ -71,7 +71,7 @@ impl Controller {
             Step::BeginShutdown => {
                 session.shutdown_offset = i64::try_from(records.len()).ok().map(|count| log_end.plus(count - 1));
             }
-            Step::Stop => self.heartbeats.end(broker.id, broker.epoch),
+            Step::Stop => self.end_session(broker.id, broker.epoch),
             Step::Stay | Step::Unfence | Step::Fence => {}
         }
         let is_fenced = match step {

@@ -23,9 +23,10 @@ const SILENCE: Duration = Duration::from_secs(3);
 
 impl Controller {
     /// # Errors
-    /// If the broker belongs to another cluster, its id is in use, or it does not support the finalized features.
+    /// If the broker belongs to another cluster, its id is in use, it does not support the finalized features, or it must
+    /// wait for other brokers.
     pub fn register_broker(
-        &self,
+        &mut self,
         request: &BrokerRegistrationRequest,
         context: &OpContext<'_>,
     ) -> Result<Outcome<BrokerRegistrationResponse>, Refusal> {
@@ -40,6 +41,13 @@ impl Controller {
             let message = format!("broker id {} is negative", request.broker_id);
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         };
+        if self.is_restart_from_before_activation(id, request, context.now) {
+            self.note_restart(id);
+        }
+        if self.must_wait_its_turn(id, context.now) {
+            let message = "Other brokers have not contacted this controller yet. Try again.";
+            return Err(Refusal::new(ErrorCode::RequestTimedOut, message));
+        }
         let existing = self.image().cluster.broker(id);
         let same = existing.filter(|broker| broker.incarnation_id == request.incarnation_id);
         if let Some(existing) = existing
@@ -107,6 +115,19 @@ impl Controller {
         Ok(Outcome {
             records,
             response: UnregisterBrokerResponse::default(),
+        })
+    }
+
+    fn is_restart_from_before_activation(
+        &self,
+        id: BrokerId,
+        request: &BrokerRegistrationRequest,
+        now: Monotonic,
+    ) -> bool {
+        self.image().cluster.broker(id).is_some_and(|existing| {
+            existing.incarnation_id != request.incarnation_id
+                && existing.directories.iter().any(|id| request.log_dirs.contains(id))
+                && self.heartbeats.session(existing, now).is_some_and(|it| it.is_inherited)
         })
     }
 

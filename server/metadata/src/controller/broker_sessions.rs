@@ -1,6 +1,6 @@
 //! The sessions of brokers: when each was last heard of. They are not persisted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{BrokerId, Monotonic, Offset, Uuid};
@@ -13,6 +13,8 @@ use crate::image::{BrokerEpoch, BrokerRegistration, Image};
 pub struct BrokerHeartbeats {
     session_timeout: Duration,
     brokers: BTreeMap<BrokerId, Session>,
+    /// The brokers that this controller has not heard of under their current registration, and that have started again.
+    pub(super) restarted: BTreeSet<BrokerId>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -58,6 +60,7 @@ impl BrokerHeartbeats {
         BrokerHeartbeats {
             session_timeout,
             brokers: sessions.collect(),
+            restarted: BTreeSet::new(),
         }
     }
 
@@ -87,8 +90,15 @@ impl BrokerHeartbeats {
         session.filter(|session| now.since(session.last_contact) < self.session_timeout)
     }
 
+    /// Whether no process of the broker has contacted this controller since it took over, less than `wait_max` ago.
+    pub(super) fn is_awaited(&self, id: BrokerId, wait_max: Duration, now: Monotonic) -> bool {
+        let is_silent = |session: &Session| session.is_inherited && now.since(session.last_contact) < wait_max;
+        self.brokers.get(&id).is_some_and(is_silent) && !self.restarted.contains(&id)
+    }
+
     /// Renews a session, or starts one.
     pub(super) fn touch(&mut self, id: BrokerId, epoch: BrokerEpoch, now: Monotonic) -> &mut Session {
+        self.restarted.remove(&id);
         let session = self.brokers.entry(id).or_insert(Session::new(epoch, now));
         if session.epoch != epoch {
             *session = Session::new(epoch, now);

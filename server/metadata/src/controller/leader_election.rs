@@ -116,6 +116,10 @@ impl Controller {
                             "Broker {broker} has not yet reported its log, which may be the most complete. Try again."
                         ),
                     ),
+                    Comparison::Best(Some(broker)) | Comparison::Complete { leader: broker, .. } => Refusal::new(
+                        ErrorCode::LeaderNotAvailable,
+                        format!("Broker {broker} has the most complete log, but is starting or stopping. Try again."),
+                    ),
                     _ => Refusal::bare(ErrorCode::EligibleLeadersNotAvailable),
                 })
             }

@@ -72,6 +72,10 @@ impl ReportedLogs {
         }
     }
 
+    pub(super) fn forget(&mut self, broker: BrokerId) {
+        self.0.remove(&broker);
+    }
+
     /// Forgets the brokers whose session has ended. Returns whether there were any.
     pub(super) fn retain(&mut self, has_session: impl Fn(BrokerId) -> bool) -> bool {
         let before = self.0.len();
@@ -116,12 +120,13 @@ pub(super) fn compare(candidates: &[Candidate<'_>]) -> Comparison {
         })
     };
     let witnesses = || logs().filter(|(it, _)| it.is_witness).map(|(_, log)| log);
-    let witness = witnesses().max_by_key(|log| log.position());
     let has_committed = |log: &LogSummary| logs().all(|(_, other)| log.contains(other, other.high_watermark));
     // The latest epoch alone is no proof. A leader commits records of earlier epochs too, and then a replica that missed
     // this can end in a later epoch than they have (the case of figure 8 in the Raft paper).
-    let has_witnessed = |log: &LogSummary| witness.is_none_or(|witness| log.contains(witness, witness.end));
-    let rank = |log: &LogSummary| (has_committed(log), has_witnessed(log), log.position(), !log.is_corrupt);
+    // So the log that was in sync last sets the standard. That need not be a witness's, which can be an old snapshot.
+    let newest = logs().max_by_key(|(it, log)| (log.currency(), it.is_witness, log.position()));
+    let is_current = |log: &LogSummary| newest.is_none_or(|(_, newest)| log.contains(newest, newest.end));
+    let rank = |log: &LogSummary| (has_committed(log), is_current(log), log.position(), !log.is_corrupt);
     let best = logs().rev().max_by_key(|(_, log)| rank(log)).map(|(it, _)| it.id);
 
     let established = candidates.iter().filter(|it| !it.is_new).count();
@@ -131,7 +136,7 @@ pub(super) fn compare(candidates: &[Candidate<'_>]) -> Comparison {
         false => established,
     };
     match best {
-        Some(leader) if witness.is_some() && answered >= required => Comparison::Complete {
+        Some(leader) if witnesses().next().is_some() && answered >= required => Comparison::Complete {
             leader,
             incomplete: Vec::from_iter(logs().filter(|(_, log)| !has_committed(log)).map(|(it, _)| it.id)),
         },

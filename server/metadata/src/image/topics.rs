@@ -213,6 +213,14 @@ impl PartitionImage {
             || (self.replicas.len() > 1 && cluster.has_online_directory(replica, self.directory_of(replica)))
     }
 
+    /// The leader epoch that `replica` must remember before it takes part in commits, if it is in sync. The first epoch is left
+    /// out, so that creating a topic takes no sync.
+    #[must_use]
+    pub fn in_sync_epoch(&self, replica: BrokerId) -> Option<LeaderEpoch> {
+        let is_in_sync = self.replicas.len() > 1 && self.leader.is_some() && self.in_sync_replicas.contains(&replica);
+        Some(self.leader_epoch).filter(|epoch| is_in_sync && *epoch > LeaderEpoch::ZERO)
+    }
+
     /// Whether an election could count on `replica` for the committed records.
     pub(crate) fn relies_on(&self, replica: BrokerId) -> bool {
         let sets = [

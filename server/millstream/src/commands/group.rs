@@ -132,7 +132,7 @@ struct Progress {
 
 impl Progress {
     fn lag(&self) -> Option<i64> {
-        Some(self.end?.since(self.committed?).max(0))
+        Some(self.end?.since(self.committed?)).filter(|lag| *lag >= 0)
     }
 }
 
@@ -141,6 +141,15 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
     let group = client.describe_group(context, id).await?;
     let offsets = client.group_offsets(context, id, None, false).await?;
     let progress = progress(session, &group, &offsets).await;
+    for row in progress
+        .iter()
+        .filter(|row| row.end.is_some() && row.committed > row.end)
+    {
+        tell(&format!(
+            "warning: the offset of {} is beyond its end, so the group may skip new records; run `millstream group seek`",
+            row.partition
+        ));
+    }
     if output.is_json() {
         print_json(&group_json(&group, &progress))?;
         return Ok(());

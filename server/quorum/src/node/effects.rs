@@ -7,6 +7,7 @@ use model::{ControllerEpoch, Offset};
 use protocol::internal_records::control::ControlRecord;
 use raft::{Effect, Exclusion, Log, Raft, RequestId, SendError, SnapshotId, Step};
 use storage::Disk;
+use storage::disk::is_full;
 use tracing::{error, info};
 
 use super::active::Active;
@@ -112,7 +113,7 @@ impl<D: Disk> Node<D> {
                 );
                 self.log.found(voters, now.wall)?;
             }
-            Effect::AdvanceHighWatermark(offset) => self.commit(offset)?,
+            Effect::AdvanceHighWatermark(offset) => self.commit(offset, now)?,
             Effect::Lead { epoch } => self.activate(epoch, now)?,
             Effect::Resign { epoch } => self.deactivate(epoch),
             Effect::Exclude(exclusion) => {
@@ -121,6 +122,7 @@ impl<D: Disk> Node<D> {
                     Exclusion::OtherCluster(address) => NodeError::WrongCluster { cluster_id, address },
                     Exclusion::OtherFounding(address) => NodeError::OtherFounding { cluster_id, address },
                     Exclusion::Recovered => NodeError::Recovered,
+                    Exclusion::Forked(offset) => NodeError::Diverged(offset),
                 });
             }
         }
@@ -171,11 +173,22 @@ impl<D: Disk> Node<D> {
 
     /// Committed records are never given up, whatever a leader says.
     fn check_uncommitted(&self, offset: Offset) -> Result<(), NodeError> {
-        let committed = self.high_watermark;
-        if offset < committed {
-            Err(NodeError::Diverged { offset, committed })
-        } else {
-            Ok(())
+        match offset < self.high_watermark.max(self.log.committed_offset()) {
+            true => Err(NodeError::Diverged(offset)),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn save_committed_offset(&mut self, now: Moment) -> Result<(), NodeError> {
+        // No other node can make the only voter truncate.
+        if self.log.voters().is_only(self.raft.node()) {
+            return Ok(());
+        }
+        match self.log.save_committed_offset(now.monotonic) {
+            Err(error) if !is_full(&error) => {
+                Err(MetadataLogError::io("cannot write the committed offset")(error).into())
+            }
+            _ => Ok(()),
         }
     }
 
@@ -198,7 +211,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    fn commit(&mut self, offset: Offset) -> Result<(), NodeError> {
+    fn commit(&mut self, offset: Offset, now: Moment) -> Result<(), NodeError> {
         self.high_watermark = self.high_watermark.max(offset);
         let committed = match &mut self.role {
             Role::Active(active) => active.take_committed(offset),
@@ -208,6 +221,10 @@ impl<D: Disk> Node<D> {
             }
         };
         if let Some((delta, image)) = committed {
+            if !delta.is_empty() {
+                self.log.note_committed(image.end_offset);
+                self.save_committed_offset(now)?;
+            }
             self.publish(delta, image);
         }
         Ok(())
@@ -255,6 +272,9 @@ impl<D: Disk> Node<D> {
                 active.controller.end_session(id, broker.epoch);
                 active.fence_stale_brokers(now);
             }
+        }
+        if let Some((id, _)) = earlier {
+            active.controller.note_restart(id);
         }
         for (id, broker_epoch) in self.dead_brokers.clone().into_iter().chain(earlier) {
             active.controller.end_session(id, broker_epoch);

@@ -52,10 +52,12 @@ pub enum NodeError {
     )]
     Recovered,
     #[error(
-        "the leader's metadata log differs from offset {offset} on, but this node has committed records up to \
-         {committed}: the quorum has lost data, or was founded again with the same cluster id"
+        "the controllers have lost metadata that this node has at offset {0}: one of them was restored from a snapshot, or \
+         they founded the cluster again. This node has kept its partitions, and may have the only copy of their latest records. \
+         Save those with `millstream log dump` before you start it with empty log directories. To keep its state in place of \
+         theirs, see `millstream cluster recover --help`"
     )]
-    Diverged { offset: Offset, committed: Offset },
+    Diverged(Offset),
     #[error("cannot encode a metadata record")]
     Record(#[source] metadata::RecordError),
     #[error("cannot start the quorum's thread")]

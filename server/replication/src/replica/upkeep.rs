@@ -1,7 +1,7 @@
 //! What a replica decides for the controller's elections and for the log cleaner.
 
 use metadata::LogSummary;
-use model::Timestamp;
+use model::{LeaderEpoch, Timestamp};
 use storage::compaction::{Backlog, Cleaning, CleaningLimits};
 use storage::{Disk, Durability};
 
@@ -13,13 +13,14 @@ impl<D: Disk> Replica<D> {
     /// Corrupt records count, because a leader can repair them and a follower would discard all records after them.
     /// Records whose epochs are gone too cannot be repaired.
     #[must_use]
-    pub fn summary(&self) -> Option<LogSummary> {
+    pub fn summary(&self, in_sync_epoch: Option<LeaderEpoch>) -> Option<LogSummary> {
         let end = self.epochs_lost_from().unwrap_or(self.log.log_end_offset());
         let epochs = self.log.reader().epochs();
         let with_records = epochs.entries().iter().filter(|it| it.start_offset < end);
         (!self.offline && !self.log.is_offline()).then(|| LogSummary {
             end,
             high_watermark: self.high_watermark.min(end),
+            in_sync_epoch,
             epochs: with_records.map(|it| (it.epoch, it.start_offset)).collect(),
             is_durable: self.log.options().durability == Durability::Fsync,
             is_corrupt: !self.log.damage().is_empty(),

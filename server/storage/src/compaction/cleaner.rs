@@ -418,7 +418,7 @@ pub(super) struct Output<F> {
     buffer: Vec<u8>,
     buffer_bytes: usize,
     /// The bytes in the file plus the bytes in the buffer.
-    size: u64,
+    pub(super) size: u64,
     /// The offset after the last batch.
     end: Offset,
     bases: batch_bases::Writer,

@@ -4,6 +4,8 @@
 //! cleaned segment. Nothing is truncated, and the old file stays until the new one is durable. A peer's batch is used
 //! only if its leader epoch is the one that this log lists for its offsets, which proves that it is the same batch. The
 //! epoch of the next valid batch proves that too. A crash can lose the first batch of an epoch together with its entry.
+//!
+//! Several lost segments in a row are one range. Each repair then fills one segment, and leaves an empty one for the rest.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -48,6 +50,27 @@ pub struct RepairedSegment<D: Disk> {
     end: Offset,
     /// The epochs that begin earlier than the log lists them.
     earlier_starts: BTreeMap<LeaderEpoch, Offset>,
+}
+
+impl<D: Disk> RepairedSegment<D> {
+    /// The offset after the segment.
+    #[must_use]
+    pub fn end(&self) -> Offset {
+        self.end
+    }
+}
+
+impl<D: Disk> LogReader<D> {
+    /// Whether a peer's copy of the corrupt range at `from` agrees with the rest of this log about the deleted keys. It does
+    /// not if one of the logs has removed a tombstone, and the other may still have the value that it deleted.
+    #[must_use]
+    pub fn can_repair_from(&self, from: Offset, peer_tombstones_removed_to: Offset) -> bool {
+        let (own, peer) = (self.tombstones_removed_to(), peer_tombstones_removed_to);
+        let to = self.damage().iter().map(|range| range.to).find(|to| *to > from);
+        let lacks_tombstones = peer > from && own < peer.min(to.unwrap_or(peer));
+        let has_deleted_values = own > from && peer < own;
+        !lacks_tombstones && !has_deleted_values
+    }
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -99,6 +122,15 @@ impl<D: Disk> PartitionLog<D> {
             for (epoch, start) in repaired.earlier_starts {
                 self.change_epochs(|epochs| epochs.start_earlier(epoch, start))?;
             }
+            if let Some(limit) = repaired.cleaned.replaced[0]
+                .limit()
+                .filter(|limit| *limit > repaired.end)
+            {
+                // The rest gets an entry of its own. A restart drops an entry whose first records are there.
+                self.shared().forget_lost(repaired.end, repaired.end);
+                self.shared().note_lost(repaired.end, limit);
+                self.insert_empty_segment(repaired.end)?;
+            }
         }
         let removed = self.swap_in(repaired.cleaned)?;
         self.shared().forget_lost(segment.base_offset, repaired.end);
@@ -132,7 +164,7 @@ impl<D: Disk> Repair<D> {
         let mut output = Output::create(&self.disk, &self.directory, base, BUFFER_BYTES, self.now)?;
         let (mut next, mut written_end, mut has_gaps) = (base.max(self.reader.log_start_offset()), base, false);
         let mut earlier_starts = BTreeMap::new();
-        while next < self.end {
+        while next < self.end && !(output.size >= self.options.segment_size_bytes.into() && self.is_rest_lost(next)) {
             let (batches, after) = self.batches(next, peers)?;
             for batch in Batches::new(&batches).map_while(Result::ok) {
                 let listed = self.reader.epoch_of(batch.header.last_offset());
@@ -146,15 +178,26 @@ impl<D: Disk> Repair<D> {
             next = after;
         }
         output.flush(pace)?;
+        let end = next.min(self.end);
         Ok(RepairedSegment {
             cleaned: CleanedSegment {
-                segment: output.finish(&self.disk, &self.directory, has_gaps.then_some(self.end))?,
+                segment: output.finish(&self.disk, &self.directory, has_gaps.then_some(end))?,
                 replaced: vec![self.segment.clone()],
                 tombstones_removed_to: Offset::ZERO,
             },
-            end: self.end,
+            end,
             earlier_starts,
         })
+    }
+
+    /// Whether the segment has no bytes for the offsets from `from` on.
+    fn is_rest_lost(&self, from: Offset) -> bool {
+        let is_damaged = self
+            .reader
+            .damage()
+            .iter()
+            .any(|it| it.from <= from && it.to >= self.end);
+        is_damaged && self.segment.holes().iter().all(|hole| hole.to <= from)
     }
 
     /// Returns the next batches, and a higher offset to continue from.

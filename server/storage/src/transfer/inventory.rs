@@ -7,13 +7,13 @@ use model::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use super::{LOST_AND_FOUND, TransferError};
 use crate::checkpoint::{
-    CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, LOG_START_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, is_copy,
-    read_checkpoint,
+    CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, IN_SYNC_EPOCH_CHECKPOINT, LOG_START_CHECKPOINT,
+    RECOVERY_POINT_CHECKPOINT, is_copy, read_checkpoint,
 };
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, RESERVE_FILE, read_file_if_there};
 use crate::file_names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SWAP_SUFFIX,
-    TEMPORARY_SUFFIX,
+    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST,
+    SWAP_SUFFIX, TEMPORARY_SUFFIX,
 };
 use crate::inspect::TRANSACTION_ENTRY_BYTES;
 use crate::leader_epochs::LeaderEpochs;
@@ -138,6 +138,7 @@ fn left_out_file(path: &Path, name: &str) -> Option<LeftOut> {
     let known = [
         CLEAN_SHUTDOWN_FILE,
         KNOWN_TIME_FILE,
+        IN_SYNC_EPOCH_CHECKPOINT,
         LOCK_FILE,
         META_PROPERTIES,
         RESERVE_FILE,
@@ -232,7 +233,7 @@ fn is_taken(name: &str) -> bool {
 fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
     matches!(Kind::parse(name), Some((Kind::Bases, _)))
-        || [LEADER_EPOCH_COPY, QUARANTINE_FILE, REMOVED_TOMBSTONES].contains(&name)
+        || [LEADER_EPOCH_COPY, QUARANTINE_FILE, REMOVED_TOMBSTONES, SEGMENT_LIST].contains(&name)
 }
 
 fn is_leftover(name: &str) -> bool {

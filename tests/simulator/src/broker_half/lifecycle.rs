@@ -11,7 +11,7 @@ use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
 use replication::alter_partition;
 
-use super::BrokerHalf;
+use super::{BrokerHalf, name_of};
 use crate::event::BrokerCall;
 use crate::scenario::{CLUSTER_ID, TOPIC, address_of};
 use crate::surroundings::Surroundings;
@@ -32,7 +32,10 @@ impl BrokerHalf {
             want_shut_down: self.wants_shutdown,
             ..Default::default()
         };
-        let summary = |topic, index| self.hosted.get(&(topic, index))?.replica.summary();
+        let summary = |topic, index| {
+            let in_sync_epoch = self.directory.in_sync_epoch_of(&name_of(index));
+            self.hosted.get(&(topic, index))?.replica.summary(in_sync_epoch)
+        };
         LogReports::collect(&self.image, self.process.node, summary).add_to(&mut heartbeat);
         self.send(BrokerCall::Lifecycle, controller, heartbeat, around);
         let directories = [self.directory_id(), LOST_DIRECTORY];

@@ -47,9 +47,11 @@ impl BrokerHalf {
             let mut lower = |end| self.directory.lower_checkpoints(&name_of(*index), end);
             replica.settle_torn_tail(now.wall, now.monotonic, &mut lower, effects)?;
             if let Some(repair) = replica.log_mut().begin_repair(Offset::ZERO, now.wall)? {
+                let own = replica.log().reader();
                 let mut copies = |from| {
                     let peers = around.readers.iter().filter(|((of, _), _)| of == index);
                     peers
+                        .filter(|(_, peer)| own.can_repair_from(from, peer.tombstones_removed_to()))
                         .filter_map(|(_, reader)| Some(read(reader, from..Offset::MAX).ok()?.bytes))
                         .collect()
                 };

@@ -37,6 +37,11 @@ impl Reader {
         }
     }
 
+    /// Whether the sender is a broker that repairs its own log.
+    pub(super) fn is_repairing(&self) -> bool {
+        self.replica_id == DEBUGGING_REPLICA_ID
+    }
+
     pub(super) fn source(
         &self,
         partition: &Partition,

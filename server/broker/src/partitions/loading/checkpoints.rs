@@ -1,10 +1,13 @@
-//! The checkpoint files of the log directories: recovery points, high watermarks, log start and cleaner offsets.
+//! The checkpoint files of the log directories: recovery points, high watermarks, log start and cleaner offsets,
+//! and in-sync epochs.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use model::{Offset, TopicPartition};
+use metadata::Image;
+use model::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use tracing::warn;
 
 use super::{LogDirectories, LogDirectoriesError, Partition};
 
@@ -80,6 +83,34 @@ impl LogDirectories {
         at.map_or(Offset::ZERO, |at| {
             state.directories[*at].log_directory.high_watermark_of(place)
         })
+    }
+
+    pub(crate) fn in_sync_epoch_of(&self, place: &TopicPartition) -> Option<LeaderEpoch> {
+        let state = self.lock();
+        state.directories[*state.places.get(place)?]
+            .log_directory
+            .in_sync_epoch_of(place)
+    }
+
+    /// Checkpoints the leader epochs in which the open logs are in sync, before their replicas act on `image`. A replica goes on
+    /// without the checkpoint if its disk is full, because the partition may have no other.
+    pub(crate) fn write_in_sync_epochs(&self, image: &Image, broker: BrokerId) {
+        let state = &mut *self.lock();
+        for (at, directory) in state
+            .directories
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, it)| it.is_writable())
+        {
+            let places = state.places.iter().filter(|(_, home)| **home == at);
+            let epochs = places.filter_map(|(place, _)| {
+                let partition = image.topics.partition(place.topic.as_str(), place.partition)?;
+                Some((place, partition.in_sync_epoch(broker)?))
+            });
+            if let Err(error) = directory.log_directory.write_in_sync_epochs(epochs) {
+                warn!(%error, "cannot checkpoint the epochs in which the replicas are in sync");
+            }
+        }
     }
 
     /// Checkpoints the high watermarks that have moved.

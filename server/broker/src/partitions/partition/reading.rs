@@ -87,6 +87,10 @@ impl Partition {
         self.current_log.load().reader.damage()
     }
 
+    pub(crate) fn reader(&self) -> storage::LogReader<crate::partitions::LogDisk> {
+        self.current_log.load().reader.clone()
+    }
+
     /// As [`LogReader::scrub`].
     pub(crate) fn scrub(
         &self,

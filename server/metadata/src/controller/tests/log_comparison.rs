@@ -21,6 +21,13 @@ fn ending(end: i64) -> LogSummary {
     log(&[(0, 0)], end)
 }
 
+fn in_sync_in(epoch: i32, log: LogSummary) -> LogSummary {
+    LogSummary {
+        in_sync_epoch: Some(LeaderEpoch::new(epoch)),
+        ..log
+    }
+}
+
 fn report(cluster: &mut Cluster, id: i32, log: &LogSummary) {
     let mut heartbeat = cluster.alive(id);
     LogReports::collect(cluster.image(), BrokerId::new(id), |_, _| Some(log.clone())).add_to(&mut heartbeat);
@@ -113,8 +120,61 @@ fn a_later_epoch_wins_over_a_witness_only_if_it_continues_its_log_or_was_committ
     for (other, expected) in [(later(10, 0), 1), (later(11, 0), 0), (later(10, 11), 0)] {
         let mut cluster = crash(three(), &[0, 1]);
         report(&mut cluster, 0, &other);
-        report(&mut cluster, 1, &ending(11));
+        report(&mut cluster, 1, &in_sync_in(2, ending(11)));
         assert_eq!(leader(&cluster), Some(expected), "{other:?}");
+    }
+}
+
+#[test]
+fn a_witness_from_a_snapshot_loses_to_a_later_epoch_that_has_replaced_its_last_records() {
+    for snapshot in [ending(11), in_sync_in(1, ending(11))] {
+        let mut cluster = crash(three(), &[0, 1]);
+        report(&mut cluster, 0, &log(&[(0, 0), (1, 10)], 12));
+        report(&mut cluster, 1, &snapshot);
+        assert_eq!(leader(&cluster), Some(0), "{snapshot:?}");
+    }
+}
+
+#[test]
+fn an_unclean_election_does_not_count_on_a_broker_that_has_just_stopped() {
+    let mut cluster = three();
+    configs::alter(&mut cluster, (2, "t"), configs::SET, "min.insync.replicas", Some("1"));
+    set_in_sync(&mut cluster, &[0]);
+    let mut cluster = crash(cluster, &[1, 2]);
+    let mut starting = BrokerHeartbeatRequest {
+        want_fence: true,
+        ..cluster.alive(2)
+    };
+    LogReports::collect(cluster.image(), BrokerId::new(2), |_, _| Some(ending(7))).add_to(&mut starting);
+    cluster.heartbeat(&starting).unwrap();
+    let mut running = cluster.alive(1);
+    LogReports::collect(cluster.image(), BrokerId::new(1), |_, _| Some(ending(5))).add_to(&mut running);
+    cluster.heartbeat(&running).unwrap();
+    assert_eq!(elect(&mut cluster, UNCLEAN, None), [ErrorCode::LeaderNotAvailable]);
+    starting.want_shut_down = true;
+    cluster.heartbeat(&starting).unwrap();
+    assert_eq!(elect(&mut cluster, UNCLEAN, None), [ErrorCode::None]);
+    assert_eq!(leader(&cluster), Some(1));
+}
+
+#[test]
+fn brokers_that_return_to_a_new_controller_stay_in_sync_until_the_dead_one_is_fenced() {
+    for dead in 0..3 {
+        let mut cluster = three();
+        configs::alter(&mut cluster, (2, "t"), configs::SET, "min.insync.replicas", Some("1"));
+        cluster.fail_over();
+        let returning = Vec::from_iter((0..3).filter(|id| *id != dead));
+        for id in &returning {
+            let refusal = cluster.register(&registration(*id, 2)).unwrap_err();
+            assert_eq!(refusal.code, ErrorCode::RequestTimedOut);
+        }
+        cluster.pass(9_000);
+        while let Some(fencing) = cluster.controller.fence_stale_broker(cluster.now) {
+            cluster.append(fencing);
+        }
+        let mut cluster = crash(cluster, &returning);
+        returning.iter().for_each(|id| report(&mut cluster, *id, &ending(5)));
+        assert_eq!(leader(&cluster), Some(returning[0]));
     }
 }
 

@@ -160,20 +160,20 @@ fn the_broker_of_the_controllers_own_process_need_not_be_waited_for() {
         let replay = Replay::from_image(cluster.image().clone());
         Controller::new(options, replay, Monotonic::default())
     };
-    let register = |controller: &Controller, id| {
+    let register = |controller: &mut Controller, id| {
         let context = OpContext {
             now: Monotonic::default(),
             entropy: &mut Seeded(1),
         };
         controller.register_broker(&registration(id, 2), &context).map(|_| ())
     };
-    let combined = restarted(Some(BrokerId::new(0)));
-    assert_eq!(register(&combined, 0), Ok(()));
+    let mut combined = restarted(Some(BrokerId::new(0)));
+    assert_eq!(register(&mut combined, 0), Ok(()));
     assert_eq!(
-        register(&combined, 1).unwrap_err().code,
+        register(&mut combined, 1).unwrap_err().code,
         ErrorCode::DuplicateBrokerRegistration
     );
-    assert!(register(&restarted(None), 0).is_err());
+    assert!(register(&mut restarted(None), 0).is_err());
 }
 
 #[test]

@@ -1,15 +1,16 @@
 //! `topic consume`: prints records from a given position or as a member of a consumer group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
 use std::pin::pin;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
+use client::admin::OffsetSpec;
 use client::group_member::Reset;
 use client::{Chunk, GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, Tail, TailOptions};
 use model::record_batch::Record;
-use model::{GroupId, TopicName, TopicPartition};
+use model::{ErrorCode, GroupId, TopicName, TopicPartition};
 
 use super::chosen_partitions;
 use super::record_format::{RecordFormat, envelope, write_readable};
@@ -93,10 +94,45 @@ fn output_argument(text: &str) -> Result<OutputArgument, String> {
 pub(crate) async fn run(session: &Session, mut args: ConsumeArgs) -> anyhow::Result<()> {
     args.apply_output()?;
     let mut printer = Printer::new(&args)?;
+    let without_end = tokio::select! {
+        () = printer.stop.requested() => return Ok(()),
+        found = partition_without_end(session, &args) => found,
+    };
     match &args.group {
-        Some(group) => consume_in_group(session, &args, group.clone(), &mut printer).await,
-        None => consume_from(session, &args, &mut printer).await,
+        Some(group) => consume_in_group(session, &args, group.clone(), &mut printer).await?,
+        None => consume_from(session, &args, &mut printer).await?,
     }
+    match without_end.filter(|_| !printer.is_done()) {
+        Some(partition) => anyhow::bail!(
+            "{partition} has further records that cannot be read until enough replicas are in sync; see `millstream cluster \
+             health`"
+        ),
+        None => Ok(()),
+    }
+}
+
+/// Finds a partition in which `--exit` would stop early. A new leader serves only the records that it knows to be committed,
+/// and it learns of the others from its followers.
+async fn partition_without_end(session: &Session, args: &ConsumeArgs) -> Option<TopicPartition> {
+    let (Session { client, context }, mut specs) = (session, BTreeMap::new());
+    for name in args.topics.iter().filter(|_| args.exit) {
+        // The read reports these errors.
+        let topic = client.describe_topic(context, name).await.ok()?;
+        for chosen in chosen_partitions(&topic, &args.partitions).ok()? {
+            let state = topic.partition(chosen.partition)?;
+            if state.leader.is_some() && state.in_sync_replicas.len() < state.replicas.len() {
+                specs.insert(chosen, OffsetSpec::Latest);
+            }
+        }
+    }
+    let ends = client
+        .list_available_offsets(context, &specs, Isolation::default())
+        .await;
+    let is_unknown =
+        |end: &Result<_, client::Error>| end.as_ref().is_err_and(|it| it.code() == ErrorCode::OffsetNotAvailable);
+    ends.into_iter()
+        .find(|(_, end)| is_unknown(end))
+        .map(|(partition, _)| partition)
 }
 
 impl ConsumeArgs {
@@ -219,7 +255,7 @@ async fn consume_in_group(
         };
         match described {
             Ok(_) => {}
-            Err(error) if !args.exit && error.code() == model::ErrorCode::UnknownTopicOrPartition => {
+            Err(error) if !args.exit && error.code() == ErrorCode::UnknownTopicOrPartition => {
                 tell(&format!("warning: topic {name} does not exist; waiting for it"))
             }
             Err(error) => return Err(error.into()),

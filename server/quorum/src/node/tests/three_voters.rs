@@ -139,7 +139,7 @@ impl Voters {
             }
         };
         match result {
-            Err(error @ (NodeError::OtherFounding { .. } | NodeError::Recovered)) => {
+            Err(error @ (NodeError::OtherFounding { .. } | NodeError::Recovered | NodeError::Diverged(_))) => {
                 drop(self.stopped.insert(to, error))
             }
             result => result.unwrap(),

@@ -1,6 +1,7 @@
 //! Voters that lose their disk or their log, and quorums that are founded again or recovered.
 
 use raft::{Identity, Mark};
+use storage::disk::{read_small_file, replace_file};
 
 use super::*;
 use crate::identity_file::{self, IDENTITY_FILE};
@@ -32,6 +33,14 @@ impl Voters {
         let mut options = voter_options(index);
         options.directory_id = Seeded(self.millis + index as u64).uuid();
         self.start(index, options);
+    }
+
+    fn assert_no_leader_until_reunited(&mut self) {
+        self.run(10_000);
+        assert_eq!(self.leader(), None);
+        self.isolated = None;
+        self.run(15_000);
+        self.assert_whole();
     }
 
     /// Asserts that all three nodes vote, follow one leader and have one mark.
@@ -177,11 +186,7 @@ fn a_voter_that_lost_its_log_votes_only_after_it_has_copied_it() {
     let mut voters = Voters::found();
     voters.isolated = Some(0);
     lose_log(&mut voters, 2);
-    voters.run(10_000);
-    assert_eq!(voters.leader(), None);
-    voters.isolated = None;
-    voters.run(15_000);
-    voters.assert_whole();
+    voters.assert_no_leader_until_reunited();
 }
 
 #[test]
@@ -196,11 +201,7 @@ fn a_voter_whose_log_directory_was_emptied_does_not_vote() {
     let mut options = voter_options(2);
     options.incarnation_id = Uuid::from_bytes([9; 16]);
     voters.start(2, options);
-    voters.run(10_000);
-    assert_eq!(voters.leader(), None);
-    voters.isolated = None;
-    voters.run(15_000);
-    voters.assert_whole();
+    voters.assert_no_leader_until_reunited();
 }
 
 #[test]
@@ -209,4 +210,47 @@ fn voters_that_all_lost_their_logs_found_no_new_cluster() {
     (0..3).for_each(|index| lose_log(&mut voters, index));
     voters.run(10_000);
     assert!(voters.nodes.iter().all(|node| node.log().voters().is_empty()));
+}
+
+/// Copies a node's identity and metadata log to a new disk.
+fn snapshot_of(disk: &SimDisk) -> SimDisk {
+    let copy = empty_disk(7);
+    for folder in [directory(), metadata_directory(&directory())] {
+        for entry in disk.list(&folder).unwrap().iter().filter(|it| !it.is_directory) {
+            let path = folder.join(&entry.name);
+            replace_file(&copy, &path, &read_small_file(disk, &path, usize::MAX).unwrap()).unwrap();
+        }
+    }
+    copy
+}
+
+#[test]
+fn a_node_keeps_its_log_if_a_snapshot_and_a_stale_voter_have_gone_on_without_it() {
+    let (intact, restored, stale) = (0, 1, 2);
+    for repeats_epoch in [false, true] {
+        let mut voters = Voters::found();
+        let snapshot = snapshot_of(&voters.disks[restored]);
+        voters.isolated = Some(stale);
+        if repeats_epoch {
+            voters.nodes[intact].begin_shutdown(at(voters.millis)).unwrap();
+        }
+        voters.run(5000);
+        let (leader, now) = (voters.leader().unwrap(), at(voters.millis));
+        voters.calls[0] = None;
+        submit(&mut voters.nodes[leader], register(1), now).unwrap();
+        voters.run(2000);
+        let registered = voters.nodes[intact].image().end_offset;
+        assert_eq!(voters.nodes[intact].image().cluster.brokers.len(), 1);
+
+        (voters.disks[restored], voters.isolated) = (snapshot, Some(intact));
+        (0..3).for_each(|index| voters.restart(index));
+        voters.run(20_000);
+        assert!(voters.nodes[stale].log().end().offset > registered);
+        let end = voters.nodes[intact].log().end();
+        assert_eq!(end.epoch == voters.nodes[stale].log().end().epoch, repeats_epoch);
+        voters.isolated = None;
+        voters.run(5000);
+        assert!(matches!(voters.stopped[&intact], NodeError::Diverged(_)));
+        assert_eq!((voters.stopped.len(), voters.nodes[intact].log().end()), (1, end));
+    }
 }
