@@ -213,7 +213,9 @@ impl Node {
         http.quorum.get_or_init(|| quorum.handle());
         let mut controller_listeners = RunningListeners::new();
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle()));
-        controller_listeners.serve(std::mem::take(&mut listeners.controller), &dispatch);
+        controller_listeners.serve(std::mem::take(&mut listeners.controller), |listener, stop| {
+            listener.serve(dispatch.clone(), stop)
+        });
         let node = Node {
             quorum,
             controller_listeners,

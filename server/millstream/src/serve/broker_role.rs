@@ -122,7 +122,9 @@ impl BrokerRole {
         let access_log = settings.http_access_log;
         let mut open = RunningListeners::new();
         let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone(), telemetry::report()));
-        open.serve(listeners, &broker_dispatch);
+        open.serve(listeners, |listener, stop| {
+            broker_dispatch.clone().serve(listener, stop)
+        });
         let listener = settings.listeners.inter_broker_name.as_str().into();
         let client = Client::in_process(
             broker_dispatch,

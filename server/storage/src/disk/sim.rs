@@ -435,6 +435,8 @@ impl Disk for SimDisk {
             .map(Path::to_owned)
             .collect();
         for path in missing.into_iter().rev() {
+            // These belong to an earlier directory of this name, which has been renamed or removed.
+            state.pending_names.retain(|(changed, _)| *changed != path);
             let above = parent(&path).to_owned();
             state.change_name(&above, NameChange::Add(path, Entry::Directory));
         }

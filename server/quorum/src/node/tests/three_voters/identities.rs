@@ -175,8 +175,6 @@ fn lose_log(voters: &mut Voters, index: usize) {
     disk.restart();
     let opened = open(&disk, voter_options(index), at(voters.millis));
     assert!(matches!(opened, Err(NodeError::Log(error)) if error.is_data_loss()));
-    // The simulated disk would apply unsynced names to the new directory of the same path.
-    disk.sync_directory(&metadata_directory(&directory())).unwrap();
     crate::discard_log(&disk, &directory(), Seeded(index as u64).uuid()).unwrap();
     voters.restart(index);
 }
