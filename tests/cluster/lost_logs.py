@@ -9,7 +9,6 @@ from steps.scenario import NO_TIMEOUTS, equal, scenario
 from steps.topic import NO_LEADER, Topic, batch, numbered
 
 VALUES = numbered(12)
-TRUNCATED = "truncated the log at records"
 KAFKA_STORAGE_ERROR = 56
 
 
@@ -85,25 +84,21 @@ def only_replica_restarts_empty_if_its_topic_allows_it(cluster, admin):
 
 @scenario
 def eligible_replica_with_a_deleted_directory_is_not_elected(cluster, admin):
-    with interrupted_refill(cluster, admin) as (follower, directory):
+    with interrupted_refill(cluster, admin) as directory:
         shutil.rmtree(directory)
-        follower.start()
-        until(follower.log, "the log starts again", lambda log: TRUNCATED in log)
 
 
 @scenario
-def eligible_replica_that_truncated_is_not_elected(cluster, admin):
-    with interrupted_refill(cluster, admin) as (follower, directory):
+def eligible_replica_that_lost_its_files_is_not_elected(cluster, admin):
+    with interrupted_refill(cluster, admin) as directory:
         for path in directory.iterdir():
             if path.name != "partition.metadata":
                 path.unlink()
-        follower.start()
-        until(follower.log, "the log starts again", lambda log: TRUNCATED in log)
 
 
 @contextmanager
 def interrupted_refill(cluster, admin):
-    """Yields a stopped eligible replica and its directory. The leader dies before that replica can fetch again."""
+    """Yields the directory of a stopped eligible replica. The leader dies before that replica can fetch again."""
     leader, follower, _ = cluster.form(controllers=1, brokers=2, settings=NO_TIMEOUTS)
     topic = admin.create("precious", [1, 2], configs={"min.insync.replicas": 2})
     # The follower learns from the second write that the first is committed.
@@ -112,7 +107,9 @@ def interrupted_refill(cluster, admin):
     follower.stop()
     topic.expect(isr={1}, elr={2})
     leader.freeze()
-    yield follower, follower.log_directory / "precious-0"
+    yield follower.log_directory / "precious-0"
+    follower.start()
+    until_equal(set(), lambda: topic.seen_by(follower)[0].elr, "the eligible replicas")
     follower.stop()
     leader.kill()
     follower.start()

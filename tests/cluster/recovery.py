@@ -108,6 +108,26 @@ def last_leader_from_an_old_snapshot_does_not_lead(cluster, admin):
 
 
 @scenario
+def replica_that_lost_a_segment_in_a_crash_of_all_waits_for_the_intact_one(cluster, admin):
+    damaged, intact, stale = cluster.form(combined=3, settings=SETTINGS)
+    topics = [admin.create(it, [2, 1, 3], configs={"internal.segment.bytes": 1024}) for it in ("first", "last")]
+    stale.kill()
+    for topic in topics:
+        topic.expect(isr={1, 2})
+        topic.write(*VALUES)
+    crash(damaged, intact)
+    for topic, position in zip(topics, (0, -1), strict=True):
+        topic.segments(damaged)[position].unlink()
+    cluster.start(damaged, stale)
+    for topic in topics:
+        topic.expect(leader=NO_LEADER)
+    intact.start()
+    for topic in topics:
+        topic.expect_stored(cluster.brokers, VALUES)
+    until_equal({}, lambda: faults(intact), "the faults")
+
+
+@scenario
 def intact_node_keeps_its_records_from_a_quorum_that_went_back_to_a_snapshot(cluster, admin):
     dump, recover = SECTIONS["A snapshot rolled the metadata back"]
     nodes = cluster.form(combined=3, settings=SETTINGS)
@@ -148,7 +168,7 @@ def intact_node_keeps_its_records_from_a_quorum_that_went_back_to_a_snapshot(clu
 
 @scenario
 def unclean_election_takes_the_longest_log_and_health_names_what_it_cost(cluster, admin):
-    (elect,), (dump, delete) = SECTIONS["Partitions stay offline"], SECTIONS["Records were truncated"]
+    (elect,), (dump, produce, delete) = SECTIONS["Partitions stay offline"], SECTIONS["Records were truncated"]
     first, second, third, _ = cluster.form(controllers=1, brokers=3)
     topic = admin.create("orders", [1, 2, 3])
     for node, value in ((first, "on three"), (second, "on two"), (third, "on one")):
@@ -166,6 +186,8 @@ def unclean_election_takes_the_longest_log_and_health_names_what_it_cost(cluster
     succeed(dump, third)
     lines = map(json.loads, (third.directory / "lost.json").read_text().splitlines())
     equal(["on one"], [line["value"] for line in lines if "value" in line], "the saved records")
+    succeed(produce, third)
+    equal(["on three", "on two", "on one"], topic.read(), "records after the saved ones were produced again")
     succeed(delete, third)
     until_equal({}, lambda: faults(first), "the faults")
 

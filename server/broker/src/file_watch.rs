@@ -76,7 +76,7 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
     (!files.is_empty()).then(|| ClusterFault {
         kind: FaultKind::TruncatedRecords,
         detail: format!(
-            "Broker {} discarded records that may have been acknowledged, after an unclean election or corruption. \
+            "Broker {} discarded records that may have been acknowledged, after an unclean election, a crash of all replicas or corruption. \
              Consumers no longer see them. A copy is in {}.",
             broker.id(),
             named.join(", ")

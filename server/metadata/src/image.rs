@@ -22,7 +22,7 @@ pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
 pub use features::FeaturesImage;
 pub use security::SecurityImage;
 pub use topics::{
-    LOST_DIRECTORY, LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage, UncleanElection,
+    ElectionEpoch, LOST_DIRECTORY, LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage,
 };
 
 pub(crate) const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";

@@ -37,7 +37,7 @@ pub struct LogSummary {
     pub in_sync_epoch: Option<LeaderEpoch>,
     /// The last [`LogSummary::EPOCHS_MAX`] epochs that have records, each with its start offset, ascending.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// Whether the replica syncs records before it acknowledges them, so that a crash loses none.
+    /// Whether the replica still has all that it has acknowledged: it syncs records first, and none of its files is missing.
     pub is_durable: bool,
     pub is_corrupt: bool,
 }

@@ -91,6 +91,9 @@ impl<D: Disk> Node<D> {
         }
         let (raft, mut identity) = (options.raft(), identity_file::read(&disk, log_directory)?);
         let (log, loaded) = MetadataLog::open(disk, log_directory, options.log, raft.listed_voters.clone(), now.wall)?;
+        if identity.has_met_fork && log.end().offset == Offset::ZERO {
+            return Err(NodeError::OtherHistory);
+        }
         // A node is marked once it has records. If they are gone, it is no longer the replica that acknowledged them.
         if identity.mark.is_some()
             && log.end().offset == Offset::ZERO

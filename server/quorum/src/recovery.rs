@@ -72,18 +72,24 @@ impl<D: Disk> Survivor<D> {
         let epoch = self.epoch.get().checked_add(EPOCHS_SKIPPED);
         let epoch = ControllerEpoch::new(epoch.ok_or(StartError::EpochsUsedUp)?);
         let kept = self.log.end();
-        let replaces = self.identity.mark.map_or(Uuid::ZERO, |mark| match mark.recovery {
-            // That recovery has not reached this log.
-            Some(earlier) if kept.epoch < earlier.epoch => earlier.replaces,
-            _ => mark.id,
-        });
+        let mark = self.identity.mark;
+        // An earlier recovery may not have reached this log.
+        let unfinished = mark.and_then(|mark| mark.recovery).filter(|it| kept.epoch < it.epoch);
+        let replaces = unfinished.map_or(mark.map_or(Uuid::ZERO, |mark| mark.id), |it| it.replaces);
+        let follows_fork = self.identity.has_met_fork || unfinished.is_some_and(|it| it.follows_fork);
         // The mark comes first. With it, the node takes no part in elections until the records follow.
         self.log.save_identity(&Identity {
             mark: Some(Mark {
                 id: mark_id,
-                recovery: Some(Recovery { replaces, kept, epoch }),
+                recovery: Some(Recovery {
+                    replaces,
+                    kept,
+                    epoch,
+                    follows_fork,
+                }),
             }),
             is_reclaiming_vote: false,
+            has_met_fork: false,
             ..self.identity
         })?;
         node.key.directory = self.identity.directory.unwrap_or(node.key.directory);

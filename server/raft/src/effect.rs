@@ -79,6 +79,8 @@ pub enum Exclusion {
     OtherFounding(Address),
     /// The quorum was recovered from a shorter log than this node's.
     Recovered,
+    /// The quorum was recovered from one of two histories, and this node's partitions may be of the other.
+    RecoveredFromFork,
     /// The leader has another batch of the same epoch at this offset.
     Forked(Offset),
 }

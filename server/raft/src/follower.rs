@@ -58,6 +58,7 @@ impl Follower {
             local.commit(high_watermark.min(end), step);
             if end >= high_watermark {
                 local.has_caught_up = true;
+                local.update_identity(step, |identity| identity.has_met_fork = false);
                 self.membership.poll(&self.leader, local, step);
             }
         }

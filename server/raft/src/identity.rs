@@ -18,6 +18,8 @@ pub struct Identity {
     pub directory: Option<DirectoryId>,
     /// Whether the node has begun to replace the voter that had its id, and is not a voter yet.
     pub is_reclaiming_vote: bool,
+    /// Whether the node has stopped because the leader lacked committed records, and has not caught up with a leader since.
+    pub has_met_fork: bool,
 }
 
 /// Identifies one founding or recovery of a quorum.
@@ -41,6 +43,8 @@ pub struct Recovery {
     pub kept: LogEnd,
     /// The epoch of the records that made it the only voter.
     pub epoch: ControllerEpoch,
+    /// The old quorum had two histories. Both used the same leader epochs, so their replicas cannot tell that they differ.
+    pub follows_fork: bool,
 }
 
 /// The mark on a message, and the directory id of its sender.
@@ -59,6 +63,8 @@ pub(crate) enum Relation {
     Successor,
     /// Likewise, but this node has records that the new quorum lacks.
     SuccessorWithLoss,
+    /// Likewise, and this node may belong to the history that the new quorum has left behind.
+    SuccessorOfFork,
     /// It still belongs to the quorum that this node's has replaced.
     Predecessor,
     Foreign,
@@ -87,10 +93,12 @@ impl Identity {
         match mark.recovery {
             _ if own_recovery.is_some_and(|it| it.replaces == mark.id) => Relation::Predecessor,
             Some(recovery) if is_replaced_by(recovery) => {
-                if log.end() > recovery.kept && log.end().epoch < recovery.epoch {
-                    Relation::SuccessorWithLoss
-                } else {
-                    Relation::Successor
+                let has_more = log.end() > recovery.kept && log.end().epoch < recovery.epoch;
+                let has_lost_log = self.mark.is_some() && log.end().offset == Offset::ZERO;
+                match has_more {
+                    _ if recovery.follows_fork && (has_more || has_lost_log) => Relation::SuccessorOfFork,
+                    true => Relation::SuccessorWithLoss,
+                    false => Relation::Successor,
                 }
             }
             // During an upgrade, two leaders may each mark the same quorum.
@@ -106,6 +114,7 @@ impl Identity {
             self.mark.map(|mark| format!("mark={mark}\n")),
             self.directory.map(|id| format!("directory={id}\n")),
             self.is_reclaiming_vote.then(|| "reclaiming=true\n".to_owned()),
+            self.has_met_fork.then(|| "forked=true\n".to_owned()),
         ];
         let text: String = lines.into_iter().flatten().collect();
         format!("{text}checksum={}\n", crc32c(text.as_bytes()))
@@ -124,6 +133,7 @@ impl Identity {
                 ("mark", value) => identity.mark = Some(Mark::parse(value)?),
                 ("directory", value) => identity.directory = Some(value.parse().ok()?),
                 ("reclaiming", _) => identity.is_reclaiming_vote = true,
+                ("forked", _) => identity.has_met_fork = true,
                 _ => {}
             }
         }
@@ -131,13 +141,22 @@ impl Identity {
     }
 }
 
-/// `ID`, or `ID REPLACES KEPT_EPOCH KEPT_OFFSET EPOCH` after a recovery.
+/// `ID`, or `ID REPLACES KEPT_EPOCH KEPT_OFFSET EPOCH [forked]` after a recovery.
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.id)?;
-        self.recovery.map_or(Ok(()), |Recovery { replaces, kept, epoch }| {
-            write!(f, " {replaces} {} {} {epoch}", kept.epoch, kept.offset)
-        })
+        self.recovery.map_or(
+            Ok(()),
+            |Recovery {
+                 replaces,
+                 kept,
+                 epoch,
+                 follows_fork,
+             }| {
+                let suffix = if follows_fork { " forked" } else { "" };
+                write!(f, " {replaces} {} {} {epoch}{suffix}", kept.epoch, kept.offset)
+            },
+        )
     }
 }
 
@@ -155,6 +174,7 @@ impl Mark {
                     offset: Offset::from_wire(words.next()?.parse().ok()?)?,
                 },
                 epoch: epoch(words.next()?)?,
+                follows_fork: words.next() == Some("forked"),
             }),
         };
         Some(Mark { id, recovery })
@@ -190,6 +210,7 @@ mod tests {
                 offset: Offset::new(70),
             },
             epoch: ControllerEpoch::new(1003),
+            follows_fork: true,
         };
         let full = Identity {
             mark: Some(Mark {
@@ -198,6 +219,7 @@ mod tests {
             }),
             directory: Some(Uuid::from_bytes([2; 16])),
             is_reclaiming_vote: true,
+            has_met_fork: true,
         };
         for identity in [Identity::default(), full] {
             let text = identity.render();

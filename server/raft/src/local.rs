@@ -158,6 +158,7 @@ impl Local {
         match relation {
             Relation::Successor => self.update_identity(step, |identity| identity.mark = stamp.map(|it| it.mark)),
             Relation::SuccessorWithLoss => step.effects.push(Effect::Exclude(Exclusion::Recovered)),
+            Relation::SuccessorOfFork => step.effects.push(Effect::Exclude(Exclusion::RecoveredFromFork)),
             Relation::Same | Relation::Predecessor | Relation::Foreign => {}
         }
         relation

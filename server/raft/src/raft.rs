@@ -422,7 +422,7 @@ impl Raft {
         match self.local.meet(stamp, step) {
             Relation::Same | Relation::Successor => {}
             Relation::Foreign => return Some(Reply::bare(ErrorCode::InconsistentClusterId, Body::OtherFounding)),
-            Relation::SuccessorWithLoss | Relation::Predecessor => return None,
+            Relation::SuccessorWithLoss | Relation::SuccessorOfFork | Relation::Predecessor => return None,
         }
         // The leader has confirmed that this node's log is a part of its own.
         if let (Some(stamp), Body::Records { .. }) = (stamp, &reply.body)

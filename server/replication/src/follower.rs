@@ -39,6 +39,7 @@ pub(crate) struct Follower {
     leader_epoch: LeaderEpoch,
     /// The leader's high watermark in its last answer that confirmed this log.
     leader_high_watermark: Offset,
+    pub(crate) has_heard_leader: bool,
 }
 
 impl Follower {
@@ -46,6 +47,7 @@ impl Follower {
         Follower {
             leader_epoch,
             leader_high_watermark: Offset::ZERO,
+            has_heard_leader: false,
         }
     }
 
@@ -53,9 +55,8 @@ impl Follower {
         self.leader_high_watermark
     }
 
-    /// Returns the position of the next fetch, or `None` until the log is synced.
-    pub(crate) fn position<D: Disk>(&self, log: &PartitionLog<D>) -> Option<FetchPosition> {
-        let offset = log.log_end_offset();
+    /// Returns the position of a fetch from `offset`, or `None` until the log is synced up to there.
+    pub(crate) fn position<D: Disk>(&self, log: &PartitionLog<D>, offset: Offset) -> Option<FetchPosition> {
         let is_durable = counted(log.options().durability, log.synced_offset(), offset) >= offset;
         is_durable.then(|| FetchPosition {
             leader_epoch: Some(self.leader_epoch),

@@ -22,6 +22,8 @@ pub struct PartitionState {
     pub is_recovering: bool,
     /// The leader epoch that the latest unclean election began, if this broker knows of one.
     pub unclean_epoch: Option<LeaderEpoch>,
+    /// Likewise for the latest election that compared logs.
+    pub compared_epoch: Option<LeaderEpoch>,
 }
 
 impl PartitionState {
@@ -43,6 +45,7 @@ impl PartitionState {
             in_sync_min: configured_min.min(established),
             is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,
             unclean_epoch: partition.last_unclean_election.0,
+            compared_epoch: partition.last_comparison.0,
         }
     }
 

@@ -251,6 +251,27 @@ impl<D: Disk> LogReader<D> {
         self.shared.with_epochs(LeaderEpochs::clone)
     }
 
+    /// Returns the last `count_max` epochs that have records below `end`, as far back as their start offsets are exact. A follower
+    /// that has copied a gap does not know which epochs began in it.
+    #[must_use]
+    pub fn exact_epochs(&self, end: Offset, count_max: usize) -> Vec<EpochStart> {
+        let epochs = self.epochs();
+        let with_records = epochs.entries().iter().rev().filter(|it| it.start_offset < end);
+        let mut exact = Vec::new();
+        for entry in with_records.take(count_max) {
+            exact.insert(0, *entry);
+            let before = Offset::from_wire(entry.start_offset.get() - 1);
+            if self.shared.has_gaps.load(Ordering::Relaxed)
+                && before.is_some_and(|before| {
+                    matches!(self.bytes_between(before, entry.start_offset, Wait::Allowed), Ok(0))
+                })
+            {
+                break;
+            }
+        }
+        exact
+    }
+
     /// The latest leader epoch, and where it began.
     #[must_use]
     pub fn latest_epoch(&self) -> Option<EpochStart> {

@@ -204,6 +204,12 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.damage.load_full()
     }
 
+    /// Whether some of the [`PartitionLog::damage`] is records that are missing from the files altogether.
+    #[must_use]
+    pub fn has_lost_files(&self) -> bool {
+        self.shared.quarantine.has_lost()
+    }
+
     #[must_use]
     pub fn producers(&self) -> &ProducerStates {
         &self.producers
@@ -406,7 +412,7 @@ impl<D: Disk> PartitionLog<D> {
             self.shared.offline.store(true, Ordering::Release);
             return Err(error);
         }
-        if self.shared.has_gaps.load(Ordering::Relaxed) {
+        if self.options.is_replicated || self.shared.has_gaps.load(Ordering::Relaxed) {
             self.write_segment_list(self.last_with_gaps, base_offset)?;
         }
         let next = Active::create(&self.disk, &self.directory, base_offset, now)?;

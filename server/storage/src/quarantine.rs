@@ -86,6 +86,10 @@ impl<D: Disk> Quarantine<D> {
         }
     }
 
+    pub(crate) fn has_lost(&self) -> bool {
+        !self.lock().lost.is_empty()
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -26,7 +26,8 @@ use crate::batch_bases::BatchBases;
 use crate::compaction::{complete_swaps, read_removed_tombstones};
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, is_full, remove_file_if_there};
 use crate::file_names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, REMOVED_TOMBSTONES, SEGMENT_LIST, TEMPORARY_SUFFIX, TRUNCATED_SUFFIX,
+    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST, TEMPORARY_SUFFIX,
+    TRUNCATED_SUFFIX,
 };
 use crate::log_reader::{DamagedRange, Shared};
 use crate::options::{Durability, LogOptions};
@@ -131,6 +132,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let has_saved_tails = names.iter().any(|entry| entry.name.ends_with(TRUNCATED_SUFFIX));
         let bases = opening.tidy(names)?;
+        opening.find_lost_end(bases.last().copied(), &recorded);
         let opened = if bases.is_empty() {
             opening.create(now)?
         } else {
@@ -453,6 +455,14 @@ impl<D: Disk> Opening<'_, D> {
             return Err(io::Error::other("no segment to load"));
         };
         self.finish_epochs(epochs, self.start.recovery_point, end);
+        // A process that was killed may have left a new epoch in the page cache. It must be durable with its records.
+        let latest = self.epochs.all.latest().filter(|_| self.epochs.are_of_this_boot);
+        if latest.is_some_and(|latest| latest.start_offset >= self.start.recovery_point) {
+            unsynced.push(
+                self.disk
+                    .open(&self.directory.join(LEADER_EPOCH_COPY), OpenMode::ReadWrite)?,
+            );
+        }
         if self.names_changed {
             // Removed files must not reappear after new records are appended.
             self.disk.sync_directory(self.directory)?;
@@ -501,7 +511,7 @@ impl<D: Disk> Opening<'_, D> {
         for base in bases.iter().rev() {
             let log = self.disk.open(&Kind::Log.path(self.directory, *base), OpenMode::Read)?;
             self.recovery.bytes_cut += log.size_bytes()?;
-            for kind in Kind::OF_SEGMENT {
+            for kind in Kind::OF_SEGMENT.into_iter().rev() {
                 remove_file_if_there(self.disk, &kind.path(self.directory, *base))?;
             }
             self.names_changed = true;

@@ -10,6 +10,7 @@ use model::Offset;
 use crate::disk::Disk;
 use crate::log_reader::{LogReader, ReadError};
 use crate::quarantine::examine;
+use crate::segment::Wait;
 
 /// The result of one scrubber step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,8 +53,9 @@ impl<D: Disk> LogReader<D> {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(None),
             examined => examined?,
         };
-        let known = segment.holes();
-        let found = *known != examined.holes || examined.is_list_useless;
+        let (known, known_damage) = (segment.holes(), self.damage());
+        let is_short = shared.lacks(segment, examined.next_offset, Wait::Allowed)?;
+        let found = *known != examined.holes || examined.is_list_useless || is_short;
         if found {
             // Check again without throttling, because the log may have been truncated meanwhile.
             shared.examine(segment)?;
@@ -61,7 +63,7 @@ impl<D: Disk> LogReader<D> {
         Ok(Some(Scrubbed {
             next,
             bytes: size,
-            found: found && *segment.holes() != *known,
+            found: found && (*segment.holes() != *known || self.damage() != known_damage),
         }))
     }
 }

@@ -6,16 +6,16 @@
 //! 0              the base offset of each sealed segment that had records at the last roll
 //! 120
 //! ```
-//! Only logs with gaps have the file, and Kafka ignores it. The cleaner does not update it: a merged segment keeps its last
+//! Only compacted and replicated logs have the file, and Kafka ignores it. The cleaner does not update it: a merged segment keeps its last
 //! batch, which shows that it has taken the place of the listed ones.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::path::Path;
 
 use model::Offset;
 
 use crate::checkpoint::{with_checksum, without_checksum};
-use crate::disk::{Disk, read_file_if_there, replace_file};
+use crate::disk::{Disk, File, OpenMode, read_file_if_there, replace_file};
 use crate::file_names::SEGMENT_LIST;
 
 const FILE_BYTES_MAX: usize = 32 << 20;
@@ -43,7 +43,14 @@ impl SegmentList {
         let first = self.last_with_gaps.map_or(-1, Offset::get);
         let offsets = std::iter::once(first).chain(self.sealed.iter().map(|base| base.get()));
         let text: String = offsets.map(|offset| format!("{offset}\n")).collect();
-        replace_file(disk, &directory.join(SEGMENT_LIST), with_checksum(&text).as_bytes())
+        let (path, bytes) = (directory.join(SEGMENT_LIST), with_checksum(&text).into_bytes());
+        match self.last_with_gaps {
+            Some(_) => replace_file(disk, &path, &bytes),
+            // A crash that loses the list only leaves a lost segment for a read or the scrubber to find.
+            None => disk
+                .open(&path, OpenMode::Replace)?
+                .write_all_at(&[IoSlice::new(&bytes)], 0),
+        }
     }
 }
 

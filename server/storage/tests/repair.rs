@@ -297,3 +297,69 @@ fn a_peer_that_has_removed_other_tombstones_is_no_source() {
         assert_eq!(fits, fitting.contains(&(own, peer)), "{own} {peer}");
     }
 }
+
+#[test]
+fn the_epochs_before_a_copied_gap_are_not_exact() {
+    let batches = batches(&filled(0, 3));
+    // The next epoch begins at offset 20.
+    for (copied, expected) in [(&[0, 18, 20][..], &[(3, 0), (4, 20)][..]), (&[0, 22], &[(4, 22)])] {
+        let mut log = empty(1, compacted());
+        for offset in copied {
+            log.append(batches[*offset].as_ref().unwrap(), AppendAs::Follower, NOW)
+                .unwrap();
+        }
+        let exact = log.reader().exact_epochs(END, 16);
+        assert_eq!(
+            Vec::from_iter(exact.iter().map(|it| (it.epoch.get(), it.start_offset.get()))),
+            expected
+        );
+    }
+}
+
+#[test]
+fn an_epoch_that_began_before_a_kill_survives_a_later_power_loss() {
+    let last = batches(&filled(0, 3)).swap_remove(20).unwrap();
+    for seed in 0..40 {
+        let mut log = empty(seed, LogOptions::default());
+        for batch in batches(&filled(0, 3))[..20].iter().step_by(2).flatten() {
+            log.append(batch, AppendAs::Follower, NOW).unwrap();
+        }
+        log.sync_now().unwrap();
+        log.append(&last, AppendAs::Follower, NOW).unwrap();
+        let disk = log.disk().clone();
+        open(&disk, Offset::new(20)).sync_now().unwrap();
+        disk.restart();
+        assert_eq!(damage(&open(&disk, Offset::new(22))), [], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_segment_that_left_no_files_is_found_at_the_start_of_a_replica_and_otherwise_by_the_scrubber() {
+    for is_replicated in [true, false] {
+        let options = LogOptions {
+            is_replicated,
+            ..LogOptions::default()
+        };
+        let disk = fill(empty(1, options.clone()), 3).disk().clone();
+        remove_segment(&disk, 8, "");
+        let log = open_with(&disk, END, options);
+        let scrubbed = log.reader().scrub(Offset::ZERO, |_| ControlFlow::Continue(()));
+        assert_eq!(
+            (scrubbed.unwrap().unwrap().found, damage(&log)),
+            (!is_replicated, vec![(8, 16)])
+        );
+    }
+}
+
+#[test]
+fn a_replica_notices_a_lost_last_segment_that_no_checkpoint_covers() {
+    let options = LogOptions {
+        is_replicated: true,
+        ..LogOptions::default()
+    };
+    let disk = filled(1, 3).disk().clone();
+    remove_segment(&disk, 16, ".log");
+    for _ in 0..2 {
+        assert!(open_with(&disk, Offset::ZERO, options.clone()).has_lost_files());
+    }
+}

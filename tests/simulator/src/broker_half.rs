@@ -133,6 +133,21 @@ impl BrokerHalf {
         self.carry_out(around)
     }
 
+    /// Whether this is the moment to kill a leader. The last one ends once it has committed the records of earlier epochs, and
+    /// the others while they have uncommitted records.
+    pub(crate) fn is_doomed(&self, around: &mut Surroundings) -> bool {
+        let first = self.hosted.iter().find(|((_, index), _)| index.get() == 0);
+        let Some(replica) = first.map(|(_, it)| &it.replica).filter(|it| it.is_leader()) else {
+            return false;
+        };
+        let is_committed = replica.high_watermark() == replica.log().log_end_offset();
+        match around.doomed_leaders {
+            0 => false,
+            1 => is_committed,
+            _ => !is_committed && around.world.random.percent(30),
+        }
+    }
+
     /// The broker epoch, once the image has this process's registration.
     fn epoch(&self) -> Option<i64> {
         let registration = self.image.cluster.broker(self.process.node)?;

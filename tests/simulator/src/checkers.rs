@@ -19,10 +19,10 @@ mod synced_majority;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use metadata::Image;
+use metadata::{Delta, Image};
 use model::{BrokerId, Offset, PartitionIndex};
 use replication::Replica;
-use storage::SimDisk;
+use storage::{Durability, SimDisk};
 
 use crate::event::ProcessId;
 use crate::scenario::{GROUPS_PARTITION, PARTITIONS};
@@ -45,10 +45,23 @@ pub(crate) struct Checkers {
 }
 
 impl Checkers {
-    pub(crate) fn on_image(&mut self, node: BrokerId, image: &Arc<Image>, running: &complete_leader::Logs) {
+    pub(crate) fn new(durability: Durability) -> Self {
+        let mut checkers = Checkers::default();
+        checkers.complete_leader.is_durable = durability == Durability::Fsync;
+        checkers
+    }
+
+    pub(crate) fn on_image(
+        &mut self,
+        node: BrokerId,
+        delta: &Delta,
+        image: &Arc<Image>,
+        running: &complete_leader::Logs,
+    ) {
         self.committed_prefix.on_image(node, image);
         if image.end_offset > self.image.end_offset {
-            self.complete_leader.check((&self.image, image), &self.records, running);
+            self.complete_leader
+                .check((&self.image, delta, image), &self.records, running);
             self.image = image.clone();
         }
     }

@@ -62,10 +62,11 @@ impl Cluster {
         }
         let around = Surroundings {
             network: Network::new(&mut world.random),
-            checkers: Checkers::default(),
+            checkers: Checkers::new(scenario.durability),
             workload: Workload::default(),
             readers: BTreeMap::new(),
             dead: None,
+            doomed_leaders: 0,
             world,
         };
         Cluster {
@@ -134,7 +135,7 @@ impl Cluster {
 
     fn heal(&mut self) {
         self.around.world.note(format_args!("healing"));
-        self.around.world.is_healed = true;
+        (self.around.world.is_healed, self.around.doomed_leaders) = (true, 0);
         self.around.network.cuts.clear();
         for node in self.nodes.values_mut() {
             node.disk.crash_at_call(u64::MAX);

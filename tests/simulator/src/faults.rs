@@ -24,12 +24,14 @@ enum Fault {
     RestoreSnapshot,
     /// The node never returns.
     Death,
+    /// Three leaders in a row are killed, so that their logs end in different epochs.
+    KillLeaders,
     Isolate,
     CutOneWay,
     Split,
 }
 
-const FAULTS: [Fault; 14] = [
+const FAULTS: [Fault; 15] = [
     Fault::Kill,
     Fault::Shutdown,
     Fault::Pause,
@@ -40,6 +42,7 @@ const FAULTS: [Fault; 14] = [
     Fault::ReplaceDisk,
     Fault::RestoreSnapshot,
     Fault::Death,
+    Fault::KillLeaders,
     Fault::Isolate,
     Fault::Isolate,
     Fault::CutOneWay,
@@ -89,9 +92,7 @@ impl Faults {
                 process.broker.keep_session(around);
             }
             // This mode does not promise to survive the loss of the page cache.
-            (Fault::PowerLoss | Fault::PowerLossAtDiskCall | Fault::PowerLossEverywhere, _)
-                if scenario.durability == Durability::Replicated =>
-            {
+            (Fault::PowerLoss | Fault::PowerLossAtDiskCall, _) if scenario.durability == Durability::Replicated => {
                 node.kill(around)
             }
             (Fault::Pause, Some(process)) => process.paused_until = world.now.plus(world.random.millis(50..6000)),
@@ -100,7 +101,12 @@ impl Faults {
                 .disk
                 .crash_at_call(node.disk.calls() + 1 + world.random.next_u64() % 150),
             (Fault::PowerLossEverywhere, _) => {
-                nodes.values_mut().for_each(|node| node.lose_power(around));
+                for node in nodes.values_mut() {
+                    match scenario.durability {
+                        Durability::Fsync => node.lose_power(around),
+                        Durability::Replicated => node.kill(around),
+                    }
+                }
                 // The worst time to lose a disk or a node is while no replica is trusted.
                 let node = nodes.get_mut(&id).expect("every id has a node");
                 match around.world.random.below(3) {
@@ -119,6 +125,7 @@ impl Faults {
                 self.has_lost_voter = true;
                 node.replace_disk(scenario, around);
             }
+            (Fault::KillLeaders, _) => around.doomed_leaders = 3,
             (Fault::Isolate, _) => cut(&ids, around, |from, to| (from == id) != (to == id)),
             (Fault::CutOneWay, _) => {
                 let (other, kind) = (world.random.pick(&ids), world.random.below(3));

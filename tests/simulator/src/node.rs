@@ -58,8 +58,8 @@ impl Process {
             Input::Quorum(input) => self.quorum.on_input(&input, &mut around.world)?,
         }
         anyhow::ensure!(!self.quorum.disk.has_crashed(), "the power has failed");
-        for (_, image) in self.quorum.flush(around) {
-            around.checkers.on_image(self.id.node, &image, &around.readers);
+        for (delta, image) in self.quorum.flush(around) {
+            around.checkers.on_image(self.id.node, &delta, &image, &around.readers);
             self.broker.on_image(image, &mut around.world);
         }
         self.broker.controller = self.quorum.node.raft().leader().map(|(id, _)| id);
@@ -151,7 +151,18 @@ impl Node {
             return around.world.schedule(pause, Event::Input(id, input));
         }
         let handled = process.handle(input, around);
+        let is_doomed = handled.is_ok() && process.broker.is_doomed(around);
         self.check(handled, around);
+        if is_doomed {
+            around
+                .world
+                .note(format_args!("node {} is killed as a leader", self.key.id));
+            around.doomed_leaders -= 1;
+            if self.snapshot.is_none() || around.doomed_leaders == 2 {
+                self.take_snapshot(around);
+            }
+            self.kill(around);
+        }
     }
 
     /// A process may fail only because the power did.

@@ -17,6 +17,8 @@ pub(crate) struct Surroundings {
     pub(crate) readers: Logs,
     /// The node that never returns.
     pub(crate) dead: Option<BrokerId>,
+    /// How many more leaders of the first partition are killed at a bad moment.
+    pub(crate) doomed_leaders: u32,
 }
 
 impl Surroundings {

@@ -183,7 +183,7 @@ impl ClusterState {
             commands.push(format!("`millstream cluster drain {id} --wait`"));
         }
         commands.push(format!("`millstream cluster unregister {id}`"));
-        let mut remedy = "Start it.".to_owned();
+        let mut remedy = "Start it. If it exits, its server log says why.".to_owned();
         // These steps need a controller, and a leader to copy each partition from.
         if self.quorum.is_some() && hosted().all(|(_, it)| it.leader.is_some()) {
             remedy += &format!(
@@ -284,7 +284,9 @@ impl ClusterState {
             }
             if self.quorum.is_some() {
                 let is_alone = |name| self.partitions[name].replicas.len() == 1;
-                if !partitions.iter().all(is_alone) {
+                if partitions.iter().all(|name| self.partitions[name].leader.is_some()) {
+                    steps.push("Or wait until it is fenced: another replica may then take over.".to_owned());
+                } else if !partitions.iter().all(is_alone) {
                     steps.push(ELECT_REMEDY.to_owned());
                 }
                 if partitions.iter().any(is_alone) {

@@ -66,12 +66,16 @@ impl Client {
     /// # Errors
     /// If no broker answers.
     pub async fn cluster_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
-        let mut state = self.layout(context).await?;
+        let mut state = self.all_brokers(context).await?;
         let entry = self.any_broker(None).await?;
-        let (reports, (quorum, settings), moves, mut configs, awaited) = tokio::join!(
+        let (reports, (quorum, settings), moves) = tokio::join!(
             self.broker_reports(context, &state),
             self.probe_quorum(context, &entry, &state),
             self.probe(context, &entry, ListPartitionReassignmentsRequest::default().into()),
+        );
+        // A broker may have restarted before it answered. Partitions that were read earlier would still show it as in sync.
+        self.add_partitions_to(&mut state, context).await?;
+        let (mut configs, awaited) = tokio::join!(
             self.configs_of_lagging(context, &entry, &state),
             self.awaited_replicas(context, &entry, &state),
         );
@@ -111,14 +115,23 @@ impl Client {
 
     /// The brokers and partitions alone.
     pub(super) async fn layout(&self, context: &CallContext) -> Result<ClusterState, Error> {
-        let mut state = match self.registered_brokers(context, true).await {
+        let mut state = self.all_brokers(context).await?;
+        self.add_partitions_to(&mut state, context).await?;
+        Ok(state)
+    }
+
+    async fn all_brokers(&self, context: &CallContext) -> Result<ClusterState, Error> {
+        match self.registered_brokers(context, true).await {
             // Kafka lists fenced brokers only since 4.0.
             Err(Error::Call {
                 source: CallError::Encode { .. },
                 ..
-            }) => self.registered_brokers(context, false).await?,
-            found => found?,
-        };
+            }) => self.registered_brokers(context, false).await,
+            found => found,
+        }
+    }
+
+    async fn add_partitions_to(&self, state: &mut ClusterState, context: &CallContext) -> Result<(), Error> {
         let request = MetadataRequest {
             topics: None,
             allow_auto_topic_creation: false,
@@ -146,7 +159,7 @@ impl Client {
                 Some((name, partition))
             }));
         }
-        Ok(state)
+        Ok(())
     }
 
     async fn registered_brokers(

@@ -9,6 +9,7 @@ use protocol::internal_records::metadata::{BrokerRegistrationChangeRecord, Metad
 
 use super::partition_change::ReplicaLog;
 use super::{Controller, Outcome};
+use crate::LogReports;
 use crate::image::{BrokerEpoch, BrokerRegistration, LOST_DIRECTORY};
 
 /// The longest that a restarted broker waits for others to be fenced. It gives up its registration after a minute.
@@ -25,9 +26,11 @@ impl Controller {
         }
     }
 
-    /// Notes that a broker whose session this controller has inherited runs again on the same disk.
-    pub fn note_restart(&mut self, broker: BrokerId) {
-        self.heartbeats.restarted.insert(broker);
+    /// Notes that a broker whose session this controller has inherited runs again on the same disk. Elections that compare
+    /// logs wait for it.
+    pub fn note_restart(&mut self, broker: BrokerId, now: Monotonic) {
+        self.heartbeats.restarted.insert(broker, now);
+        self.reported_logs.set(broker, Some(LogReports::default()));
     }
 
     /// Whether a restarted broker must stay in sync until silent brokers have answered or are fenced.
@@ -36,7 +39,7 @@ impl Controller {
     /// enough to commit, only they would be known to have all records, and the partition would wait for them.
     pub(super) fn must_wait_its_turn(&self, broker: BrokerId, now: Monotonic) -> bool {
         let is_awaited = |id: &&BrokerId| self.heartbeats.is_awaited(**id, TURN_WAIT_MAX, now);
-        let has_restarted = |id: &BrokerId| self.heartbeats.restarted.contains(id);
+        let has_restarted = |id: &BrokerId| self.heartbeats.restarted.contains_key(id);
         let mut changes = self.changes_where(|partition| partition.in_sync_replicas.contains(&broker));
         has_restarted(&broker)
             && changes.any(|change| {

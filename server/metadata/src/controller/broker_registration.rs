@@ -42,7 +42,7 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         };
         if self.is_restart_from_before_activation(id, request, context.now) {
-            self.note_restart(id);
+            self.note_restart(id, context.now);
         }
         if self.must_wait_its_turn(id, context.now) {
             let message = "Other brokers have not contacted this controller yet. Try again.";

@@ -1,6 +1,6 @@
 //! The sessions of brokers: when each was last heard of. They are not persisted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{BrokerId, Monotonic, Offset, Uuid};
@@ -14,7 +14,8 @@ pub struct BrokerHeartbeats {
     session_timeout: Duration,
     brokers: BTreeMap<BrokerId, Session>,
     /// The brokers that this controller has not heard of under their current registration, and that have started again.
-    pub(super) restarted: BTreeSet<BrokerId>,
+    /// Each has the time at which that was last seen.
+    pub(super) restarted: BTreeMap<BrokerId, Monotonic>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +61,7 @@ impl BrokerHeartbeats {
         BrokerHeartbeats {
             session_timeout,
             brokers: sessions.collect(),
-            restarted: BTreeSet::new(),
+            restarted: BTreeMap::new(),
         }
     }
 
@@ -93,7 +94,14 @@ impl BrokerHeartbeats {
     /// Whether no process of the broker has contacted this controller since it took over, less than `wait_max` ago.
     pub(super) fn is_awaited(&self, id: BrokerId, wait_max: Duration, now: Monotonic) -> bool {
         let is_silent = |session: &Session| session.is_inherited && now.since(session.last_contact) < wait_max;
-        self.brokers.get(&id).is_some_and(is_silent) && !self.restarted.contains(&id)
+        self.brokers.get(&id).is_some_and(is_silent) && !self.restarted.contains_key(&id)
+    }
+
+    /// Whether the broker has started again, and is expected to register in a moment.
+    pub(super) fn is_starting(&self, id: BrokerId, now: Monotonic) -> bool {
+        self.restarted
+            .get(&id)
+            .is_some_and(|at| now.since(*at) < self.session_timeout)
     }
 
     /// Renews a session, or starts one.

@@ -5,7 +5,7 @@
 //!
 //! - every running replica has reported its log,
 //! - a witness is among them, and
-//! - they are a majority of the replicas. If no witness syncs its records, they must be all replicas.
+//! - they are a majority of the replicas. If no witness syncs its records and has all its files, they must be all replicas.
 //!
 //! An unclean election needs only the first condition. The reports are not persisted: each heartbeat repeats them.
 

@@ -81,9 +81,8 @@ impl Controller {
     pub fn maintain(&mut self, context: &mut OpContext<'_>) -> Vec<MetadataRecord> {
         let (cluster, heartbeats) = (&self.replay.image().cluster, &self.heartbeats);
         let has_session = |id| {
-            cluster
-                .broker(id)
-                .is_some_and(|it| heartbeats.session(it, context.now).is_some())
+            let session = cluster.broker(id).and_then(|it| heartbeats.session(it, context.now));
+            session.is_some() || heartbeats.is_starting(id, context.now)
         };
         self.maintenance.has_changes |= self.reported_logs.retain(has_session);
         if self.maintenance.has_changes {

@@ -72,15 +72,17 @@ pub struct PartitionImage {
     pub leader_recovery_state: LeaderRecoveryState,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
-    pub last_unclean_election: UncleanElection,
+    pub last_unclean_election: ElectionEpoch,
+    /// The last election of a replica that was neither in sync nor eligible.
+    pub last_comparison: ElectionEpoch,
 }
 
-/// The leader epoch that the latest unclean election began. Snapshots have no field for it, so a node knows it only if
+/// The leader epoch that an election began. Snapshots have no field for it, so a node knows it only if
 /// it has replayed that record. It therefore takes no part in comparing images.
 #[derive(Clone, Copy, Eq, Debug, Default)]
-pub struct UncleanElection(pub Option<LeaderEpoch>);
+pub struct ElectionEpoch(pub Option<LeaderEpoch>);
 
-impl PartialEq for UncleanElection {
+impl PartialEq for ElectionEpoch {
     fn eq(&self, _: &Self) -> bool {
         true
     }
@@ -109,7 +111,8 @@ impl PartitionImage {
                 value: record.leader_epoch.into(),
             })?,
             partition_epoch: PartitionEpoch(record.partition_epoch),
-            last_unclean_election: UncleanElection::default(),
+            last_unclean_election: ElectionEpoch::default(),
+            last_comparison: ElectionEpoch::default(),
         };
         partition.check(record.topic_id, record.partition_id)
     }
@@ -173,7 +176,12 @@ impl PartitionImage {
             next.leader_recovery_state = recovery_state(record.leader_recovery_state)?;
         }
         if next.leader_recovery_state == LeaderRecoveryState::Recovering && next.leader != self.leader {
-            next.last_unclean_election = UncleanElection(Some(next.leader_epoch));
+            next.last_unclean_election = ElectionEpoch(Some(next.leader_epoch));
+        }
+        let was_trusted =
+            |id: BrokerId| self.in_sync_replicas.contains(&id) || self.eligible_leader_replicas.contains(&id);
+        if self.leader.is_none() && next.leader.is_some_and(|id| !was_trusted(id)) {
+            next.last_comparison = ElectionEpoch(Some(next.leader_epoch));
         }
         next.partition_epoch = PartitionEpoch(self.partition_epoch.0.wrapping_add(1));
         next.check(record.topic_id, record.partition_id)

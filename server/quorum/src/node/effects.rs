@@ -5,7 +5,7 @@ use std::sync::Arc;
 use metadata::{Controller, Delta, Image, Replay};
 use model::{ControllerEpoch, Offset};
 use protocol::internal_records::control::ControlRecord;
-use raft::{Effect, Exclusion, Log, Raft, RequestId, SendError, SnapshotId, Step};
+use raft::{Effect, Exclusion, Identity, Log, Raft, RequestId, SendError, SnapshotId, Step};
 use storage::Disk;
 use storage::disk::is_full;
 use tracing::{error, info};
@@ -122,7 +122,8 @@ impl<D: Disk> Node<D> {
                     Exclusion::OtherCluster(address) => NodeError::WrongCluster { cluster_id, address },
                     Exclusion::OtherFounding(address) => NodeError::OtherFounding { cluster_id, address },
                     Exclusion::Recovered => NodeError::Recovered,
-                    Exclusion::Forked(offset) => NodeError::Diverged(offset),
+                    Exclusion::RecoveredFromFork => NodeError::OtherHistory,
+                    Exclusion::Forked(offset) => self.diverged(offset),
                 });
             }
         }
@@ -174,8 +175,20 @@ impl<D: Disk> Node<D> {
     /// Committed records are never given up, whatever a leader says.
     fn check_uncommitted(&self, offset: Offset) -> Result<(), NodeError> {
         match offset < self.high_watermark.max(self.log.committed_offset()) {
-            true => Err(NodeError::Diverged(offset)),
+            true => Err(self.diverged(offset)),
             false => Ok(()),
+        }
+    }
+
+    /// Remembers that the cluster has two histories, so that no recovery mixes their partitions.
+    fn diverged(&self, offset: Offset) -> NodeError {
+        let identity = Identity {
+            has_met_fork: true,
+            ..self.raft.identity()
+        };
+        match self.log.save_identity(&identity) {
+            Ok(()) => NodeError::Diverged(offset),
+            Err(error) => error.into(),
         }
     }
 
@@ -273,11 +286,11 @@ impl<D: Disk> Node<D> {
                 active.fence_stale_brokers(now);
             }
         }
-        if let Some((id, _)) = earlier {
-            active.controller.note_restart(id);
-        }
         for (id, broker_epoch) in self.dead_brokers.clone().into_iter().chain(earlier) {
             active.controller.end_session(id, broker_epoch);
+        }
+        if let Some((id, _)) = earlier {
+            active.controller.note_restart(id, now.monotonic);
         }
         if !self.dead_brokers.is_empty() {
             active.fence_stale_brokers(now);

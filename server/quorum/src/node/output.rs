@@ -52,6 +52,12 @@ pub enum NodeError {
     )]
     Recovered,
     #[error(
+        "the cluster has had two histories, and this node's partitions may belong to the one that was given up. They cannot be \
+         merged with the others. Save the records that you need with `millstream log dump`, and start this node with empty log \
+         directories"
+    )]
+    OtherHistory,
+    #[error(
         "the controllers have lost metadata that this node has at offset {0}: one of them was restored from a snapshot, or \
          they founded the cluster again. This node has kept its partitions, and may have the only copy of their latest records. \
          Save those with `millstream log dump` before you start it with empty log directories. To keep its state in place of \

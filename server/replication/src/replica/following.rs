@@ -1,6 +1,6 @@
 //! The inputs of a replica that follows.
 
-use model::{BrokerId, Timestamp};
+use model::{BrokerId, LeaderEpoch, Timestamp};
 use storage::Disk;
 
 use super::{Effect, Replica, Role};
@@ -10,17 +10,16 @@ use crate::waiters::WaiterId;
 
 impl<D: Disk> Replica<D> {
     /// Returns the position to fetch from `leader`. Returns `None` if this replica does not follow that broker, is
-    /// offline or must first sync or settle a torn tail.
+    /// offline or must first sync or settle a torn tail. Before it truncates one, it fetches once from its start.
     #[must_use]
     pub fn fetch_position(&self, leader: BrokerId) -> Option<FetchPosition> {
         match &self.role {
-            Role::Follower(follower)
-                if self.state.leader == Some(leader)
-                    && !self.offline
-                    && self.torn_from().is_none()
-                    && !self.must_withdraw() =>
-            {
-                follower.position(&self.log)
+            Role::Follower(follower) if self.state.leader == Some(leader) && !self.offline && !self.must_withdraw() => {
+                match self.torn_from() {
+                    None => follower.position(&self.log, self.log.log_end_offset()),
+                    Some(_) if follower.has_heard_leader => None,
+                    Some(from) => follower.position(&self.log, from),
+                }
             }
             _ => None,
         }
@@ -41,13 +40,15 @@ impl<D: Disk> Replica<D> {
         lower_checkpoints: &mut LowerCheckpoints<'_>,
         effects: &mut Vec<Effect>,
     ) -> Result<Option<WaiterId>, FollowError> {
+        // The high watermark of a replica lags, after a crash by seconds. So any record may have been committed if an election
+        // since then can have discarded such records.
+        let may_have_lost_election = asked.last_epoch < self.state.unclean_epoch.max(self.missed_comparison());
         let (Role::Follower(follower), false) = (&mut self.role, self.offline) else {
             return Ok(None);
         };
-        // The high watermark of a replica lags, after a crash by seconds. Only an unclean election can discard committed
-        // records, so after one any record may have been committed.
-        let predates_unclean_election = asked.last_epoch < self.state.unclean_epoch;
-        let committed = if predates_unclean_election {
+        follower.has_heard_leader |=
+            asked.leader_epoch == Some(self.state.leader_epoch) && !matches!(fetched, Fetched::Refused(_));
+        let committed = if may_have_lost_election {
             asked.offset
         } else {
             self.high_watermark
@@ -59,6 +60,15 @@ impl<D: Disk> Replica<D> {
         self.want_sync(effects);
         applied?;
         Ok((self.durable_end() < log_end).then(|| self.fetchers.add(log_end, &mut self.numbers)))
+    }
+
+    /// The epoch of the last election that compared logs, unless this replica's was among them. The others may have been
+    /// snapshots.
+    fn missed_comparison(&self) -> Option<LeaderEpoch> {
+        let reported_for = self.leaderless_epoch.map(|epoch| epoch.get().saturating_add(1));
+        self.state
+            .compared_epoch
+            .filter(|epoch| reported_for < Some(epoch.get()))
     }
 
     /// Returns how many committed records a follower lacked at the leader's last answer.

@@ -2,11 +2,12 @@
 //!
 //! Either the disk wrote unsynced pages out of order, or acknowledged records have rotted. Recovery cannot tell which
 //! and keeps everything. The other replicas settle the question:
-//! - A follower truncates. It left the in-sync replicas with its crash, and its leader has all committed records.
+//! - A follower truncates once its leader has answered a fetch. It left the in-sync replicas with its crash, and its leader has
+//!   all committed records. A leader that the metadata only names may have died in the same crash.
 //!   After a clean restart it may still be an eligible leader replica, and must withdraw first.
 //! - A leader admits no follower until the range is repaired, or until all followers have shown that they lack it too.
 //!   A commit that needs two replicas then never covered it, and the leader truncates. If a follower stays away, a
-//!   majority decides. The leader keeps a copy of what it truncates.
+//!   majority decides, unless files are lost: a crash does not do that. The leader keeps a copy of what it truncates.
 //! - A leader that commits alone passes the range at once. It is ordinary corruption from then on.
 
 use std::io;
@@ -109,12 +110,12 @@ impl<D: Disk> Replica<D> {
     fn safe_end(&self, torn_from: Offset, now: Monotonic) -> Option<Offset> {
         let replicated_end = match self.role {
             Role::Idle => return None,
-            Role::Follower(_) if self.is_eligible() => return None,
+            Role::Follower(ref follower) if self.is_eligible() || !follower.has_heard_leader => return None,
             Role::Follower(_) => torn_from,
             Role::Leader(_) => {
                 let ends = self.followers().filter_map(|it| Some(it.last_fetch?.0.offset));
                 let (ends, replicas) = (ends.collect::<Vec<_>>(), self.state.replicas.len());
-                let has_waited = now.since(self.torn_leader_since?) >= FOLLOWER_WAIT_MAX;
+                let has_waited = now.since(self.torn_leader_since?) >= FOLLOWER_WAIT_MAX && !self.log.has_lost_files();
                 if 1 + ends.len() < if has_waited { replicas / 2 + 1 } else { replicas } {
                     return None;
                 }

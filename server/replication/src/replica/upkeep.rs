@@ -15,14 +15,13 @@ impl<D: Disk> Replica<D> {
     #[must_use]
     pub fn summary(&self, in_sync_epoch: Option<LeaderEpoch>) -> Option<LogSummary> {
         let end = self.epochs_lost_from().unwrap_or(self.log.log_end_offset());
-        let epochs = self.log.reader().epochs();
-        let with_records = epochs.entries().iter().filter(|it| it.start_offset < end);
+        let epochs = self.log.reader().exact_epochs(end, LogSummary::EPOCHS_MAX);
         (!self.offline && !self.log.is_offline()).then(|| LogSummary {
             end,
             high_watermark: self.high_watermark.min(end),
             in_sync_epoch,
-            epochs: with_records.map(|it| (it.epoch, it.start_offset)).collect(),
-            is_durable: self.log.options().durability == Durability::Fsync,
+            epochs: epochs.iter().map(|it| (it.epoch, it.start_offset)).collect(),
+            is_durable: self.log.options().durability == Durability::Fsync && !self.log.has_lost_files(),
             is_corrupt: !self.log.damage().is_empty(),
         })
     }

@@ -213,7 +213,8 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn remove_segment_files(&self, base_offset: Offset) -> io::Result<()> {
-        for kind in Kind::OF_SEGMENT {
+        // The log goes last. Indexes without it would look like a lost segment after a crash.
+        for kind in Kind::OF_SEGMENT.into_iter().rev() {
             remove_file_if_there(&self.disk, &kind.path(&self.directory, base_offset))?;
         }
         Ok(())

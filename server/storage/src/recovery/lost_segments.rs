@@ -7,6 +7,7 @@ use model::Offset;
 
 use super::Opening;
 use crate::disk::{Disk, File};
+use crate::quarantine::Recorded;
 use crate::segment::{Segment, Wait};
 
 impl<D: Disk> Opening<'_, D> {
@@ -37,6 +38,24 @@ impl<D: Disk> Opening<'_, D> {
             }
         }
         Ok(())
+    }
+
+    /// Makes recovery expect the first record of a lost segment after `last`, the base offset of the last that exists. The
+    /// recovery point may be too old to show the loss, and an election must not take this log for complete.
+    pub(super) fn find_lost_end(&mut self, last: Option<Offset>, recorded: &Recorded) {
+        let mut ends = Vec::from_iter(
+            self.without_log
+                .iter()
+                .filter(|base| Some(**base) > last)
+                .map(|base| base.plus(1)),
+        );
+        // An earlier start may have found the loss, and removed the index files.
+        if let Recorded::Lines(lines) = recorded {
+            ends.extend(lines.iter().filter(|it| it.bytes.is_empty()).map(|it| it.range.to));
+        }
+        if self.options.is_replicated {
+            self.start.recovery_point = ends.into_iter().fold(self.start.recovery_point, Offset::max);
+        }
     }
 
     /// Finds the lost segments before `first`, the base offset of the first that exists. The leader epochs show where the log

@@ -1,11 +1,12 @@
 //! No committed record is lost while a replica that has all of them is up.
 //!
-//! If none is up, an election may lose records only after a disk was lost or at an operator's command.
+//! If none is up, an election may lose records only at an operator's command, or after a disk was lost and most replicas lack
+//! them. Where logs are not synced, one replica that has them is enough.
 
 use std::collections::BTreeMap;
 
-use metadata::Image;
 use metadata::image::LeaderRecoveryState;
+use metadata::{Delta, Image};
 use model::{BrokerId, PartitionIndex};
 use storage::{LogReader, SimDisk};
 
@@ -19,6 +20,7 @@ pub(crate) struct CompleteLeader {
     /// The last log that each replica had open.
     pub(super) last_logs: Logs,
     pub(crate) has_lost_disk: bool,
+    pub(super) is_durable: bool,
     /// An election has lost records, and was allowed to. The other rules no longer hold.
     pub(crate) has_lost_records: bool,
 }
@@ -27,7 +29,7 @@ impl CompleteLeader {
     /// Checks the elections between two images. `running` has the logs that are open now.
     pub(crate) fn check(
         &mut self,
-        (before, after): (&Image, &Image),
+        (before, delta, after): (&Image, &Delta, &Image),
         committed: &BTreeMap<PartitionIndex, CommittedRecords>,
         running: &Logs,
     ) {
@@ -47,16 +49,29 @@ impl CompleteLeader {
                 continue;
             };
             for &id in &partition.replicas {
+                // A broker that was fenced and unfenced between the images may have been down at the election.
                 let is_up = before.cluster.is_active(id)
-                    && before.cluster.broker(id) == after.cluster.broker(id)
+                    && !delta.brokers.contains(&id)
                     && after.cluster.has_online_directory(id, partition.directory_of(id));
                 assert!(
                     !(is_up && is_complete(running, id)),
                     "leader {leader} of partition {index} lacks committed records that broker {id} has"
                 );
             }
+            let established = partition
+                .replicas
+                .iter()
+                .filter(|id| !partition.adding_replicas.contains(id));
+            let copies = established.clone().filter(|id| {
+                let log = self.last_logs.get(&(index, **id));
+                after.cluster.has_online_directory(**id, partition.directory_of(**id))
+                    && records.are_in(log)
+                    && log.is_some_and(|log| !self.is_durable || log.synced_offset() >= records.end)
+            });
+            let copies_max = if self.is_durable { established.count() / 2 } else { 0 };
+            let is_beyond_help = self.has_lost_disk && copies.count() <= copies_max;
             assert!(
-                self.has_lost_disk || partition.leader_recovery_state == LeaderRecoveryState::Recovering,
+                is_beyond_help || partition.leader_recovery_state == LeaderRecoveryState::Recovering,
                 "leader {leader} of partition {index} lacks committed records"
             );
             self.has_lost_records = true;

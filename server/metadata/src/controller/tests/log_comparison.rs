@@ -136,6 +136,17 @@ fn a_witness_from_a_snapshot_loses_to_a_later_epoch_that_has_replaced_its_last_r
 }
 
 #[test]
+fn a_broker_that_is_known_to_be_starting_is_awaited_for_one_session() {
+    let mut cluster = crash(three(), &[0, 1]);
+    cluster.controller.note_restart(BrokerId::new(2), cluster.now);
+    for expected in [None, None, Some(0)] {
+        (0..2).for_each(|id| report(&mut cluster, id, &ending(5)));
+        assert_eq!(leader(&cluster), expected);
+        cluster.pass(5_000);
+    }
+}
+
+#[test]
 fn an_unclean_election_does_not_count_on_a_broker_that_has_just_stopped() {
     let mut cluster = three();
     configs::alter(&mut cluster, (2, "t"), configs::SET, "min.insync.replicas", Some("1"));

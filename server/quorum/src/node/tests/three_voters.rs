@@ -139,9 +139,12 @@ impl Voters {
             }
         };
         match result {
-            Err(error @ (NodeError::OtherFounding { .. } | NodeError::Recovered | NodeError::Diverged(_))) => {
-                drop(self.stopped.insert(to, error))
-            }
+            Err(
+                error @ (NodeError::OtherFounding { .. }
+                | NodeError::Recovered
+                | NodeError::Diverged(_)
+                | NodeError::OtherHistory),
+            ) => drop(self.stopped.insert(to, error)),
             result => result.unwrap(),
         }
     }

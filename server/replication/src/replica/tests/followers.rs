@@ -209,8 +209,10 @@ fn an_uncleanly_elected_leader_reports_its_recovery_until_it_gets_through() {
 
 #[test]
 fn a_follower_whose_directory_was_deleted_fetches_everything_again() {
-    let [mut a, ..] = replicas(Durability::Replicated, &[1, 3]);
+    let [mut a, _, mut c] = replicas(Durability::Replicated, &[1, 3]);
     append(&mut a, &["x", "y"], false);
+    fetch(&mut c, &mut a);
+    fetch(&mut c, &mut a);
     let (recovery_point, options) = (Offset::new(2), options(Durability::Replicated));
     let start = Start {
         recovery_point,
@@ -219,7 +221,12 @@ fn a_follower_whose_directory_was_deleted_fetches_everything_again() {
     let (log, _) = PartitionLog::open(SimDisk::new(1), Path::new("/t-0"), options, start, NOW).unwrap();
     let mut b = Replica::open(BrokerId::new(2), log, recovery_point).unwrap();
     tell(&mut b, state(1, 0, 0, &[1, 3]));
-    assert_eq!(b.fetch_position(a.broker), None, "it would rejoin without its records");
+    b.settle_torn_tail(NOW, Monotonic::default(), &mut |_| Ok(()), &mut Vec::new())
+        .unwrap();
+    assert_eq!(b.log().log_end_offset(), recovery_point, "the leader may be dead");
+    fetch(&mut b, &mut a);
+    assert_eq!(a.take_proposal(), None, "it would rejoin without its records");
+    assert_eq!(b.fetch_position(a.broker), None);
     b.settle_torn_tail(NOW, Monotonic::default(), &mut |_| Ok(()), &mut Vec::new())
         .unwrap();
     fetch(&mut b, &mut a);
@@ -238,6 +245,7 @@ fn an_eligible_follower_truncates_only_after_it_has_withdrawn() {
         let options = options(Durability::Replicated);
         let (log, _) = PartitionLog::open(SimDisk::new(1), Path::new("/t-0"), options, start, NOW).unwrap();
         let mut b = Replica::open(BrokerId::new(2), log, high_watermark).unwrap();
+        let [mut a, ..] = replicas(Durability::Replicated, &[1]);
         let mut settle = |eligible| {
             tell(
                 &mut b,
@@ -246,6 +254,9 @@ fn an_eligible_follower_truncates_only_after_it_has_withdrawn() {
                     ..state(1, 0, 0, &[1])
                 },
             );
+            if b.fetch_position(a.broker).is_some() {
+                fetch(&mut b, &mut a);
+            }
             b.settle_torn_tail(NOW, Monotonic::default(), &mut |_| Ok(()), &mut Vec::new())
                 .unwrap();
             let fetches = b.fetch_position(BrokerId::new(1)).is_some();
@@ -306,5 +317,32 @@ fn after_an_unclean_election_records_above_the_known_high_watermark_are_kept_too
         }
         fetch(&mut a, &mut c);
         assert_eq!((a.log().size_bytes(), a.log().saved_tails().unwrap().len()), (0, files));
+    }
+}
+
+#[test]
+fn a_replica_that_has_missed_a_comparison_of_logs_keeps_what_it_truncates() {
+    for has_reported in [false, true] {
+        let [mut a, _, mut c] = replicas(Durability::Replicated, &[1, 2]);
+        append(&mut a, &["committed, as far as anyone knows"], false);
+        if has_reported {
+            let leaderless = PartitionState {
+                leader: None,
+                ..state(1, 1, 1, &[])
+            };
+            tell(&mut a, leaderless);
+        }
+        for replica in [&mut a, &mut c] {
+            let state = PartitionState {
+                compared_epoch: Some(LeaderEpoch::new(2)),
+                ..state(3, 2, 2, &[3])
+            };
+            tell(replica, state);
+        }
+        fetch(&mut a, &mut c);
+        assert_eq!(
+            (a.log().size_bytes(), a.log().saved_tails().unwrap().is_empty()),
+            (0, has_reported)
+        );
     }
 }

@@ -122,15 +122,17 @@ fn a_rolling_upgrade_ends_with_one_mark_also_if_two_leaders_chose_one() {
     assert_ne!(voters.nodes[0].raft().identity(), other);
 }
 
-/// Makes node 2 the only voter, while it is cut off.
-fn recover(voters: &mut Voters) {
-    let (disk, now) = (voters.disks[2].clone(), at(voters.millis).wall);
+/// Makes a node the only voter, while it is cut off.
+fn recover(voters: &mut Voters, index: usize) {
+    let (disk, now) = (voters.disks[index].clone(), at(voters.millis).wall);
     disk.restart();
     let survivor = crate::Survivor::open(disk, &directory(), now).unwrap();
     let mark_id = Uuid::from_bytes([9; 16]);
-    survivor.recover(voter_options(2).raft().node, mark_id, now).unwrap();
-    voters.restart(2);
-    assert!(voters.nodes[2].is_active());
+    survivor
+        .recover(voter_options(index).raft().node, mark_id, now)
+        .unwrap();
+    voters.restart(index);
+    assert!(voters.nodes[index].is_active());
 }
 
 #[test]
@@ -138,7 +140,7 @@ fn old_voters_follow_a_recovered_quorum_that_has_all_their_records() {
     let mut voters = Voters::found();
     voters.run(200);
     assert_eq!(voters.nodes[0].log().end(), voters.nodes[2].log().end());
-    recover(&mut voters);
+    recover(&mut voters, 2);
     (0..2).for_each(|index| voters.restart(index));
     voters.run(10_000);
     assert!(voters.stopped.is_empty(), "{:?}", voters.stopped);
@@ -156,7 +158,7 @@ fn old_voters_that_went_on_stop_at_the_first_contact_with_a_recovered_quorum() {
         if !is_marked {
             voters.disks[2].remove_file(&directory().join(IDENTITY_FILE)).unwrap();
         }
-        recover(&mut voters);
+        recover(&mut voters, 2);
         voters.run(5000);
         let epoch = voters.nodes[2].raft().epoch();
         voters.isolated = None;
@@ -250,5 +252,18 @@ fn a_node_keeps_its_log_if_a_snapshot_and_a_stale_voter_have_gone_on_without_it(
         voters.run(5000);
         assert!(matches!(voters.stopped[&intact], NodeError::Diverged(_)));
         assert_eq!((voters.stopped.len(), voters.nodes[intact].log().end()), (1, end));
+
+        // If the operator keeps that log, the others must not join it with their partitions, not even without their metadata.
+        recover(&mut voters, intact);
+        crate::discard_log(&voters.disks[stale], &directory(), Seeded(1).uuid()).unwrap();
+        voters.restart(stale);
+        voters.run(15_000);
+        for index in [restored, stale] {
+            assert!(
+                matches!(voters.stopped.get(&index), Some(NodeError::OtherHistory)),
+                "{:?}",
+                voters.stopped
+            );
+        }
     }
 }
