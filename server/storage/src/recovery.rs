@@ -3,6 +3,7 @@
 //! After a clean shutdown, the segment list, the last segment's indexes and the producer snapshot are trusted.
 //! Otherwise recovery reads every batch, starting with the segment that contains the recovery point:
 //! - Invalid bytes after the recovery point are truncated as a torn tail if no valid batch follows them.
+//! - A replica also truncates them if the batches that follow belong to an epoch that was never synced.
 //! - Any other missing or invalid data is corruption. It is kept, quarantined and never served. Appends continue in a
 //!   new segment.
 //!
@@ -101,27 +102,7 @@ impl<D: Disk> PartitionLog<D> {
             }
             listed => listed?,
         };
-        let mut opening = Opening {
-            disk: &disk,
-            directory,
-            options: &options,
-            start,
-            recovery: Recovery::default(),
-            epochs: Epochs::default(),
-            listed: Vec::new(),
-            indexed: Vec::new(),
-            lost: Vec::new(),
-            without_log: Vec::new(),
-            segment_list: match names.iter().any(|entry| entry.name == SEGMENT_LIST) {
-                true => SegmentList::read(&disk, directory)?,
-                false => SegmentList::default(),
-            },
-            has_completed_swap: false,
-            replay: Replay::default(),
-            snapshots: Vec::new(),
-            snapshot_at: Offset::ZERO,
-            names_changed: false,
-        };
+        let mut opening = Opening::new(&disk, directory, &options, start, &names)?;
         let recorded = match names.iter().any(|entry| entry.name == QUARANTINE_FILE) {
             true => read_recorded(&disk, directory)?,
             false => Recorded::default(),
@@ -155,6 +136,7 @@ impl<D: Disk> PartitionLog<D> {
             None => opening.log_start(&opened)?,
         };
         opening.write_epochs(log_start, &opened.segments)?;
+        let unsynced_epoch_start = opening.unsynced_epoch_start();
         let Opening {
             epochs,
             lost,
@@ -190,7 +172,6 @@ impl<D: Disk> PartitionLog<D> {
             quarantine: Quarantine::new(disk.clone(), directory.to_owned(), lost, &recorded),
         };
         shared.refresh_damage();
-        recovery.damage = shared.damage.load().to_vec();
         let mut log = PartitionLog::from_parts(Parts {
             disk: disk.clone(),
             directory: directory.to_owned(),
@@ -209,7 +190,10 @@ impl<D: Disk> PartitionLog<D> {
         if let Some((_, base)) = lost_start {
             log.insert_empty_segment(base)?;
         }
-        if !appends_here {
+        let bytes_cut = log.cut_torn_batches(unsynced_epoch_start, start.recovery_point, now)?;
+        recovery.bytes_cut += bytes_cut;
+        recovery.damage = log.damage().to_vec();
+        if !appends_here || bytes_cut > 0 {
             // Do not append to a corrupt segment, unless there is no space for a new one.
             match log.roll(now) {
                 Err(error) if is_full(&error) => {
@@ -219,6 +203,15 @@ impl<D: Disk> PartitionLog<D> {
             }
         }
         Ok((log, recovery))
+    }
+
+    /// Truncates the log at an unsynced corrupt range that ends at `end`, if there is one. Returns the bytes removed.
+    fn cut_torn_batches(&mut self, end: Option<Offset>, recovery_point: Offset, now: Timestamp) -> io::Result<u64> {
+        let (damage, size_bytes) = (self.damage(), self.size_bytes());
+        if let Some(torn) = damage.iter().find(|it| Some(it.to) == end && it.from >= recovery_point) {
+            self.truncate_to(torn.from, now, |_| Ok(()))?;
+        }
+        Ok(size_bytes - self.size_bytes())
     }
 }
 
@@ -267,7 +260,37 @@ struct Loaded<F> {
     reached: Offset,
 }
 
-impl<D: Disk> Opening<'_, D> {
+impl<'a, D: Disk> Opening<'a, D> {
+    fn new(
+        disk: &'a D,
+        directory: &'a Path,
+        options: &'a LogOptions,
+        start: Start,
+        names: &[DirectoryEntry],
+    ) -> io::Result<Self> {
+        Ok(Opening {
+            disk,
+            directory,
+            options,
+            start,
+            recovery: Recovery::default(),
+            epochs: Epochs::default(),
+            listed: Vec::new(),
+            indexed: Vec::new(),
+            lost: Vec::new(),
+            without_log: Vec::new(),
+            segment_list: match names.iter().any(|entry| entry.name == SEGMENT_LIST) {
+                true => SegmentList::read(disk, directory)?,
+                false => SegmentList::default(),
+            },
+            has_completed_swap: false,
+            replay: Replay::default(),
+            snapshots: Vec::new(),
+            snapshot_at: Offset::ZERO,
+            names_changed: false,
+        })
+    }
+
     /// Removes leftover files from the directory. Returns the base offsets of the segments, ascending.
     fn tidy(&mut self, mut entries: Vec<DirectoryEntry>) -> Result<Vec<Offset>, OpenError> {
         if complete_swaps(self.disk, self.directory, &entries)? {

@@ -7,6 +7,7 @@ use std::path::Path;
 use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchHeader, BatchOptions};
 use model::{LeaderEpoch, Offset, Timestamp};
+use storage::disk::replace_file;
 use storage::{AppendAs, Disk, LogOptions, Origin, PartitionLog, Read, ReadRequest, SimDisk, Start, Wait};
 
 const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
@@ -362,4 +363,20 @@ fn a_replica_notices_a_lost_last_segment_that_no_checkpoint_covers() {
     for _ in 0..2 {
         assert!(open_with(&disk, Offset::ZERO, options.clone()).has_lost_files());
     }
+}
+
+#[test]
+fn a_replica_truncates_a_torn_batch_before_an_epoch_that_was_never_synced() {
+    let options = LogOptions {
+        is_replicated: true,
+        ..LogOptions::default()
+    };
+    let disk = filled(1, 3).disk().clone();
+    let epochs = "0\n1\n3 0\n";
+    replace_file(&disk, Path::new("/log/t-0/leader-epoch-checkpoint"), epochs.as_bytes()).unwrap();
+    replace_file(&disk, Path::new("/log/t-0/leader-epoch-checkpoint.copy"), b"").unwrap();
+    disk.flip_bit(Path::new(ACTIVE), 225, 0);
+    // A peer of the earlier epoch may have other records at offset 20.
+    let log = open_with(&disk, Offset::new(16), options);
+    assert_eq!((log.log_end_offset().get(), damage(&log)), (20, vec![]));
 }

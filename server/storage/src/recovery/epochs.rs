@@ -260,6 +260,18 @@ impl<D: Disk> Opening<'_, D> {
         self.epochs.all = epochs;
     }
 
+    /// Returns the start of the last epoch, if a replica has had to take that epoch from its batches. They were never synced.
+    /// A torn batch before them may be of either epoch, so no peer's copy can be trusted to be the same.
+    pub(super) fn unsynced_epoch_start(&self) -> Option<Offset> {
+        let latest = self.epochs.all.latest().filter(|_| self.options.is_replicated)?;
+        let is_listed = self
+            .epochs
+            .known
+            .latest()
+            .is_some_and(|known| known.epoch >= latest.epoch);
+        (!is_listed).then_some(latest.start_offset)
+    }
+
     /// Aligns the first epoch with the log start offset and updates the epoch files.
     pub(super) fn write_epochs(&mut self, log_start: Offset, segments: &[Arc<Segment<D::File>>]) -> io::Result<()> {
         self.epochs.are_changed |= self.epochs.all.truncate_from_start(log_start);
