@@ -293,10 +293,11 @@ impl Raft {
                     },
                     step,
                 );
-                // The directory id is random, and no later founding has it.
+                // Directory ids are random, and no later founding has them. With the first voter's, two leaders choose the
+                // same mark, although the second may not have received the first one's.
                 if step.log.history().kraft_version() == KRaftVersion::Dynamic {
                     let first = Mark {
-                        id: key.directory,
+                        id: step.log.voters().iter().next().map_or(key, |first| first.key).directory,
                         recovery: None,
                     };
                     local.update_identity(step, |identity| identity.mark = identity.mark.or(Some(first)));

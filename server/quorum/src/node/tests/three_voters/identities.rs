@@ -122,6 +122,22 @@ fn a_rolling_upgrade_ends_with_one_mark_also_if_two_leaders_chose_one() {
     assert_ne!(voters.nodes[0].raft().identity(), other);
 }
 
+#[test]
+fn a_leader_that_has_missed_the_first_mark_chooses_the_same() {
+    let mut voters = Voters::found();
+    for index in 1..3 {
+        voters.disks[index]
+            .remove_file(&directory().join(IDENTITY_FILE))
+            .unwrap();
+        voters.disks[index].sync_directory(&directory()).unwrap();
+        voters.restart(index);
+    }
+    voters.isolated = Some(0);
+    voters.run(10_000);
+    let [first, second] = [0, 1].map(|index| voters.nodes[index].raft().identity().mark);
+    assert_eq!(first, second);
+}
+
 /// Makes a node the only voter, while it is cut off.
 fn recover(voters: &mut Voters, index: usize) {
     let (disk, now) = (voters.disks[index].clone(), at(voters.millis).wall);
