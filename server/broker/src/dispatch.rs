@@ -1,13 +1,11 @@
 //! Routes requests to their handlers. This is the only table of the APIs that the broker supports.
 
-use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 use client::admin::NodeReport;
-use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, Listener, RequestContext};
+use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request};
-use tokio::sync::watch;
 
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
@@ -59,16 +57,6 @@ impl BrokerDispatch {
             report,
             versions,
         }
-    }
-
-    /// Serves a listener until `stop` becomes true. The box makes this crate compile the request loop, not the binary's crate,
-    /// which is optimised for size.
-    pub fn serve(
-        self: Arc<Self>,
-        listener: Listener,
-        stop: watch::Receiver<bool>,
-    ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        Box::pin(listener.serve(self, stop))
     }
 }
 

@@ -213,9 +213,7 @@ impl Node {
         http.quorum.get_or_init(|| quorum.handle());
         let mut controller_listeners = RunningListeners::new();
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle()));
-        controller_listeners.serve(std::mem::take(&mut listeners.controller), |listener, stop| {
-            listener.serve(dispatch.clone(), stop)
-        });
+        controller_listeners.serve(std::mem::take(&mut listeners.controller), &dispatch);
         let node = Node {
             quorum,
             controller_listeners,

@@ -122,9 +122,7 @@ impl BrokerRole {
         let access_log = settings.http_access_log;
         let mut open = RunningListeners::new();
         let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone(), telemetry::report()));
-        open.serve(listeners, |listener, stop| {
-            broker_dispatch.clone().serve(listener, stop)
-        });
+        open.serve(listeners, &broker_dispatch);
         let listener = settings.listeners.inter_broker_name.as_str().into();
         let client = Client::in_process(
             broker_dispatch,

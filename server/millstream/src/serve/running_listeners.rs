@@ -1,6 +1,8 @@
 //! A set of listeners that accept connections and close together.
 
-use network::Listener;
+use std::sync::Arc;
+
+use network::{Dispatch, Listener};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::info;
@@ -19,17 +21,14 @@ impl RunningListeners {
         }
     }
 
-    pub(super) fn serve<F>(&mut self, listeners: Vec<Listener>, serve: impl Fn(Listener, watch::Receiver<bool>) -> F)
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    pub(super) fn serve<N: Dispatch>(&mut self, listeners: Vec<Listener>, node: &Arc<N>) {
         for listener in listeners {
             let address = listener
                 .local_address()
                 .map(|address| address.to_string())
                 .unwrap_or_default();
             info!(listener = listener.name(), address, "listening");
-            self.serving.spawn(serve(listener, self.stop.subscribe()));
+            self.serving.spawn(listener.serve(node.clone(), self.stop.subscribe()));
         }
     }
 
