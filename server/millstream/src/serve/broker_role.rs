@@ -120,12 +120,10 @@ impl BrokerRole {
         } = config;
         let allowed_hosts = allowed_hosts(&settings, &advertised);
         let access_log = settings.http_access_log;
-        let mut open = RunningListeners::new();
         let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone(), telemetry::report()));
-        open.serve(listeners, &broker_dispatch);
         let listener = settings.listeners.inter_broker_name.as_str().into();
         let client = Client::in_process(
-            broker_dispatch,
+            broker_dispatch.clone(),
             settings.node_id,
             client::Options {
                 listener,
@@ -156,6 +154,9 @@ impl BrokerRole {
             allowed_hosts,
             access_log,
         });
+        // Kafka clients come last: whoever gets an answer from them also finds the validators and the HTTP API working.
+        let mut open = RunningListeners::new();
+        open.serve(listeners, &broker_dispatch);
 
         BrokerRole { broker, plugins, open }
     }
