@@ -18,7 +18,10 @@ journey("versions_a_shadow_is_compared_promoted_and_rolled_back", async ({ open 
   await checkLayout(page, "start-shadow", page.getByRole("dialog"));
   await save(page, "Start shadow");
   do {
+    // The previous result stays on the page until the new one replaces it.
+    const [previous] = await page.locator("[data-complete]").elementHandles();
     await press(page, "Compare results");
+    await previous?.waitForElementState("hidden");
     await page.locator("[data-complete]").waitFor();
   } while (!(await page.locator('[data-complete="true"]').isVisible()));
   await page.getByText("1 same, 1 changed, 0 only from the processor, 0 only from the shadow.").scrollIntoViewIfNeeded();
