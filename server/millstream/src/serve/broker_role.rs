@@ -154,7 +154,7 @@ impl BrokerRole {
             allowed_hosts,
             access_log,
         });
-        // Kafka clients come last: whoever gets an answer from them also finds the validators and the HTTP API working.
+        // The Kafka listeners open last, so that the validators and the HTTP API already work when a client connects.
         let mut open = RunningListeners::new();
         open.serve(listeners, &broker_dispatch);
 
