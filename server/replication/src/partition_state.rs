@@ -20,9 +20,9 @@ pub struct PartitionState {
     pub in_sync_min: usize,
     /// The leader was elected uncleanly and has not yet reported its recovery (KIP-704).
     pub is_recovering: bool,
-    /// The leader epoch that the latest unclean election began, if this broker knows of one.
+    /// The leader epoch of the latest election that may have been unclean.
     pub unclean_epoch: Option<LeaderEpoch>,
-    /// Likewise for the latest election that compared logs.
+    /// The leader epoch of the latest election that compared logs, if this broker knows of one.
     pub compared_epoch: Option<LeaderEpoch>,
 }
 

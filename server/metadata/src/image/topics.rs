@@ -72,6 +72,7 @@ pub struct PartitionImage {
     pub leader_recovery_state: LeaderRecoveryState,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
+    /// No later election was unclean. After a snapshot it is the epoch at that time, because any election may have been.
     pub last_unclean_election: ElectionEpoch,
     /// The last election of a replica that was neither in sync nor eligible.
     pub last_comparison: ElectionEpoch,
@@ -96,6 +97,10 @@ impl PartitionImage {
             [] => vec![DirectoryId::ZERO; replicas.len()],
             directories => directories.to_vec(),
         };
+        let leader_epoch = LeaderEpoch::from_wire(record.leader_epoch).ok_or(ReplayError::Value {
+            field: "PartitionRecord.LeaderEpoch",
+            value: record.leader_epoch.into(),
+        })?;
         let partition = PartitionImage {
             replicas,
             directories,
@@ -106,12 +111,9 @@ impl PartitionImage {
             last_known_eligible: broker_ids(record.last_known_elr.as_deref().unwrap_or_default())?,
             leader: leader(record.leader)?,
             leader_recovery_state: recovery_state(record.leader_recovery_state)?,
-            leader_epoch: LeaderEpoch::from_wire(record.leader_epoch).ok_or(ReplayError::Value {
-                field: "PartitionRecord.LeaderEpoch",
-                value: record.leader_epoch.into(),
-            })?,
+            leader_epoch,
             partition_epoch: PartitionEpoch(record.partition_epoch),
-            last_unclean_election: ElectionEpoch::default(),
+            last_unclean_election: ElectionEpoch(Some(leader_epoch).filter(|epoch| *epoch > LeaderEpoch::ZERO)),
             last_comparison: ElectionEpoch::default(),
         };
         partition.check(record.topic_id, record.partition_id)

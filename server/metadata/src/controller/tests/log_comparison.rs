@@ -94,6 +94,14 @@ fn replicas_that_were_out_of_sync_wait_for_an_operator() {
     let partition = cluster.partition("t", 0);
     assert_eq!(partition.leader, Some(BrokerId::new(2)));
     assert_eq!(partition.last_unclean_election.0, Some(partition.leader_epoch));
+
+    // A broker that returns after a snapshot must still save the records that this election has discarded.
+    let mut loaded = Replay::default();
+    for record in cluster.image().records() {
+        loaded.record(&record).unwrap();
+    }
+    let loaded = loaded.image().topics.partition("t", PartitionIndex::new(0)).unwrap();
+    assert_eq!(loaded.last_unclean_election.0, Some(partition.leader_epoch));
 }
 
 #[test]
