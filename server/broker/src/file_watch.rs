@@ -1,4 +1,5 @@
-//! Reports to health what is wrong in the partition directories: corrupt and truncated records, deleted files and strays.
+//! Reports to health what is wrong in the log directories: corrupt and truncated records, deleted files, strays and a
+//! checkpoint that cannot be written.
 //!
 //! A replica whose files another program has deleted takes no more records. It hands over and is refilled if it can
 //! ([`crate::withdrawal`]). Otherwise it serves reads from its open files, which may be the last copy.
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::admin::{ClusterFault, FaultKind};
+use storage::disk::is_full;
 use tokio::time::sleep;
 use tracing::error;
 
@@ -16,7 +18,8 @@ use crate::partitions::shown;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Only one check in this many reads every partition's directory.
 const CHECKS_PER_SCAN: u32 = 5;
-const FILES_NAMED_MAX: usize = 3;
+/// How many files or offset ranges a fault names.
+const NAMED_MAX: usize = 3;
 
 /// Runs until the task is aborted.
 pub(crate) async fn keep_watch(broker: Arc<Broker>) {
@@ -39,15 +42,20 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
 fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
     let mut corrupt = broker.partitions().all();
     corrupt.retain(|partition| !partition.damage().is_empty());
-    let (id, first) = (broker.id(), corrupt.first()?);
-    let range = *first.damage().first()?;
-    Some(ClusterFault {
+    let (id, mut ranges) = (broker.id(), Vec::new());
+    for partition in &corrupt {
+        let (name, damage) = (partition.place(), partition.damage());
+        ranges.extend(
+            damage
+                .iter()
+                .map(|it| format!("{name} from offset {} up to {}", it.from, it.to)),
+        );
+    }
+    (!ranges.is_empty()).then(|| ClusterFault {
         kind: FaultKind::CorruptRecords,
         detail: format!(
-            "Broker {id} has corrupt or missing records, for example from offset {} of {} up to offset {}. Reads of them fail.",
-            range.from,
-            first.place(),
-            range.to
+            "Broker {id} has corrupt or missing records in {}. Reads of them fail.",
+            first_few(ranges)
         ),
         remedy: format!(
             "The broker copies them from another replica if it can, and logs why if it cannot. If another replica is intact, \
@@ -71,15 +79,13 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
         files.extend(saved);
     }
     files.sort();
-    let mut named: Vec<String> = files.iter().take(FILES_NAMED_MAX).map(|path| shown(path)).collect();
-    named.extend((files.len() > FILES_NAMED_MAX).then(|| format!("and {} more", files.len() - FILES_NAMED_MAX)));
     (!files.is_empty()).then(|| ClusterFault {
         kind: FaultKind::TruncatedRecords,
         detail: format!(
             "Broker {} discarded records that may have been acknowledged, after an unclean election, a crash of all replicas or corruption. \
              Consumers no longer see them. A copy is in {}.",
             broker.id(),
-            named.join(", ")
+            first_few(files.iter().map(|path| shown(path)).collect())
         ),
         remedy: "Read the records with `millstream log dump --print-records FILE`, and produce those that you need \
                  again. Skip internal topics, copies that another broker has saved too, and keys of compacted topics \
@@ -87,6 +93,30 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
             .to_owned(),
         nodes: vec![broker.id()],
         partitions,
+    })
+}
+
+fn first_few(mut names: Vec<String>) -> String {
+    let others = names.split_off(NAMED_MAX.min(names.len())).len();
+    names.extend((others > 0).then(|| format!("and {others} more")));
+    names.join(", ")
+}
+
+/// Writes the in-sync epochs again where that has failed. A full disk is a fault of its own.
+fn unwritten_checkpoints(broker: &Broker) -> impl Iterator<Item = ClusterFault> {
+    let (id, failures) = (broker.id(), broker.directories().write_in_sync_epochs(&[]));
+    let failures = failures.into_iter().filter(|(_, error)| !is_full(error));
+    failures.map(move |(directory, error)| ClusterFault {
+        kind: FaultKind::OfflineDirectory,
+        detail: format!(
+            "Broker {id} cannot write in-sync-epoch-checkpoint in {}: {error}. After a crash of all nodes, an election \
+             could prefer an older log.",
+            shown(&directory)
+        ),
+        remedy: "Check the directory's permissions and the broker's limit of open files. The broker keeps trying."
+            .to_owned(),
+        nodes: vec![id],
+        partitions: Vec::new(),
     })
 }
 
@@ -111,7 +141,8 @@ fn check_replicas(broker: &Broker) {
         nodes: vec![id],
         partitions,
     });
-    broker.faults().set(FaultKind::OfflineDirectory, Vec::from_iter(fault));
+    let faults = fault.into_iter().chain(unwritten_checkpoints(broker));
+    broker.faults().set(FaultKind::OfflineDirectory, faults.collect());
 }
 
 fn check_strays(broker: &Broker) {
@@ -133,14 +164,34 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use model::ErrorCode;
     use model::record_batch::{BatchBuilder, BatchOptions};
+    use model::{ErrorCode, LeaderEpoch};
     use storage::{LogOptions, Origin, Wait};
 
     use super::*;
     use crate::fixture::{broker, lead};
 
     const SEGMENT: &str = "00000000000000000000.log";
+
+    #[tokio::test]
+    async fn a_checkpoint_of_epochs_that_cannot_be_written_is_a_fault_until_it_is_written() {
+        let temporary = tempfile::tempdir().unwrap();
+        let broker = broker(temporary.path());
+        let name = lead(&broker, "a", LogOptions::default(), |_| {}).place();
+        let checkpoint = temporary.path().join("in-sync-epoch-checkpoint");
+        fs::create_dir(&checkpoint).unwrap();
+        let failures = broker
+            .directories()
+            .write_in_sync_epochs(&[(name, LeaderEpoch::new(7))]);
+        assert_eq!(failures.len(), 1);
+        check_replicas(&broker);
+        assert!(String::from_utf8_lossy(&broker.faults().encode()).contains("cannot write in-sync-epoch-checkpoint"));
+
+        fs::remove_dir(&checkpoint).unwrap();
+        check_replicas(&broker);
+        assert!(broker.faults().encode().is_empty());
+        assert_eq!(fs::read_to_string(checkpoint).unwrap(), "0\n1\na 0 7\n");
+    }
 
     #[tokio::test]
     async fn a_log_whose_files_are_gone_refuses_writes_and_serves_reads() {

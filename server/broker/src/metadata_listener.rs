@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use metadata::Delta;
 use metadata::config_keys::{BrokerSettings, TopicSettings};
 use metadata::image::{ConfigResource, ConfigResourceType, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
-use model::{BrokerId, PartitionIndex, Uuid};
+use model::{BrokerId, PartitionIndex, TopicPartition, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
 
@@ -66,9 +66,12 @@ pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: 
     if let Some(epoch) = epoch {
         broker.set_epoch(epoch);
         update.restarts_fetchers = fetchers != broker.settings().replication.fetchers;
-        if !delta.topics.is_empty() {
-            broker.directories().write_in_sync_epochs(&image, broker.id());
-        }
+        let changed = delta
+            .topics
+            .iter()
+            .filter_map(|(id, it)| Some((image.topics.by_id(*id)?, it)));
+        let changed = changed.flat_map(|(topic, it)| it.partitions.iter().map(|index| (&**topic, *index)));
+        checkpoint_in_sync_epochs(broker, changed);
         update.visit_changes(delta, broker_changed || !was_registered);
         for (assigned, error) in update.open() {
             error!(topic = %assigned.topic.name, partition = %assigned.index, error = describe(&error), "cannot open the log");
@@ -87,6 +90,21 @@ pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: 
         workers.groups.topics_deleted(&gone);
     }
     epoch.is_some() && !was_registered
+}
+
+/// Health reports a failure, and tries again ([`crate::file_watch`]).
+fn checkpoint_in_sync_epochs<'a>(broker: &Broker, changed: impl Iterator<Item = (&'a TopicImage, PartitionIndex)>) {
+    let epochs = Vec::from_iter(changed.filter_map(|(topic, partition)| {
+        let epoch = topic.partitions.get(&partition)?.in_sync_epoch(broker.id())?;
+        let topic = topic.name.clone();
+        Some((TopicPartition { topic, partition }, epoch))
+    }));
+    if epochs.is_empty() {
+        return;
+    }
+    for (directory, error) in broker.directories().write_in_sync_epochs(&epochs) {
+        warn!(directory = %directory.display(), %error, "cannot checkpoint the epochs in which the replicas are in sync");
+    }
 }
 
 /// Retries the logs that failed to open, because the disk may have free space now. `attempt` counts from 1. Failures
@@ -222,7 +240,7 @@ impl<'a> Update<'a> {
             return failed;
         }
         let opened = opening::open(self.workers, self.image, &unopened);
-        broker.directories().write_in_sync_epochs(self.image, broker.id());
+        checkpoint_in_sync_epochs(broker, unopened.iter().map(|it| (it.topic, it.index)));
         for (opened, assigned) in opened.into_iter().zip(unopened) {
             let Assigned { topic, index, .. } = assigned;
             match opened {

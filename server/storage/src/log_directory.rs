@@ -75,7 +75,9 @@ pub struct LogDirectory<D: Disk> {
     log_starts: Offsets,
     high_watermarks: Offsets,
     cleaned_to: Offsets,
+    /// Leader epochs in the format of the offset checkpoints.
     in_sync_epochs: Offsets,
+    has_unwritten_epochs: bool,
 }
 
 /// Writes the identity of a directory, as `storage format` does.
@@ -140,6 +142,7 @@ impl<D: Disk> LogDirectory<D> {
             high_watermarks,
             cleaned_to,
             in_sync_epochs,
+            has_unwritten_epochs: false,
         })
     }
 
@@ -239,23 +242,19 @@ impl<D: Disk> LogDirectory<D> {
     /// Durably records the leader epochs in which replicas are in sync, if any is new.
     ///
     /// # Errors
-    /// Returns any I/O error. The next call then tries again.
+    /// Returns any I/O error. The next call then tries again, also without epochs.
     pub fn write_in_sync_epochs<'a>(
         &mut self,
         epochs: impl IntoIterator<Item = (&'a TopicPartition, LeaderEpoch)>,
     ) -> io::Result<()> {
-        let mut new: Vec<_> = epochs.into_iter().collect();
-        new.retain(|(partition, epoch)| self.in_sync_epoch_of(partition) != Some(*epoch));
-        if new.is_empty() {
-            return Ok(());
+        for (partition, epoch) in epochs {
+            let epoch = Offset::new(epoch.get().into());
+            self.has_unwritten_epochs |= self.in_sync_epochs.insert(partition.clone(), epoch) != Some(epoch);
         }
-        let mut all = self.in_sync_epochs.clone();
-        all.extend(
-            new.iter()
-                .map(|(partition, epoch)| ((*partition).clone(), Offset::new(epoch.get().into()))),
-        );
-        write_checkpoint(&self.disk, &self.path, IN_SYNC_EPOCH_CHECKPOINT, &all)?;
-        self.in_sync_epochs = all;
+        if self.has_unwritten_epochs {
+            write_checkpoint(&self.disk, &self.path, IN_SYNC_EPOCH_CHECKPOINT, &self.in_sync_epochs)?;
+            self.has_unwritten_epochs = false;
+        }
         Ok(())
     }
 

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use metadata::Image;
-use model::{BrokerId, LeaderEpoch, Offset, TopicPartition};
-use tracing::warn;
+use model::{LeaderEpoch, Offset, TopicPartition};
 
 use super::{LogDirectories, LogDirectoriesError, Partition};
 
@@ -92,25 +91,20 @@ impl LogDirectories {
             .in_sync_epoch_of(place)
     }
 
-    /// Checkpoints the leader epochs in which the open logs are in sync, before their replicas act on `image`. A replica goes on
-    /// without the checkpoint if its disk is full, because the partition may have no other.
-    pub(crate) fn write_in_sync_epochs(&self, image: &Image, broker: BrokerId) {
+    /// Checkpoints the leader epochs in which open logs are in sync, before their replicas act on them. A replica goes on
+    /// if that fails, because the partition may have no other. Each call tries again, and returns the failures.
+    pub(crate) fn write_in_sync_epochs(&self, epochs: &[(TopicPartition, LeaderEpoch)]) -> Vec<(PathBuf, io::Error)> {
         let state = &mut *self.lock();
-        for (at, directory) in state
-            .directories
-            .iter_mut()
-            .enumerate()
-            .filter(|(_, it)| it.is_writable())
-        {
-            let places = state.places.iter().filter(|(_, home)| **home == at);
-            let epochs = places.filter_map(|(place, _)| {
-                let partition = image.topics.partition(place.topic.as_str(), place.partition)?;
-                Some((place, partition.in_sync_epoch(broker)?))
-            });
-            if let Err(error) = directory.log_directory.write_in_sync_epochs(epochs) {
-                warn!(%error, "cannot checkpoint the epochs in which the replicas are in sync");
+        let directories = state.directories.iter_mut().enumerate();
+        let mut failures = Vec::new();
+        for (at, directory) in directories.filter(|(_, it)| it.is_writable()) {
+            let here = epochs.iter().filter(|(name, _)| state.places.get(name) == Some(&at));
+            let directory = &mut directory.log_directory;
+            if let Err(error) = directory.write_in_sync_epochs(here.map(|(name, epoch)| (name, *epoch))) {
+                failures.push((directory.path().to_owned(), error));
             }
         }
+        failures
     }
 
     /// Checkpoints the high watermarks that have moved.
