@@ -251,8 +251,8 @@ impl<D: Disk> LogReader<D> {
         self.shared.with_epochs(LeaderEpochs::clone)
     }
 
-    /// Returns the last `count_max` epochs that have records below `end`, as far back as their start offsets are exact. A follower
-    /// that has copied a gap does not know which epochs began in it.
+    /// Returns the last `count_max` epochs that have records below `end`, as far back as their start offsets are exact. A
+    /// follower that has copied a gap does not know which epochs began in it.
     #[must_use]
     pub fn exact_epochs(&self, end: Offset, count_max: usize) -> Vec<EpochStart> {
         let epochs = self.epochs();

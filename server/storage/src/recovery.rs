@@ -27,8 +27,8 @@ use crate::batch_bases::BatchBases;
 use crate::compaction::{complete_swaps, read_removed_tombstones};
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, is_full, remove_file_if_there};
 use crate::file_names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST, TEMPORARY_SUFFIX,
-    TRUNCATED_SUFFIX,
+    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST,
+    TEMPORARY_SUFFIX, TRUNCATED_SUFFIX,
 };
 use crate::log_reader::{DamagedRange, Shared};
 use crate::options::{Durability, LogOptions};
@@ -112,6 +112,7 @@ impl<D: Disk> PartitionLog<D> {
             false => Some(Offset::ZERO),
         };
         let has_saved_tails = names.iter().any(|entry| entry.name.ends_with(TRUNCATED_SUFFIX));
+        let has_epoch_checkpoint = names.iter().any(|entry| entry.name == LEADER_EPOCH_CHECKPOINT);
         let bases = opening.tidy(names)?;
         opening.find_lost_end(bases.last().copied(), &recorded);
         let opened = if bases.is_empty() {
@@ -129,6 +130,9 @@ impl<D: Disk> PartitionLog<D> {
             last.publish(last.size(), opened.end);
         }
         opening.find_lost(&opened.segments)?;
+        if options.is_replicated && !has_epoch_checkpoint {
+            opening.distrust_gaps(&opened.segments)?;
+        }
         let lost_start = opening.find_lost_start(opened.segments[0].base_offset);
         opening.recheck_quarantined(&recorded, &opened)?;
         let log_start = match lost_start {

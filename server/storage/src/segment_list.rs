@@ -6,8 +6,8 @@
 //! 0              the base offset of each sealed segment that had records at the last roll
 //! 120
 //! ```
-//! Only compacted and replicated logs have the file, and Kafka ignores it. The cleaner does not update it: a merged segment keeps its last
-//! batch, which shows that it has taken the place of the listed ones.
+//! Only compacted and replicated logs have the file, and Kafka ignores it. The cleaner does not update it: a merged
+//! segment keeps its last batch, which shows that it has taken the place of the listed ones.
 
 use std::io::{self, IoSlice};
 use std::path::Path;

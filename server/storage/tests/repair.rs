@@ -200,6 +200,38 @@ fn a_missing_segment_of_a_compacted_log_is_noticed_and_restored() {
 }
 
 #[test]
+fn a_compacted_replica_of_which_only_some_log_files_are_left_asks_its_peer_about_the_gaps() {
+    let options = LogOptions {
+        is_replicated: true,
+        ..compacted()
+    };
+    let (peer, folder) = (filled(0, 3), Path::new("/log/t-0"));
+    // The peer has either all records, or the same gap.
+    let mut cleaned = empty(2, compacted());
+    for batch in [0, 2, 4, 6, 16, 18, 20, 22].map(|offset| batches(&peer).swap_remove(offset).unwrap()) {
+        cleaned.append(&batch, AppendAs::Follower, NOW).unwrap();
+    }
+    for peer in [peer, cleaned] {
+        let disk = fill(empty(1, options.clone()), 3).disk().clone();
+        remove_segment(&disk, 8, "");
+        for entry in disk
+            .list(folder)
+            .unwrap()
+            .iter()
+            .filter(|it| !it.name.ends_with(".log"))
+        {
+            disk.remove_file(&folder.join(&entry.name)).unwrap();
+        }
+        assert_eq!(damage(&open_with(&disk, END, options.clone())), [(8, 16)]);
+        let mut log = open_with(&disk, END, options.clone());
+        repair(&mut log, &peer).unwrap();
+        disk.restart();
+        let log = open_with(&disk, END, options.clone());
+        assert_eq!((damage(&log), batches(&log)), (vec![], batches(&peer)));
+    }
+}
+
+#[test]
 fn missing_first_segments_are_restored_one_by_one_also_across_a_crash() {
     let peer = filled(0, 3);
     for (compact, suffix) in [(false, ".log"), (false, ""), (true, "")] {

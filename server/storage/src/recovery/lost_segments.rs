@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::Offset;
 
-use super::Opening;
+use super::{Opening, visit_headers};
 use crate::disk::{Disk, File};
 use crate::quarantine::Recorded;
 use crate::segment::{Segment, Wait};
@@ -36,6 +36,24 @@ impl<D: Disk> Opening<'_, D> {
             if before.base_offset < base && !is_known && !reaches(before, base)? {
                 self.lose(base, next.base_offset);
             }
+        }
+        Ok(())
+    }
+
+    /// Takes every gap between two segments for a lost one. Call this if the leader epoch checkpoint is gone, because
+    /// whatever deleted it may have deleted the other traces too. Another replica then fills the gap or confirms it.
+    pub(super) fn distrust_gaps(&mut self, segments: &[Arc<Segment<D::File>>]) -> io::Result<()> {
+        for (before, next) in segments.iter().zip(segments.iter().skip(1)) {
+            let last = next.base_offset.plus(-1);
+            if self.lost.iter().any(|range| (range.from..range.to).contains(&last)) || reaches(before, last)? {
+                continue;
+            }
+            let mut end = before.base_offset;
+            visit_headers(std::slice::from_ref(before), end, next.base_offset, |header, _| {
+                end = header.next_offset();
+                Ok(())
+            })?;
+            self.lose(end, next.base_offset);
         }
         Ok(())
     }
