@@ -130,7 +130,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         FaultKind::TruncatedRecords => format!("Broker {id} has set committed records aside"),
         FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
         FaultKind::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
-        FaultKind::OfflineDirectory => format!("A disk of broker {id} has failed"),
+        FaultKind::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
         FaultKind::FullDisk => format!("A disk of broker {id} is full"),
         FaultKind::FencedBroker => format!("Broker {id} is down"),
         FaultKind::UnreachableBroker => format!("Broker {id} is unreachable"),
@@ -243,11 +243,10 @@ fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
             ),
         },
         detail: format!(
-            "Its committed offset is beyond the end of {}, as after an unclean election.",
+            "Its committed offset was beyond the end of {}, as after an unclean election, and has not changed since.",
             partitions[0]
         ),
-        remedy: "Move it to the end or to an earlier offset with `millstream group seek`, before producers resume."
-            .to_owned(),
+        remedy: "Move it back with `millstream group seek`, for example to the time of the election.".to_owned(),
         subject: SubjectKind::Group.named(name),
         partitions,
     })

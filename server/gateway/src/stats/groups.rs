@@ -262,7 +262,7 @@ impl GroupFigures {
                 }
                 if let Some((start, end)) = log.start.zip(log.end) {
                     // A sample reads the ends first, so only an offset from the previous one proves this.
-                    position.is_beyond_end = position.previous.min(Some(position.committed)) > Some(end);
+                    position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end);
                     position.lag = Some((end - position.committed).max(0)).filter(|_| !position.is_beyond_end);
                     position.waiting.observe(position.committed.max(start), end, tick.now);
                 }
@@ -285,6 +285,8 @@ impl GroupFigures {
             let before = earlier.next_if(|it| it.partition == *partition);
             let previous = before.as_ref().map(|it| it.committed);
             let advance = tick.growth(previous, Some(offset.get()));
+            // The group would still skip records after the log has grown past its offset.
+            let is_beyond_end = previous == Some(offset.get()) && before.as_ref().is_some_and(|it| it.is_beyond_end);
             let (rate_read, waiting) = before.map(|it| (it.rate_read, it.waiting)).unwrap_or_default();
             Position {
                 partition: partition.clone(),
@@ -294,7 +296,7 @@ impl GroupFigures {
                 waiting,
                 advance,
                 previous,
-                is_beyond_end: false,
+                is_beyond_end,
             }
         });
         self.positions = positions.collect();

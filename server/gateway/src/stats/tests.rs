@@ -258,6 +258,8 @@ fn a_group_beyond_the_end_is_a_fault_and_a_fast_reader_is_not() {
         (&*fault.title, script.group().lag),
         ("Group g may skip new records", None)
     );
+    script.run(2 * STEP_MS, 100, 0);
+    assert!(script.end > script.committed && script.fault("group_beyond_end").is_some());
     script.committed = 0;
     script.run(STEP_MS, 0, 0);
     assert!(script.fault("group_beyond_end").is_none());
