@@ -94,13 +94,21 @@ fn output_argument(text: &str) -> Result<OutputArgument, String> {
 pub(crate) async fn run(session: &Session, mut args: ConsumeArgs) -> anyhow::Result<()> {
     args.apply_output()?;
     let mut printer = Printer::new(&args)?;
-    let without_end = tokio::select! {
+    let mut without_end = tokio::select! {
         () = printer.stop.requested() => return Ok(()),
         found = partition_without_end(session, &args) => found,
     };
     match &args.group {
         Some(group) => consume_in_group(session, &args, group.clone(), &mut printer).await?,
         None => consume_from(session, &args, &mut printer).await?,
+    }
+    // A leader may have been elected during the read.
+    if without_end.is_none() && !printer.is_done() {
+        without_end = tokio::select! {
+            biased;
+            () = printer.stop.requested() => None,
+            found = partition_without_end(session, &args) => found,
+        };
     }
     match without_end.filter(|_| !printer.is_done()) {
         Some(partition) => anyhow::bail!(
