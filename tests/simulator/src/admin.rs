@@ -40,7 +40,7 @@ impl Admin {
             .filter(|it| it.raft().role() == RoleName::Leader)
         {
             let forced = topic_admin::unclean_election(leader.image(), scenario, around.dead, &mut around.checkers);
-            let forced = forced.filter(|_| world.is_healed);
+            let forced = forced.filter(|_| world.is_healed && around.has_operator);
             if let Some(request) = forced.or_else(|| topic_admin::next_request(leader.image(), scenario, world)) {
                 around.network.send(
                     world,

@@ -5,6 +5,7 @@ mod committed_prefix;
 mod committed_records;
 pub(crate) mod complete_leader;
 mod electable_replicas;
+pub(crate) mod fresh_reports;
 mod group_offset;
 mod high_watermark;
 mod kept_tombstones;
@@ -33,6 +34,7 @@ pub(crate) struct Checkers {
     pub(crate) acknowledged_metadata: acknowledged_metadata::AcknowledgedMetadata,
     pub(crate) committed_prefix: committed_prefix::CommittedPrefix,
     pub(crate) complete_leader: complete_leader::CompleteLeader,
+    pub(crate) fresh_reports: fresh_reports::FreshReports,
     pub(crate) one_vote: one_vote::OneVote,
     pub(crate) group_offset: group_offset::GroupOffset,
     /// The newest image that any node has seen committed.
@@ -62,6 +64,7 @@ impl Checkers {
         if image.end_offset > self.image.end_offset {
             self.complete_leader
                 .check((&self.image, delta, image), &self.records, running);
+            self.fresh_reports.check((&self.image, delta, image));
             self.image = image.clone();
         }
     }

@@ -36,6 +36,9 @@ pub(crate) fn run(seed: u64, trace: Trace) -> u64 {
     cluster.run_for(FAULT_PERIOD);
     cluster.heal();
     cluster.recover();
+    if !cluster.has_lost_records() && cluster.faults.may_end_with_outage(&cluster.scenario, &cluster.around) {
+        cluster.survive_outage();
+    }
     cluster.around.world.trace_hash()
 }
 
@@ -67,6 +70,7 @@ impl Cluster {
             readers: BTreeMap::new(),
             dead: None,
             doomed_leaders: 0,
+            has_operator: true,
             world,
         };
         Cluster {
@@ -141,6 +145,27 @@ impl Cluster {
             node.disk.crash_at_call(u64::MAX);
             node.start(&self.scenario, &mut self.around);
         }
+    }
+
+    /// A healthy cluster loses power, and one node never returns. No operator helps.
+    fn survive_outage(&mut self) {
+        self.around.has_operator = false;
+        self.run_for(RECOVERY_CHECK_INTERVAL);
+        let image = self.around.checkers.image.clone();
+        let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
+        if !partitions.all(|it| it.in_sync_replicas.len() == 3 && !it.is_reassigning()) {
+            return;
+        }
+        let dead = self.around.world.random.pick(&self.scenario.ids());
+        self.around
+            .world
+            .note(format_args!("the power fails, and node {dead} never returns"));
+        self.around.dead = Some(dead);
+        for node in self.nodes.values_mut() {
+            node.lose_power(&mut self.around);
+        }
+        self.heal();
+        self.recover();
     }
 
     fn recover(&mut self) {

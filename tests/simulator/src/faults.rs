@@ -141,6 +141,13 @@ impl Faults {
         }
     }
 
+    /// Whether a run that has recovered goes on with a last outage. With `min.insync.replicas=1`, only a cluster that was
+    /// healthy must survive the death of a node by itself. The random faults rarely meet one.
+    pub(crate) fn may_end_with_outage(&self, scenario: &Scenario, around: &Surroundings) -> bool {
+        let commits_to_one_disk = scenario.in_sync_min == 1 && scenario.durability == Durability::Fsync;
+        commits_to_one_disk && self.may_lose_voter(scenario) && !around.checkers.complete_leader.has_lost_disk
+    }
+
     /// A quorum survives the loss of a minority of its disks only.
     fn may_lose_voter(&self, scenario: &Scenario) -> bool {
         !self.has_lost_voter && scenario.membership == Membership::AutoJoin && scenario.founders >= 3

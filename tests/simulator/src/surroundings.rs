@@ -19,6 +19,8 @@ pub(crate) struct Surroundings {
     pub(crate) dead: Option<BrokerId>,
     /// How many more leaders of the first partition are killed at a bad moment.
     pub(crate) doomed_leaders: u32,
+    /// Whether somebody forces an unclean election for a partition that may need one.
+    pub(crate) has_operator: bool,
 }
 
 impl Surroundings {

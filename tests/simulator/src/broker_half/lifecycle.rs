@@ -12,6 +12,7 @@ use protocol::messages::broker_registration_request::{BrokerRegistrationRequest,
 use replication::alter_partition;
 
 use super::{BrokerHalf, name_of};
+use crate::checkers::fresh_reports::Report;
 use crate::event::BrokerCall;
 use crate::scenario::{CLUSTER_ID, TOPIC, address_of};
 use crate::surroundings::Surroundings;
@@ -34,7 +35,17 @@ impl BrokerHalf {
         };
         let summary = |topic, index| {
             let in_sync_epoch = self.directory.in_sync_epoch_of(&name_of(index));
-            self.hosted.get(&(topic, index))?.replica.summary(in_sync_epoch)
+            let hosted = self.hosted.get(&(topic, index));
+            let log = hosted.and_then(|it| it.replica.summary(in_sync_epoch));
+            let report = Report {
+                broker_epoch,
+                log: log.clone(),
+            };
+            around
+                .checkers
+                .fresh_reports
+                .note(self.process.node, &self.image, index, report);
+            log
         };
         LogReports::collect(&self.image, self.process.node, summary).add_to(&mut heartbeat);
         self.send(BrokerCall::Lifecycle, controller, heartbeat, around);
