@@ -340,8 +340,9 @@ def a_paused_processor_reads_nothing_and_goes_on(node):
     node.await_log("task paused")
     node.send("e-in", [("k", "1")])
     node.server.stop()
+    stopped_at = len(node.log())
     node.server.start()
-    node.await_log("task paused", since=node.log().rindex("ready"))
+    node.await_log("task paused", since=stopped_at)
     assert node.latest("e-out") == {("k", START): 1}
     node.redeploy("e", deployment, paused=False)
     node.await_latest("e-out", {("k", START): 2})
