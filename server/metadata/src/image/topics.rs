@@ -78,8 +78,8 @@ pub struct PartitionImage {
     pub last_comparison: ElectionEpoch,
 }
 
-/// The leader epoch that an election began. Snapshots have no field for it, so a node knows it only if
-/// it has replayed that record. It therefore takes no part in comparing images.
+/// The leader epoch that an election began. Snapshots have no field for it, so nodes that have loaded
+/// different snapshots can disagree. It therefore takes no part in comparing images.
 #[derive(Clone, Copy, Eq, Debug, Default)]
 pub struct ElectionEpoch(pub Option<LeaderEpoch>);
 
