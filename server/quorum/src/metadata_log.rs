@@ -154,6 +154,7 @@ impl<D: Disk> MetadataLog<D> {
             clean: false,
             recovery_point,
             log_start_offset: ids.last().map_or(Offset::ZERO, |id| id.end_offset.min(recovery_point)),
+            had_segment_list: false,
         };
         let (log, recovery) = PartitionLog::open(disk.clone(), &directory, log_options(options), start, now)?;
         if recovery.bytes_cut > 0 {

@@ -253,6 +253,15 @@ impl<D: Disk> Node<D> {
         &self.log
     }
 
+    /// The controller, with the changes that are not committed yet. `None` unless this node is the active one.
+    #[must_use]
+    pub fn controller(&self) -> Option<&metadata::Controller> {
+        match &self.role {
+            Role::Active(active) => Some(&active.controller),
+            _ => None,
+        }
+    }
+
     /// Whether this node is the active controller.
     #[must_use]
     pub fn is_active(&self) -> bool {

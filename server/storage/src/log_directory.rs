@@ -208,6 +208,7 @@ impl<D: Disk> LogDirectory<D> {
             clean: self.was_clean(),
             recovery_point: synced.unwrap_or_default(),
             log_start_offset: self.log_starts.get(partition).copied().unwrap_or_default(),
+            had_segment_list: self.in_sync_epochs.contains_key(partition),
         }
     }
 

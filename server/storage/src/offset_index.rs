@@ -10,6 +10,7 @@
 use std::io;
 
 use crate::disk::{File, read_exact_at};
+use crate::scan::HEADER_CHUNK_BYTES_MIN;
 
 pub(crate) const ENTRY_BYTES: usize = 8;
 
@@ -69,9 +70,28 @@ pub(crate) fn floor(entries: &[Entry], relative_offset: u32) -> Option<Entry> {
     after.checked_sub(1).map(|at| entries[at])
 }
 
+/// Returns the entry after the floor if the offset is just behind the floor's batch, and that batch is likely to be large. A
+/// sequential reader then finds its batch there, and saves the read of the floor's header.
+pub(crate) fn after_large_batch(entries: &[Entry], relative_offset: u32) -> Option<Entry> {
+    let after = entries.partition_point(|entry| entry.relative_offset < relative_offset);
+    let (floor, next) = (entries[after.checked_sub(1)?], *entries.get(after)?);
+    let is_large = next.position.saturating_sub(floor.position) as usize > 2 * HEADER_CHUNK_BYTES_MIN;
+    (is_large && floor.relative_offset + 1 == relative_offset).then_some(next)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_offset_behind_a_large_batch_skips_its_entry() {
+        let entries = [(9, 5000), (19, 10_000), (29, 30_000)].map(|(relative_offset, position)| Entry {
+            relative_offset,
+            position,
+        });
+        let found = [0, 10, 19, 20, 21, 30].map(|offset| after_large_batch(&entries, offset));
+        assert_eq!(found, [None, None, None, Some(entries[2]), None, None]);
+    }
 
     #[test]
     fn the_floor_is_the_last_entry_not_above() {

@@ -92,6 +92,8 @@ pub struct PartitionLog<D: Disk> {
     closed_at: Option<Offset>,
     /// See [`SegmentList::last_with_gaps`].
     last_with_gaps: Option<Offset>,
+    /// Whether this process has durably written the segment list.
+    has_durable_list: bool,
 }
 
 /// The state that recovery passes to a newly opened log.
@@ -122,6 +124,7 @@ impl<D: Disk> PartitionLog<D> {
             epochs_unwritten: !parts.are_epochs_written,
             closed_at,
             last_with_gaps: parts.last_with_gaps,
+            has_durable_list: false,
             disk: parts.disk,
             directory: parts.directory,
             options: parts.options,
@@ -304,12 +307,23 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
+    /// Makes sure that the segment list exists, and survives a crash if the log can have gaps.
+    pub(crate) fn keep_segment_list(&mut self) -> io::Result<()> {
+        match self.has_durable_list {
+            true => Ok(()),
+            false => self.write_segment_list(self.last_with_gaps, self.active.base_offset()),
+        }
+    }
+
     /// Lists the segments before `next_base`.
-    fn write_segment_list(&self, last_with_gaps: Option<Offset>, next_base: Offset) -> io::Result<()> {
+    fn write_segment_list(&mut self, last_with_gaps: Option<Offset>, next_base: Offset) -> io::Result<()> {
         let segments = self.segments();
         let sealed = segments.iter().filter(|it| it.base_offset < next_base && it.size() > 0);
         let sealed = sealed.map(|segment| segment.base_offset).collect();
-        SegmentList { last_with_gaps, sealed }.write(&self.disk, &self.directory)
+        let has_gaps = self.shared.has_gaps.load(Ordering::Relaxed);
+        SegmentList { last_with_gaps, sealed }.write(&self.disk, &self.directory, has_gaps)?;
+        self.has_durable_list = has_gaps;
+        Ok(())
     }
 
     /// Rolls the active segment if it has no room for these batches. Returns their greatest timestamp.

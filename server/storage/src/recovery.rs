@@ -60,6 +60,8 @@ pub struct Start {
     pub recovery_point: Offset,
     /// As recorded in the directory's checkpoint.
     pub log_start_offset: Offset,
+    /// The directory's checkpoints show that a release which keeps a segment list has had this replica open.
+    pub had_segment_list: bool,
 }
 
 /// The result of recovering a log.
@@ -130,7 +132,8 @@ impl<D: Disk> PartitionLog<D> {
             last.publish(last.size(), opened.end);
         }
         opening.find_lost(&opened.segments)?;
-        if options.is_replicated && !has_epoch_checkpoint {
+        let lacks_list = options.compact && !opening.has_segment_list && opened.segments.len() > 1;
+        if options.is_replicated && (!has_epoch_checkpoint || (lacks_list && start.had_segment_list)) {
             opening.distrust_gaps(&opened.segments)?;
         }
         let lost_start = opening.find_lost_start(opened.segments[0].base_offset);
@@ -206,6 +209,14 @@ impl<D: Disk> PartitionLog<D> {
                 rolled => rolled?,
             }
         }
+        if lacks_list {
+            match log.keep_segment_list() {
+                Err(error) if is_full(&error) => {
+                    warn!(directory = %directory.display(), %error, "cannot write the segment list")
+                }
+                written => written?,
+            }
+        }
         Ok((log, recovery))
     }
 
@@ -235,6 +246,7 @@ struct Opening<'a, D: Disk> {
     /// The base offsets of segments that have indexes but no log file.
     without_log: Vec<Offset>,
     segment_list: SegmentList,
+    has_segment_list: bool,
     has_completed_swap: bool,
     replay: Replay,
     /// The offsets of the producer snapshots found, ascending.
@@ -272,6 +284,10 @@ impl<'a, D: Disk> Opening<'a, D> {
         start: Start,
         names: &[DirectoryEntry],
     ) -> io::Result<Self> {
+        let segment_list = match names.iter().any(|entry| entry.name == SEGMENT_LIST) {
+            true => SegmentList::read(disk, directory)?,
+            false => None,
+        };
         Ok(Opening {
             disk,
             directory,
@@ -283,10 +299,8 @@ impl<'a, D: Disk> Opening<'a, D> {
             indexed: Vec::new(),
             lost: Vec::new(),
             without_log: Vec::new(),
-            segment_list: match names.iter().any(|entry| entry.name == SEGMENT_LIST) {
-                true => SegmentList::read(disk, directory)?,
-                false => SegmentList::default(),
-            },
+            has_segment_list: segment_list.is_some(),
+            segment_list: segment_list.unwrap_or_default(),
             has_completed_swap: false,
             replay: Replay::default(),
             snapshots: Vec::new(),

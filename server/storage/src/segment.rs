@@ -278,25 +278,29 @@ impl<F: File> Segment<F> {
         let Some(relative) = self.relative(offset) else {
             return Ok(0);
         };
-        let entry = {
-            let indexes = self.indexes.read().unwrap_or_else(PoisonError::into_inner);
-            match &*indexes {
-                Indexes::Memory { offsets, .. } => offset_index::floor(offsets, relative),
-                Indexes::Files { offsets, .. } => {
-                    floor_in_file(offsets, wait, offset_entry, |entry: &offset_index::Entry| {
-                        entry.relative_offset <= relative
-                    })?
-                    .map(|(_, entry)| entry)
-                }
+        let entries = match &*self.indexes.read().unwrap_or_else(PoisonError::into_inner) {
+            Indexes::Memory { offsets, .. } => [
+                offset_index::after_large_batch(offsets, relative),
+                offset_index::floor(offsets, relative),
+            ],
+            Indexes::Files { offsets, .. } => {
+                let is_below = |entry: &offset_index::Entry| entry.relative_offset <= relative;
+                let floor = floor_in_file(offsets, wait, offset_entry, is_below)?;
+                [None, floor.map(|(_, entry)| entry)]
             }
         };
-        let Some(entry) = entry else { return Ok(0) };
-        let position = u64::from(entry.position);
-        let sound = position < self.size()
-            && window.header(position)?.is_some_and(|header| {
-                header.first_offset() <= offset && self.relative(header.last_offset()) == Some(entry.relative_offset)
-            });
-        Ok(if sound { position } else { 0 })
+        for entry in entries.into_iter().flatten() {
+            let position = u64::from(entry.position);
+            let is_sound = position < self.size()
+                && window.header(position)?.is_some_and(|header| {
+                    header.first_offset() <= offset
+                        && self.relative(header.last_offset()) == Some(entry.relative_offset)
+                });
+            if is_sound {
+                return Ok(position);
+            }
+        }
+        Ok(0)
     }
 
     /// Whether the offset index lists batches from `end` on that the segment has lost. If only the offset or only the

@@ -6,8 +6,11 @@
 //! 0              the base offset of each sealed segment that had records at the last roll
 //! 120
 //! ```
-//! Only compacted and replicated logs have the file, and Kafka ignores it. The cleaner does not update it: a merged
+//! Only compacted and replicated logs have the file, and Kafka ignores it. The cleaner need not update it: a merged
 //! segment keeps its last batch, which shows that it has taken the place of the listed ones.
+//!
+//! A log that can have gaps writes the file durably. If a compacted replica has had the file and now lacks it, another program
+//! has deleted it, perhaps with a segment.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -28,26 +31,27 @@ pub(crate) struct SegmentList {
 }
 
 impl SegmentList {
-    /// A missing or corrupt file lists nothing.
-    pub(crate) fn read<D: Disk>(disk: &D, directory: &Path) -> io::Result<Self> {
+    /// Returns `None` if the file is missing or corrupt.
+    pub(crate) fn read<D: Disk>(disk: &D, directory: &Path) -> io::Result<Option<Self>> {
         let bytes = read_file_if_there(disk, &directory.join(SEGMENT_LIST), FILE_BYTES_MAX)?.unwrap_or_default();
-        let lines = without_checksum(&bytes).unwrap_or_default().lines();
-        let mut offsets = lines.map(|line| line.parse().ok().and_then(Offset::from_wire));
-        Ok(SegmentList {
-            last_with_gaps: offsets.next().flatten(),
-            sealed: offsets.flatten().collect(),
-        })
+        Ok(without_checksum(&bytes).map(|text| {
+            let mut offsets = text.lines().map(|line| line.parse().ok().and_then(Offset::from_wire));
+            SegmentList {
+                last_with_gaps: offsets.next().flatten(),
+                sealed: offsets.flatten().collect(),
+            }
+        }))
     }
 
-    pub(crate) fn write<D: Disk>(&self, disk: &D, directory: &Path) -> io::Result<()> {
+    pub(crate) fn write<D: Disk>(&self, disk: &D, directory: &Path, has_gaps: bool) -> io::Result<()> {
         let first = self.last_with_gaps.map_or(-1, Offset::get);
         let offsets = std::iter::once(first).chain(self.sealed.iter().map(|base| base.get()));
         let text: String = offsets.map(|offset| format!("{offset}\n")).collect();
         let (path, bytes) = (directory.join(SEGMENT_LIST), with_checksum(&text).into_bytes());
-        match self.last_with_gaps {
-            Some(_) => replace_file(disk, &path, &bytes),
+        match has_gaps {
+            true => replace_file(disk, &path, &bytes),
             // A crash that loses the list only leaves a lost segment for a read or the scrubber to find.
-            None => disk
+            false => disk
                 .open(&path, OpenMode::Replace)?
                 .write_all_at(&[IoSlice::new(&bytes)], 0),
         }
@@ -60,7 +64,7 @@ mod tests {
     use crate::SimDisk;
 
     #[test]
-    fn a_list_is_read_back_and_one_with_a_flipped_bit_lists_nothing() {
+    fn a_list_is_read_back_and_one_with_a_flipped_bit_is_not() {
         let (disk, directory) = (SimDisk::new(1), Path::new("/t-0"));
         disk.create_directory(directory).unwrap();
         for last_with_gaps in [None, Some(Offset::new(120))] {
@@ -68,11 +72,11 @@ mod tests {
                 last_with_gaps,
                 sealed: vec![Offset::ZERO, Offset::new(120)],
             };
-            list.write(&disk, directory).unwrap();
-            assert_eq!(SegmentList::read(&disk, directory).unwrap(), list);
+            list.write(&disk, directory, last_with_gaps.is_some()).unwrap();
+            assert_eq!(SegmentList::read(&disk, directory).unwrap(), Some(list));
             for (byte, bit) in (0..18).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
                 assert!(disk.flip_bit(&directory.join(SEGMENT_LIST), byte, bit));
-                assert_eq!(SegmentList::read(&disk, directory).unwrap(), SegmentList::default());
+                assert_eq!(SegmentList::read(&disk, directory).unwrap(), None);
                 disk.flip_bit(&directory.join(SEGMENT_LIST), byte, bit);
             }
         }

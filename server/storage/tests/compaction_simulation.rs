@@ -96,6 +96,7 @@ impl World {
             clean: false,
             recovery_point: self.model.recorded,
             log_start_offset: Offset::ZERO,
+            had_segment_list: false,
         };
         let now = Timestamp::from_millis(self.now);
         PartitionLog::open(self.disk.clone(), Path::new(DIRECTORY), options(), start, now)

@@ -80,6 +80,7 @@ impl World {
             clean: false,
             recovery_point: self.model.recorded,
             log_start_offset: Offset::ZERO,
+            had_segment_list: false,
         };
         let now = Timestamp::from_millis(self.now);
         PartitionLog::open(

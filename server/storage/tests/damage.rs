@@ -46,6 +46,7 @@ fn open(disk: &SimDisk, options: LogOptions, clean: bool, recovery_point: i64) -
         clean,
         recovery_point: Offset::new(recovery_point),
         log_start_offset: Offset::ZERO,
+        had_segment_list: false,
     };
     PartitionLog::open(disk.clone(), Path::new(FOLDER), options, start, at(0))
         .unwrap()

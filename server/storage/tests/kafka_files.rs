@@ -69,6 +69,7 @@ fn open(disk: &SimDisk, clean: bool) -> PartitionLog<SimDisk> {
         clean,
         recovery_point: END,
         log_start_offset: Offset::ZERO,
+        had_segment_list: false,
     };
     let now = Timestamp::from_millis(0);
     let (log, recovery) = PartitionLog::open(disk.clone(), Path::new(DIRECTORY), options(), start, now).unwrap();

@@ -136,6 +136,7 @@ impl Both {
                     clean,
                     recovery_point: Offset::ZERO,
                     log_start_offset: Offset::new(self.log_start),
+                    had_segment_list: false,
                 };
                 self.log = Some(open(&self.disk, start));
             }

@@ -252,6 +252,8 @@ fn what_the_cleaner_and_retention_do_meanwhile_is_done_to_the_copy() {
     copying.step(2000).unwrap();
     bench.clean();
     bench.from.set_cleaned_to(&place(), Offset::new(35));
+    let in_sync_epoch = LeaderEpoch::new(7);
+    bench.from.write_in_sync_epochs([(&place(), in_sync_epoch)]).unwrap();
     for number in 40..70 {
         bench.append(&number.to_string());
         copying.step(100).unwrap();
@@ -264,6 +266,7 @@ fn what_the_cleaner_and_retention_do_meanwhile_is_done_to_the_copy() {
     assert_eq!(exchanged.log.size_bytes(), bench.log.size_bytes());
     assert_same(&bench, &exchanged);
     assert_eq!(bench.to.cleaned_to(&place()), Some(Offset::new(35)));
+    assert_eq!(bench.to.in_sync_epoch_of(&place()), Some(in_sync_epoch));
 }
 
 #[test]

@@ -232,6 +232,38 @@ fn a_compacted_replica_of_which_only_some_log_files_are_left_asks_its_peer_about
 }
 
 #[test]
+fn a_compacted_replica_that_has_lost_its_segment_list_with_a_segment_asks_its_peer() {
+    let options = LogOptions {
+        is_replicated: true,
+        ..compacted()
+    };
+    let open = |disk: &SimDisk, had_segment_list| {
+        let start = Start {
+            recovery_point: END,
+            had_segment_list,
+            ..Start::default()
+        };
+        let opened = PartitionLog::open(disk.clone(), Path::new("/log/t-0"), options.clone(), start, NOW);
+        opened.unwrap().0
+    };
+    // A log of Kafka or of an earlier release has gaps and no list.
+    for (had_list, expected) in [(true, vec![(8, 16)]), (false, vec![])] {
+        let disk = fill(empty(1, options.clone()), 3).disk().clone();
+        disk.remove_file(Path::new("/log/t-0/segment-checkpoint")).unwrap();
+        remove_segment(&disk, 8, "");
+        assert_eq!(damage(&open(&disk, had_list)), expected);
+        disk.restart();
+        let mut log = open(&disk, true);
+        assert_eq!(damage(&log), expected);
+        if had_list {
+            let peer = filled(0, 3);
+            repair(&mut log, &peer).unwrap();
+            assert_eq!((damage(&log), batches(&log)), (vec![], batches(&peer)));
+        }
+    }
+}
+
+#[test]
 fn missing_first_segments_are_restored_one_by_one_also_across_a_crash() {
     let peer = filled(0, 3);
     for (compact, suffix) in [(false, ".log"), (false, ""), (true, "")] {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use metadata::Image;
 use metadata::image::PartitionImage;
-use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
+use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 use protocol::{Request, Response};
 use replication::alter_partition::Proposals;
 use replication::{Effect, Fetcher, PartitionKey, PartitionState, Replica, WaiterId};
@@ -59,6 +59,8 @@ pub(crate) struct BrokerHalf {
     /// The proposals in flight.
     proposals: Proposals,
     coordinator: Option<coordinating::Coordinator>,
+    /// No repair starts before this time.
+    repairs_from: Monotonic,
 }
 
 impl BrokerHalf {
@@ -82,6 +84,7 @@ impl BrokerHalf {
             sessions: BTreeMap::new(),
             proposals: Proposals::new(),
             coordinator: None,
+            repairs_from: Monotonic::default(),
         })
     }
 

@@ -15,6 +15,7 @@ mod metadata_high_watermark;
 mod one_leader;
 mod one_vote;
 mod one_voter_change;
+pub(crate) mod stopped_broker;
 mod synced_majority;
 
 use std::collections::BTreeMap;

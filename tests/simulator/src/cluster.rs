@@ -20,6 +20,7 @@ use crate::world::{Trace, World};
 const FAULT_PERIOD: Duration = Duration::from_secs(30);
 /// The time in which the cluster must recover. It includes the end of pauses and of delayed messages.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
+const REPAIR_PERIOD: Duration = Duration::from_secs(3);
 const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 struct Cluster {
@@ -38,6 +39,8 @@ pub(crate) fn run(seed: u64, trace: Trace) -> u64 {
     cluster.recover();
     if !cluster.has_lost_records() && cluster.faults.may_end_with_outage(&cluster.scenario, &cluster.around) {
         cluster.survive_outage();
+    } else if cluster.scenario.compacts {
+        cluster.survive_bit_rot();
     }
     cluster.around.world.trace_hash()
 }
@@ -166,6 +169,15 @@ impl Cluster {
         }
         self.heal();
         self.recover();
+    }
+
+    /// A segment becomes corrupt. Its repair may have to wait for an operator, but it must not change the values.
+    fn survive_bit_rot(&mut self) {
+        let id = self.around.world.random.pick(&self.scenario.ids());
+        if let Some(process) = &mut node(&mut self.nodes, id).process {
+            process.broker.rot(&mut self.around.world).expect("the disk works");
+            self.run_for(REPAIR_PERIOD);
+        }
     }
 
     fn recover(&mut self) {

@@ -13,6 +13,7 @@ use quorum::{Call, NodeError, NodeOptions, Output, SnapshotJob};
 use raft::{CallId, SendError};
 use storage::{SimDisk, SyncHandle};
 
+use crate::checkers::stopped_broker;
 use crate::event::{Event, Input, Part, ProcessId, QuorumInput, Sender};
 use crate::scenario::{LOG_DIRECTORY, node_at};
 use crate::surroundings::Surroundings;
@@ -76,12 +77,20 @@ impl QuorumHalf {
             Request::Vote(_) => drop(self.votes.insert(id, request.clone())),
             _ => {}
         }
+        let heartbeat = match &request {
+            Request::BrokerHeartbeat(heartbeat) if heartbeat.want_shut_down => Some(heartbeat.clone()),
+            _ => None,
+        };
         let call = Call {
             id,
             version: *request.versions().end(),
             request,
         };
-        self.node.on_request(call, world.moment(), &mut world.random)
+        self.node.on_request(call, world.moment(), &mut world.random)?;
+        if let Some((controller, heartbeat)) = self.node.controller().zip(heartbeat) {
+            stopped_broker::check(controller, &heartbeat);
+        }
+        Ok(())
     }
 
     pub(crate) fn on_input(&mut self, input: &QuorumInput, world: &mut World) -> Result<(), NodeError> {

@@ -21,7 +21,7 @@ pub(crate) const PARTITIONS: i32 = 3;
 /// This partition holds a group coordinator's records. Producers write to the others.
 pub(crate) const GROUPS_PARTITION: PartitionIndex = PartitionIndex::new(2);
 /// Some runs compact this partition.
-const COMPACTED_PARTITION: PartitionIndex = PartitionIndex::new(1);
+pub(crate) const COMPACTED_PARTITION: PartitionIndex = PartitionIndex::new(1);
 /// These two are shorter than the defaults, so that many faults outlast them.
 pub(crate) const LAG_MAX: Duration = Duration::from_millis(1800);
 const SESSION_TIMEOUT: Duration = Duration::from_millis(2500);
@@ -45,7 +45,7 @@ pub(crate) struct Scenario {
     pub(crate) in_sync_min: usize,
     pub(crate) durability: Durability,
     pub(crate) deletes_records: bool,
-    compacts: bool,
+    pub(crate) compacts: bool,
     snapshot_after_bytes: u64,
     fetch_bytes_max: usize,
 }

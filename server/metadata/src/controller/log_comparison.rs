@@ -37,6 +37,8 @@ pub(super) struct Candidate<'a> {
     pub(super) id: BrokerId,
     pub(super) answer: Answer<'a>,
     pub(super) is_witness: bool,
+    /// It would be elected without a comparison, but its broker is still starting.
+    pub(super) is_eligible: bool,
     /// A reassignment is adding the replica, and no commit has needed it.
     pub(super) is_new: bool,
 }
@@ -104,7 +106,7 @@ impl ReportedLogs {
     }
 }
 
-/// Compares the replicas whose disks still exist. The first of several equal logs wins.
+/// Compares the replicas whose disks still exist. Among equal logs, an eligible replica wins, and then the first.
 pub(super) fn compare(candidates: &[Candidate<'_>]) -> Comparison {
     let with = |answer| candidates.iter().find(|it| it.answer == answer);
     if with(Answer::CannotReport).is_some() {
@@ -127,7 +129,8 @@ pub(super) fn compare(candidates: &[Candidate<'_>]) -> Comparison {
     let newest = logs().max_by_key(|(it, log)| (log.currency(), it.is_witness, log.position()));
     let is_current = |log: &LogSummary| newest.is_none_or(|(_, newest)| log.contains(newest, newest.end));
     let rank = |log: &LogSummary| (has_committed(log), is_current(log), log.position(), !log.is_corrupt);
-    let best = logs().rev().max_by_key(|(_, log)| rank(log)).map(|(it, _)| it.id);
+    let best = logs().rev().max_by_key(|(it, log)| (rank(log), it.is_eligible));
+    let best = best.map(|(it, _)| it.id);
 
     let established = candidates.iter().filter(|it| !it.is_new).count();
     let answered = logs().filter(|(it, _)| !it.is_new).count();

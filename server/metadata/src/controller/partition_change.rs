@@ -295,6 +295,7 @@ impl PartitionChange<'_> {
                 id,
                 answer,
                 is_witness: next.last_known_eligible.contains(&id),
+                is_eligible: next.eligible_leader_replicas.contains(&id),
                 is_new: next.adding_replicas.contains(&id) && !next.relies_on(id),
             }
         });

@@ -68,6 +68,9 @@ impl<D: Disk> PartitionLog<D> {
             remove_cleaned(self.disk(), self.directory(), segment.base_offset)?;
             return Err(SwapError::Changed);
         };
+        if self.options().compact {
+            self.keep_segment_list()?;
+        }
         if tombstones_removed_to > self.reader().tombstones_removed_to() {
             self.set_tombstones_removed_to(tombstones_removed_to)?;
         }

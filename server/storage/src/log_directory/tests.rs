@@ -79,6 +79,7 @@ fn checkpoints_are_there_at_the_next_start() {
         clean: false,
         recovery_point: Offset::new(4),
         log_start_offset: Offset::new(2),
+        had_segment_list: false,
     };
     assert_eq!(
         directory.start_of(&partition()),

@@ -204,6 +204,7 @@ fn reopen_suite<D: Disk>(disk: &D, path: &Path) {
         clean: true,
         recovery_point: end,
         log_start_offset: Offset::ZERO,
+        had_segment_list: false,
     };
     let (log, recovery) = open(disk, path, small_segments(), clean);
     assert_eq!(recovery, Recovery::default());
@@ -261,6 +262,7 @@ fn index_suite<D: Disk>(disk: &D, path: &Path) {
         clean: true,
         recovery_point: end,
         log_start_offset: Offset::ZERO,
+        had_segment_list: false,
     };
     for (round, start) in [clean, Start { clean: false, ..clean }].into_iter().enumerate() {
         for damage in 0..4u8 {
@@ -473,6 +475,7 @@ fn retention_suite<D: Disk>(disk: &D, path: &Path) {
         clean: true,
         recovery_point: end,
         log_start_offset: Offset::new(20),
+        had_segment_list: false,
     };
     let (log, _) = open(disk, path, small_segments(), start);
     assert_eq!(values(&log, 20), [(20, "next".to_owned())]);
@@ -580,6 +583,7 @@ fn damage_below_the_recovery_point_is_kept_reported_and_never_served() {
         clean: false,
         recovery_point: Offset::new(12),
         log_start_offset: Offset::ZERO,
+        had_segment_list: false,
     };
     let (mut log, recovery) = open(&disk, path, LogOptions::default(), start);
     assert_eq!(
@@ -615,6 +619,7 @@ fn a_missing_end_below_the_recovery_point_is_damage() {
             clean,
             recovery_point: Offset::new(3),
             log_start_offset: Offset::ZERO,
+            had_segment_list: false,
         };
         let (log, recovery) = open(&disk, path, LogOptions::default(), start);
         assert_eq!(

@@ -40,8 +40,8 @@ impl<D: Disk> Opening<'_, D> {
         Ok(())
     }
 
-    /// Takes every gap between two segments for a lost one. Call this if the leader epoch checkpoint is gone, because
-    /// whatever deleted it may have deleted the other traces too. Another replica then fills the gap or confirms it.
+    /// Takes every gap between two segments for a lost one. Call this if the leader epoch checkpoint or the segment list is
+    /// gone, because whatever deleted it may have deleted the other traces too. Another replica then fills or confirms the gap.
     pub(super) fn distrust_gaps(&mut self, segments: &[Arc<Segment<D::File>>]) -> io::Result<()> {
         for (before, next) in segments.iter().zip(segments.iter().skip(1)) {
             let last = next.base_offset.plus(-1);

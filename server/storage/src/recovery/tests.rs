@@ -112,6 +112,7 @@ fn epochs_that_nothing_vouches_for_hide_no_batch() {
                     clean,
                     recovery_point: Offset::new(recovery_point),
                     log_start_offset: Offset::ZERO,
+                    had_segment_list: false,
                 };
                 for time in ["first", "second"] {
                     let (log, recovery) = open(&path, start);
@@ -149,6 +150,7 @@ fn segments_that_are_put_back_are_served_again() {
                 clean,
                 recovery_point: end,
                 log_start_offset: Offset::ZERO,
+                had_segment_list: false,
             };
             let (mut log, _) = open(&path, start(end));
             assert_eq!(log.log_end_offset(), end);
@@ -254,6 +256,7 @@ fn survives_epochs(texts: &[&str], recovery_points: [i64; 3]) {
                 clean,
                 recovery_point: Offset::new(recovery_point),
                 log_start_offset: Offset::ZERO,
+                had_segment_list: false,
             };
             let (log, recovery) = open(&path, start);
             let what = format!("{text:?} {clean} {recovery_point}");
@@ -301,6 +304,7 @@ fn a_log_that_is_led_in_an_earlier_epoch_stays_in_its_latest() {
             clean,
             recovery_point: end,
             log_start_offset: Offset::ZERO,
+            had_segment_list: false,
         };
         let (mut log, _) = open(&path, start);
         let epoch = LeaderEpoch::new(1);
@@ -340,6 +344,7 @@ fn what_epochs_of_another_log_have_quarantined_is_served_once_they_are_removed()
         clean: false,
         recovery_point: Offset::ZERO,
         log_start_offset: Offset::ZERO,
+        had_segment_list: false,
     };
     let (log, recovery) = open(&path, start);
     assert_ne!(recovery.damage, Vec::new());
@@ -372,6 +377,7 @@ fn producers_and_epochs_are_the_same_wherever_reading_begins() {
                 clean: false,
                 recovery_point: Offset::new(recovery_point),
                 log_start_offset: Offset::ZERO,
+                had_segment_list: false,
             };
             let what = format!("{recovery_point} {without_epochs} {without_snapshots}");
             let (log, recovery) = open(&path, start);

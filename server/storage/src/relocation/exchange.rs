@@ -111,7 +111,7 @@ fn record<D: Disk>(
         to.set_cleaned_to(place, offset);
         to.write_cleaned_to()?;
     }
-    Ok(())
+    to.write_in_sync_epochs(from.in_sync_epoch_of(place).map(|epoch| (place, epoch)))
 }
 
 /// Runs steps 2 and 3 and verifies the result.
@@ -130,6 +130,7 @@ fn promote<D: Disk>(
         clean: true,
         recovery_point: log.log_end_offset(),
         log_start_offset: log.log_start_offset(),
+        had_segment_list: false,
     };
     let (mut moved, _) = PartitionLog::open(to.disk().clone(), &path, log.options().clone(), start, now)?;
     // An epoch without records is not restored when the copy is opened.

@@ -9,7 +9,12 @@ use storage::{Disk, LogDirectory, SimDisk};
 
 use super::{BrokerHalf, Hosted, Step, name_of};
 use crate::batches::read;
+use crate::scenario::COMPACTED_PARTITION;
 use crate::surroundings::Surroundings;
+use crate::world::World;
+
+/// A byte of the first batch's checksum.
+const CHECKSUM_BYTE: usize = 17;
 
 impl BrokerHalf {
     pub(super) fn keep_logs(&mut self, around: &mut Surroundings) -> Step {
@@ -41,7 +46,7 @@ impl BrokerHalf {
                     around.checkers.after_tombstone_removal(*index, replica);
                 }
             }
-            if replica.log().damage().is_empty() {
+            if replica.log().damage().is_empty() || now.monotonic < self.repairs_from {
                 continue;
             }
             let mut lower = |end| self.directory.lower_checkpoints(&name_of(*index), end);
@@ -63,6 +68,32 @@ impl BrokerHalf {
             replica.settle_torn_tail(now.wall, now.monotonic, &mut lower, effects)?;
         }
         if is_due { self.write_checkpoints() } else { Ok(()) }
+    }
+
+    /// Flips a bit in a checked segment of the compacted partition. The scrubber finds it at once, but the repair starts later,
+    /// so the other replicas may have removed tombstones meanwhile.
+    pub(crate) fn rot(&mut self, world: &mut World) -> Step {
+        let mut hosted = self
+            .hosted
+            .iter()
+            .filter(|((_, index), _)| *index == COMPACTED_PARTITION);
+        let Some((_, Hosted { replica, checked, .. })) = hosted.next() else {
+            return Ok(());
+        };
+        let (disk, directory) = (self.directory.disk(), replica.log().directory());
+        let base = |name: &str| Some(Offset::new(name.strip_suffix(".log")?.parse().ok()?));
+        let mut bases: Vec<_> = disk.list(directory)?.iter().filter_map(|it| base(&it.name)).collect();
+        bases.retain(|base| base <= checked);
+        bases.sort_unstable();
+        bases.pop();
+        if !bases.is_empty() {
+            let base = world.random.pick(&bases);
+            world.note(format_args!("segment {base} of node {} rots", self.process.node));
+            disk.flip_bit(&directory.join(format!("{:020}.log", base.get())), CHECKSUM_BYTE, 0);
+            replica.log().reader().scrub(base, |_| ControlFlow::Continue(()))?;
+            self.repairs_from = world.now.plus(world.random.millis(0..2000));
+        }
+        Ok(())
     }
 
     fn write_checkpoints(&mut self) -> Step {

@@ -1,6 +1,6 @@
 //! An election compares only logs that were reported since the partition lost its leader, by the processes that are
 //! registered now. It has those of a majority, and of every broker that is up. Later elections do not count on a log that
-//! ended below the winner's high watermark.
+//! ended below the winner's high watermark. An eligible replica does not lose to a log that equals its own.
 //!
 //! An older report rarely changes the winner, so lost records alone would not show that one was used.
 
@@ -63,6 +63,16 @@ impl FreshReports {
                 "the election of partition {index} lacks a current report"
             );
             let log = |id: BrokerId| report(id)?.log.as_ref();
+            // If the majority needed a report, the controller has received it.
+            let is_needed = |id: &&BrokerId| has_reported(id) && reports == established / 2 + 1;
+            let winner = new.leader.filter(|id| !old.eligible_leader_replicas.contains(id));
+            let state = |id| log(id).map(|it| (it.end, &it.epochs, it.is_corrupt));
+            for id in old.eligible_leader_replicas.iter().filter(is_needed) {
+                assert!(
+                    winner.is_none_or(|winner| state(winner) != state(*id) || !replicas.contains(id)),
+                    "broker {id} is eligible for partition {index}, and loses to an equal log"
+                );
+            }
             let committed = new.leader.and_then(log).map(|it| it.high_watermark);
             for id in new.last_known_eligible.iter().filter(is_up).filter(|id| has_disk(id)) {
                 assert!(

@@ -68,6 +68,26 @@ fn two_of_three_replicas_elect_the_longer_log_after_a_crash_of_all() {
 }
 
 #[test]
+fn an_eligible_replica_that_reports_while_it_starts_is_not_passed_over_for_an_equal_log() {
+    for (end, while_starting, expected) in [(10, None, 2), (11, Some(0), 0)] {
+        let mut cluster = crash(three(), &[0]);
+        let eligible = cluster.partition("t", 0).eligible_leader_replicas.clone();
+        assert!(eligible.contains(&BrokerId::new(2)));
+        report(&mut cluster, 0, &ending(end));
+        let mut starting = BrokerHeartbeatRequest {
+            want_fence: true,
+            ..cluster.alive(2)
+        };
+        LogReports::collect(cluster.image(), BrokerId::new(2), |_, _| Some(ending(10))).add_to(&mut starting);
+        cluster.heartbeat(&starting).unwrap();
+        cluster.maintain();
+        assert_eq!(leader(&cluster), while_starting);
+        report(&mut cluster, 2, &ending(10));
+        assert_eq!(leader(&cluster), Some(expected));
+    }
+}
+
+#[test]
 fn the_last_leader_needs_a_second_opinion_and_loses_to_a_longer_log() {
     let mut cluster = three();
     set_in_sync(&mut cluster, &[0, 1]);

@@ -71,6 +71,7 @@ fn answers(disk: &SimDisk) -> String {
         clean: true,
         recovery_point: Offset::new(END),
         log_start_offset: Offset::ZERO,
+        had_segment_list: false,
     };
     let log = open(disk, Path::new(PARTITION), start);
     let mut text = format!("{:?}\n", log.producers());
