@@ -487,9 +487,7 @@ def metadata_directory(run):
     wrong = node.ends_with_failure()
     injected.stop()
     run.check("the node exits", wrong)
-    # The broker and the controller both notice the failure, and the first one ends the node.
-    reasons = ("which holds the metadata log, has failed", "cannot append to the metadata log")
-    run.check("the reason is logged", [] if any(map(node.said, reasons)) else [node.server.log_tail()])
+    run.check("the reason is logged", [] if node.said("which holds the metadata log, has failed") else [node.server.log_tail()])
     node.start()
     run.check("nothing is lost after a restart", node.lost())
     run.no_panic(node)

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use broker::{Broker, Clock, LogDirectories};
+use broker::{Broker, Clock, LogDirectories, LogDisk};
 use gateway::Readiness;
 use quorum::{ControllerDispatch, ControllerHandle, Quorum};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -143,6 +143,7 @@ struct Node {
     quorum: Quorum,
     controller_listeners: RunningListeners,
     directories: Arc<LogDirectories>,
+    metadata_disk: LogDisk,
     http: Http,
     http_url: Option<String>,
     signals: StopSignals,
@@ -198,7 +199,7 @@ impl Node {
             settings,
             static_configs: config.static_configs.clone(),
             cluster_id: &found.cluster_id,
-            disk: found.metadata_disk,
+            disk: found.metadata_disk.clone(),
             metadata_directory: &found.metadata_directory,
             directory_id: found.metadata_directory_id,
             incarnation_id,
@@ -218,6 +219,7 @@ impl Node {
             quorum,
             controller_listeners,
             directories: directories.clone(),
+            metadata_disk: found.metadata_disk,
             http,
             http_url,
             signals,
@@ -246,13 +248,22 @@ impl Node {
     ) -> anyhow::Result<Option<T>> {
         tokio::select! {
             biased;
-            error = self.quorum.ended() => return Err(error).context("the controller quorum failed"),
+            error = self.quorum.ended() => return Err(error).context(self.why_quorum_failed()),
             () = self.signals.received() => {}
             done = work => return Ok(Some(done)),
             never = self.http.keep_reporting(awaited) => match never {},
         }
         self.http.readiness.send_replace(Readiness::Stopping);
         Ok(None)
+    }
+
+    /// The broker notices a failed disk too. Whichever is first names it in the same words.
+    fn why_quorum_failed(&self) -> String {
+        let directory = self.metadata_disk.directory().display();
+        match self.metadata_disk.failure_kind() {
+            Some(_) => format!("the log directory {directory}, which holds the metadata log, has failed"),
+            None => "the controller quorum failed".to_owned(),
+        }
     }
 
     /// `clean_epoch` is the broker epoch in which the partitions' logs were last closed, if they were closed cleanly.
