@@ -42,20 +42,18 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
 fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
     let mut corrupt = broker.partitions().all();
     corrupt.retain(|partition| !partition.damage().is_empty());
-    let (id, mut ranges) = (broker.id(), Vec::new());
+    let (id, mut ranges, mut count) = (broker.id(), Vec::new(), 0);
     for partition in &corrupt {
-        let (name, damage) = (partition.place(), partition.damage());
-        ranges.extend(
-            damage
-                .iter()
-                .map(|it| format!("{name} from offset {} up to {}", it.from, it.to)),
-        );
+        let damage = partition.damage();
+        let named = damage.iter().take(NAMED_MAX - ranges.len());
+        ranges.extend(named.map(|it| format!("{} from offset {} up to {}", partition.place(), it.from, it.to)));
+        count += damage.len();
     }
     (!ranges.is_empty()).then(|| ClusterFault {
         kind: FaultKind::CorruptRecords,
         detail: format!(
             "Broker {id} has corrupt or missing records in {}. Reads of them fail.",
-            first_few(ranges)
+            first_few(ranges, count)
         ),
         remedy: format!(
             "The broker copies them from another replica if it can, and logs why if it cannot. If another replica is intact, \
@@ -85,7 +83,7 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
             "Broker {} discarded records that may have been acknowledged, after an unclean election, a crash of all replicas or corruption. \
              Consumers no longer see them. A copy is in {}.",
             broker.id(),
-            first_few(files.iter().map(|path| shown(path)).collect())
+            first_few(files.iter().map(|path| shown(path)), files.len())
         ),
         remedy: "Read the records with `millstream log dump --print-records FILE`, and produce those that you need \
                  again. Skip internal topics, copies that another broker has saved too, and keys of compacted topics \
@@ -96,8 +94,10 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
     })
 }
 
-fn first_few(mut names: Vec<String>) -> String {
-    let others = names.split_off(NAMED_MAX.min(names.len())).len();
+/// Lists the first of `count` names.
+fn first_few(names: impl IntoIterator<Item = String>, count: usize) -> String {
+    let mut names: Vec<String> = names.into_iter().take(NAMED_MAX).collect();
+    let others = count - names.len();
     names.extend((others > 0).then(|| format!("and {others} more")));
     names.join(", ")
 }
@@ -191,6 +191,36 @@ mod tests {
         check_replicas(&broker);
         assert!(broker.faults().encode().is_empty());
         assert_eq!(fs::read_to_string(checkpoint).unwrap(), "0\n1\na 0 7\n");
+    }
+
+    #[tokio::test]
+    async fn corruption_is_reported_with_its_first_ranges_and_the_number_of_others() {
+        let temporary = tempfile::tempdir().unwrap();
+        let broker = broker(temporary.path());
+        let partition = lead(&broker, "a", LogOptions::default(), |_| {});
+        let (mut builder, now) = (BatchBuilder::new(BatchOptions::default()), broker.clock().now());
+        builder.append(now, None, Some(b"v"), &[]).unwrap();
+        let batch = builder.build().unwrap();
+        for _ in 0..11 {
+            let (_, committed) = partition.append(&batch, Origin::Client, now, true).unwrap();
+            committed.unwrap().await.unwrap().unwrap();
+        }
+        assert!(corrupt_records(&broker).is_none());
+
+        let segment = temporary.path().join("a-0").join(SEGMENT);
+        let mut bytes = fs::read(&segment).unwrap();
+        for offset in [1, 3, 5, 7, 9] {
+            bytes[(offset + 1) * batch.len() - 2] ^= 1;
+        }
+        fs::write(&segment, bytes).unwrap();
+        partition
+            .read(model::Offset::new(1), 1000, true, Wait::Allowed)
+            .err()
+            .unwrap();
+        assert_eq!(
+            corrupt_records(&broker).unwrap().detail.split_once(" in ").unwrap().1,
+            "a-0 from offset 1 up to 2, a-0 from offset 3 up to 4, a-0 from offset 5 up to 6, and 2 more. Reads of them fail."
+        );
     }
 
     #[tokio::test]

@@ -55,12 +55,14 @@ pub enum Error {
         directories: Vec<String>,
     },
     /// The requested offset is outside the log.
-    #[error("offset {offset} of {partition} is outside the log, which starts at {log_start} and ends at {log_end}")]
+    #[error("offset {offset} of {partition} {}", out_of_range(*log_start, *log_end, *truncated_to))]
     OutOfRange {
         partition: TopicPartition,
         offset: Offset,
         log_start: Offset,
         log_end: Offset,
+        /// The log has lost the records from this offset on, which the reader has passed. New records continue here.
+        truncated_to: Option<Offset>,
     },
     #[error("a batch of {partition} at or after offset {offset} cannot be read")]
     Batch {
@@ -75,6 +77,15 @@ pub enum Error {
 
 fn said(message: Option<&str>) -> String {
     message.map(|message| format!(" ({message})")).unwrap_or_default()
+}
+
+fn out_of_range(log_start: Offset, log_end: Offset, truncated_to: Option<Offset>) -> String {
+    match truncated_to {
+        Some(end) => format!(
+            "is no longer valid: the partition has lost its records from offset {end} on, and new records start there"
+        ),
+        None => format!("is outside the log, which starts at {log_start} and ends at {log_end}"),
+    }
 }
 
 /// Every broker serves Metadata.

@@ -2,6 +2,10 @@
 //!
 //! The read position only moves forward. It advances past returned records, control batches, aborted transactions and
 //! gaps left by compaction.
+//!
+//! A position comes with the latest leader epoch that the reader has seen. After an unclean election, the new leader uses the
+//! offsets of the lost records again. It then reports that the epoch ends below the position (KIP-320), so that the reader does
+//! not skip the new records.
 
 mod decode;
 mod fetch;
@@ -12,7 +16,7 @@ mod tests;
 use std::time::Duration;
 
 use model::record_batch::{DecompressionLimit, Record};
-use model::{ErrorCode, Offset, Timestamp, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use tokio::time::Instant;
 
 use crate::admin::OffsetSpec;
@@ -32,6 +36,8 @@ const RETRY_WAIT: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
     Offset(Offset),
+    /// Where an earlier read has stopped, and the leader epoch that it returned.
+    Resume(Offset, Option<LeaderEpoch>),
     /// The log start offset.
     Earliest,
     /// The end of the log.
@@ -87,6 +93,8 @@ pub struct Fetched {
     pub records: Vec<Record>,
     /// The next offset to read.
     pub next: Offset,
+    /// The latest leader epoch seen, for [`Start::Resume`] at `next` or at one of the records.
+    pub epoch: Option<LeaderEpoch>,
     /// The high watermark or the last stable offset, depending on the isolation level. A new leader may report less
     /// than is committed. [`Start::Latest`] never does.
     pub end: Offset,
@@ -108,7 +116,7 @@ impl Client {
         start: Start,
         limits: &FetchLimits,
     ) -> Result<Fetched, Error> {
-        let mut position = self.position(context, partition, start, limits.isolation).await?;
+        let (mut position, mut epoch) = self.locate(context, partition, start, limits.isolation).await?;
         let until = Instant::now() + limits.wait;
         let mut retry = Retry::within(limits.wait.max(RETRY_WAIT));
         let mut was_fenced = false;
@@ -117,13 +125,15 @@ impl Client {
             let wanted = PartitionFetch {
                 partition: partition.clone(),
                 position,
+                epoch,
                 bytes_max: limits.bytes_max,
             };
             let answer = match self.fetch_one(context, wanted, left, limits).await {
-                Ok(answer) => answer,
-                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
-                    return Err(self.out_of_range(context, partition, position).await?);
+                refused if refuses_position(&refused) => {
+                    epoch = self.recheck(context, partition, (position, epoch), &refused).await?;
+                    continue;
                 }
+                Ok(answer) => answer,
                 Err(error) if error.is_unknown_topic() && !self.is_leader_behind(context, partition, &error).await => {
                     return Err(error);
                 }
@@ -136,7 +146,9 @@ impl Client {
                 Err(error) if error.is_retriable() && retry.pause().await => continue,
                 Err(error) => return Err(error),
             };
-            let Decoded { records, next } = answer.decode(partition, position, limits)?;
+            let decoded = answer.decode(partition, position, limits)?;
+            let Decoded { records, next, .. } = decoded;
+            epoch = epoch.max(decoded.epoch);
             let nothing_skipped = next == position;
             position = next;
             let is_over = left.is_zero() && (nothing_skipped || position >= answer.end);
@@ -144,10 +156,36 @@ impl Client {
                 return Ok(Fetched {
                     records,
                     next,
+                    epoch,
                     end: answer.end,
                     log_start: answer.log_start,
                 });
             }
+        }
+    }
+
+    /// Checks that the partition still has the records before `offset`, for a reader that has seen `epoch`.
+    ///
+    /// # Errors
+    /// [`Error::OutOfRange`] if it does not, or another error of [`Client::fetch`]. A corrupt batch is left to the read.
+    pub async fn check_position(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+        offset: Offset,
+        epoch: LeaderEpoch,
+    ) -> Result<(), Error> {
+        let limits = FetchLimits {
+            records_max: 1,
+            bytes_max: 1,
+            ..FetchLimits::default()
+        };
+        match self
+            .fetch(context, partition, Start::Resume(offset, Some(epoch)), &limits)
+            .await
+        {
+            Err(error) if error.code() != ErrorCode::CorruptMessage => Err(error),
+            _ => Ok(()),
         }
     }
 
@@ -179,10 +217,28 @@ impl Client {
         start: Start,
         isolation: Isolation,
     ) -> Result<Offset, Error> {
-        let list = async |spec| self.list_offset(context, partition, spec, isolation).await;
+        Ok(self.locate(context, partition, start, isolation).await?.0)
+    }
+
+    /// Resolves `start` to an offset and a leader epoch for [`Start::Resume`].
+    ///
+    /// # Errors
+    /// An error from [`Client::list_offset`].
+    pub async fn locate(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+        start: Start,
+        isolation: Isolation,
+    ) -> Result<(Offset, Option<LeaderEpoch>), Error> {
+        let list = async |spec| {
+            let listed = self.list_one(context, partition, spec, isolation).await?;
+            Ok::<_, Error>(listed.map(|it| (it.offset, it.leader_epoch)))
+        };
         let end = async || Ok(list(OffsetSpec::Latest).await?.unwrap_or_default());
         match start {
-            Start::Offset(offset) => Ok(offset),
+            Start::Offset(offset) => Ok((offset, None)),
+            Start::Resume(offset, epoch) => Ok((offset, epoch)),
             Start::Earliest => Ok(list(OffsetSpec::Earliest).await?.unwrap_or_default()),
             Start::Latest => end().await,
             Start::Time(timestamp) => {
@@ -191,31 +247,50 @@ impl Client {
                 Ok(list(OffsetSpec::Time(timestamp)).await?.unwrap_or(end))
             }
             Start::Last(count) => {
-                let earliest = list(OffsetSpec::Earliest).await?.unwrap_or_default();
-                let back = end()
-                    .await?
-                    .get()
-                    .saturating_sub(i64::try_from(count).unwrap_or(i64::MAX));
-                Ok(Offset::from_wire(back).unwrap_or_default().max(earliest))
+                let (earliest, _) = list(OffsetSpec::Earliest).await?.unwrap_or_default();
+                let (end, epoch) = end().await?;
+                let back = end.get().saturating_sub(i64::try_from(count).unwrap_or(i64::MAX));
+                Ok((Offset::from_wire(back).unwrap_or_default().max(earliest), epoch))
             }
         }
     }
 
-    /// Builds the out-of-range error with the log's bounds. Returns `Err` if the bounds cannot be fetched.
-    async fn out_of_range(
+    /// Finds out why the leader has refused a position. If only the epoch was the cause, returns a lower one or none to go on
+    /// with. The leader may lack an epoch because it had no records, or because it is that of another cluster's commit.
+    ///
+    /// # Errors
+    /// [`Error::OutOfRange`], or an error from the lookup of the log's bounds.
+    async fn recheck(
         &self,
         context: &CallContext,
         partition: &TopicPartition,
-        offset: Offset,
-    ) -> Result<Error, Error> {
+        (offset, epoch): (Offset, Option<LeaderEpoch>),
+        refused: &Result<PartitionAnswer, Error>,
+    ) -> Result<Option<LeaderEpoch>, Error> {
+        let diverging = refused.as_ref().ok().and_then(|answer| answer.diverging);
+        if let Some((shared, _)) = diverging.filter(|(shared, end)| Some(*shared) < epoch && *end >= offset) {
+            return Ok(Some(shared));
+        }
         let isolation = Isolation::ReadUncommitted;
         let log_start = self.position(context, partition, Start::Earliest, isolation).await?;
         let log_end = self.position(context, partition, Start::Latest, isolation).await?;
-        Ok(Error::OutOfRange {
+        let truncated_to = diverging.filter(|(_, end)| *end < offset && log_start <= offset);
+        if truncated_to.is_none() && epoch.is_some() {
+            return Ok(None);
+        }
+        Err(Error::OutOfRange {
             partition: partition.clone(),
             offset,
             log_start,
             log_end,
+            truncated_to: truncated_to.map(|(_, end)| end.max(log_start)),
         })
+    }
+}
+
+fn refuses_position(answer: &Result<PartitionAnswer, Error>) -> bool {
+    match answer {
+        Ok(answer) => answer.diverging.is_some(),
+        Err(error) => error.code() == ErrorCode::OffsetOutOfRange,
     }
 }

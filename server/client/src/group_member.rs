@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::record_batch::Record;
-use model::{ErrorCode, GroupId, Offset, TopicName, TopicPartition};
+use model::{ErrorCode, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use tokio::time::Instant;
 
 use crate::fetcher::{OutOfRange, Start, Tail, TailOptions};
@@ -112,6 +112,7 @@ pub struct GroupMember {
     joined: Option<Joined>,
     /// The next offset of each partition that has returned records.
     positions: BTreeMap<TopicPartition, Offset>,
+    epochs: BTreeMap<TopicPartition, LeaderEpoch>,
     committed: BTreeMap<TopicPartition, Offset>,
     commit_at: Instant,
 }
@@ -134,6 +135,7 @@ impl GroupMember {
             member_id: String::new(),
             joined: None,
             positions: BTreeMap::new(),
+            epochs: BTreeMap::new(),
             committed: BTreeMap::new(),
             commit_at: Instant::now(),
         }
@@ -174,12 +176,15 @@ impl GroupMember {
             };
             if !chunk.records.is_empty() {
                 self.positions.insert(chunk.partition.clone(), chunk.next);
+                self.epochs
+                    .extend(chunk.epoch.map(|epoch| (chunk.partition.clone(), epoch)));
             }
             let Chunk {
                 partition,
                 records,
                 next,
                 end,
+                ..
             } = chunk;
             return Ok(GroupEvent::Records {
                 partition,
@@ -208,6 +213,7 @@ impl GroupMember {
         }
         let commit = Commit {
             offsets: moved,
+            epochs: self.epochs.clone(),
             ..Commit::default()
         };
         self.client
@@ -263,6 +269,7 @@ impl GroupMember {
         let assigned = membership.assigned.clone();
         let starts = self.starts(&assigned).await?;
         self.positions.clear();
+        self.epochs.clear();
         self.committed.clear();
         let tail = if starts.is_empty() {
             None
@@ -297,7 +304,11 @@ impl GroupMember {
             Reset::Earliest => Start::Earliest,
             Reset::Latest => Start::Latest,
         };
-        let start = |partition: &TopicPartition| committed.get(partition).map_or(reset, |at| Start::Offset(at.offset));
+        let start = |partition: &TopicPartition| {
+            committed
+                .get(partition)
+                .map_or(reset, |at| Start::Resume(at.offset, at.leader_epoch))
+        };
         Ok(assigned
             .iter()
             .map(|partition| (partition.clone(), start(partition)))

@@ -4,6 +4,7 @@
 //!   5,7,0        partition 0 at offset 5, 1 at 7, 2 at 0
 //!   3:9          partition 3 at offset 9
 //!   1:4,8,5:0    partition 1 at 4, 2 at 8, 5 at 0
+//!   5@2,7@0      partition 0 at 5, where the reader has seen leader epoch 2, and 1 at 7 with epoch 0
 //! ```
 //!
 //! An offset without a partition number belongs to the next partition. Clients send the string back unchanged.
@@ -11,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use model::{Offset, PartitionIndex};
+use model::{LeaderEpoch, Offset, PartitionIndex};
 
 /// Maximum partitions per read.
 pub(crate) const PARTITIONS_MAX: usize = 1000;
@@ -19,7 +20,10 @@ pub(crate) const PARTITIONS_MAX: usize = 1000;
 /// The next offset of each partition.
 pub(crate) type Positions = BTreeMap<PartitionIndex, Offset>;
 
-pub(crate) fn write(positions: &Positions) -> String {
+/// The latest leader epoch seen in each partition, if it is known.
+pub(crate) type Epochs = BTreeMap<PartitionIndex, LeaderEpoch>;
+
+pub(crate) fn write(positions: &Positions, epochs: &Epochs) -> String {
     let mut text = String::with_capacity(positions.len() * 8);
     let mut expected = 0;
     for (partition, offset) in positions {
@@ -30,14 +34,17 @@ pub(crate) fn write(positions: &Positions) -> String {
             let _ = write!(text, "{partition}:");
         }
         let _ = write!(text, "{offset}");
+        if let Some(epoch) = epochs.get(partition) {
+            let _ = write!(text, "@{epoch}");
+        }
         expected = partition.get().saturating_add(1);
     }
     text
 }
 
 /// Returns `None` if the string is not a valid cursor.
-pub(crate) fn read(text: &str) -> Option<Positions> {
-    let mut positions = Positions::new();
+pub(crate) fn read(text: &str) -> Option<(Positions, Epochs)> {
+    let (mut positions, mut epochs) = (Positions::new(), Epochs::new());
     let mut expected = Some(0);
     for part in text.split(',') {
         let (partition, offset) = match part.split_once(':') {
@@ -45,16 +52,21 @@ pub(crate) fn read(text: &str) -> Option<Positions> {
             None => (expected?, part),
         };
         let partition = i32::try_from(partition).ok()?;
-        let offset = Offset::from_wire(number(offset)?)?;
-        let is_new = positions
-            .insert(PartitionIndex::from_wire(partition)?, offset)
-            .is_none();
+        let index = PartitionIndex::from_wire(partition)?;
+        let offset = match offset.split_once('@') {
+            Some((offset, epoch)) => {
+                epochs.insert(index, LeaderEpoch::from_wire(number(epoch)?.try_into().ok()?)?);
+                offset
+            }
+            None => offset,
+        };
+        let is_new = positions.insert(index, Offset::from_wire(number(offset)?)?).is_none();
         if !is_new || positions.len() > PARTITIONS_MAX {
             return None;
         }
         expected = partition.checked_add(1).map(i64::from);
     }
-    Some(positions)
+    Some((positions, epochs))
 }
 
 /// Accepts digits only, without a sign or spaces.
@@ -74,6 +86,16 @@ mod tests {
     }
 
     #[test]
+    fn epochs_are_optional_in_each_partition() {
+        let (positions, epochs) = read("5@2,7,4:0@0").unwrap();
+        assert_eq!((positions.len(), epochs.len()), (3, 2));
+        assert_eq!(write(&positions, &epochs), "5@2,7,4:0@0");
+        for text in ["5@", "@2", "5@-1", "5@1@2", "5@2147483648", "1@2:5"] {
+            assert_eq!(read(text), None, "{text}");
+        }
+    }
+
+    #[test]
     fn positions_survive_their_text() {
         let cases = [
             (positions(&[(0, 5), (1, 7), (2, 0)]), "5,7,0"),
@@ -82,8 +104,8 @@ mod tests {
             (positions(&[(i32::MAX, i64::MAX)]), "2147483647:9223372036854775807"),
         ];
         for (positions, text) in cases {
-            assert_eq!(write(&positions), text);
-            assert_eq!(read(text), Some(positions));
+            assert_eq!(write(&positions, &Epochs::new()), text);
+            assert_eq!(read(text), Some((positions, Epochs::new())));
         }
     }
 

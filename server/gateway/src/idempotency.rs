@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use client::admin::NewTopic;
 use client::{CallContext, FetchLimits, Isolation, ProduceRecord, Start};
-use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -45,6 +45,8 @@ pub(crate) struct IdempotencyKeys(Mutex<Known>);
 struct Known {
     topic_id: Option<TopicId>,
     next: Offset,
+    /// The latest leader epoch seen.
+    epoch: Option<LeaderEpoch>,
     table: Table,
 }
 
@@ -150,7 +152,7 @@ impl KeyedRequest {
     }
 
     async fn replay(&self, offset: Offset) -> Result<Response, Problem> {
-        let fetched = self.fetch(offset, 1).await?;
+        let fetched = self.fetch(Start::Offset(offset), 1).await?;
         let record = fetched.records.first().filter(|it| it.offset == offset);
         let answer = record.and_then(|it| Answer::decode(table::payload(it)?));
         let mut response = answer.ok_or_else(outcome_unknown)?.into_response();
@@ -163,24 +165,35 @@ impl KeyedRequest {
     /// Reads the topic to its end and returns the entry of the key.
     async fn look_up(&self, topic_id: TopicId) -> Result<Option<Entry>, Problem> {
         let reading = async {
-            let end = self.position(Start::Latest).await?;
+            let (client, partition) = (&self.gateway.client, partition());
+            let (end, epoch) = client
+                .locate(&self.context, &partition, Start::Latest, Isolation::default())
+                .await?;
             let mut known = self.gateway.idempotency_keys.0.lock().await;
             known.table.expire(now());
+            if let Some(seen) = known.epoch.filter(|seen| Some(*seen) < epoch) {
+                match client.check_position(&self.context, &partition, known.next, seen).await {
+                    Ok(()) => known.epoch = epoch,
+                    Err(client::Error::OutOfRange { .. }) => known.topic_id = None,
+                    Err(error) => return Err(error.into()),
+                }
+            }
             // Skips what has expired since this node last read, and what retention may have deleted.
             if known.topic_id != Some(topic_id) || known.table.is_empty() {
                 *known = Known {
                     topic_id: Some(topic_id),
                     next: self.position(Start::Time(table::horizon(now()))).await?,
+                    epoch,
                     table: Table::default(),
                 };
             }
             while known.next < end {
                 let fetched = self
-                    .fetch(known.next, usize::MAX)
+                    .fetch(Start::Resume(known.next, known.epoch), usize::MAX)
                     .await
                     .inspect_err(|_| known.topic_id = None)?;
                 fetched.records.iter().for_each(|record| known.table.apply(record));
-                known.next = fetched.next;
+                (known.next, known.epoch) = (fetched.next, fetched.epoch);
             }
             match known.table.get(&self.key) {
                 None if known.table.is_full() => Err(unavailable("too many idempotency keys are in use; retry later")),
@@ -198,7 +211,7 @@ impl KeyedRequest {
             .await
     }
 
-    async fn fetch(&self, from: Offset, records_max: usize) -> Result<client::Fetched, client::Error> {
+    async fn fetch(&self, from: Start, records_max: usize) -> Result<client::Fetched, client::Error> {
         let limits = FetchLimits {
             records_max,
             wait: RESPONSE_WAIT_MAX,
@@ -206,7 +219,7 @@ impl KeyedRequest {
         };
         self.gateway
             .client
-            .fetch(&self.context, &partition(), Start::Offset(from), &limits)
+            .fetch(&self.context, &partition(), from, &limits)
             .await
     }
 

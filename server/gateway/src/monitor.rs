@@ -8,6 +8,7 @@ pub(crate) mod lookups;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::http::StatusCode;
@@ -46,6 +47,7 @@ pub(crate) struct Monitor {
     /// Notified by requests that do not wait.
     watched: Notify,
     outcome: watch::Sender<Outcome>,
+    all_read_epochs: AtomicBool,
 }
 
 /// The result of the last attempt to sample.
@@ -67,7 +69,14 @@ impl Monitor {
             tickets: watch::Sender::new(0),
             watched: Notify::new(),
             outcome: watch::Sender::new(Outcome { ticket: 0, size: Ok(0) }),
+            all_read_epochs: AtomicBool::new(false),
         }
+    }
+
+    /// Whether every node is known to accept leader epochs in a cursor. During an upgrade, a load balancer may send the next
+    /// request to one that does not.
+    pub(crate) fn all_read_epochs(&self) -> bool {
+        self.all_read_epochs.load(Ordering::Relaxed)
     }
 
     /// The statistics. With `fresh`, they show every change made before the call.
@@ -143,6 +152,9 @@ impl Monitor {
 
     async fn sample(&self) -> Result<usize, Problem> {
         let sample = self.client.sample_cluster(&CallContext::anonymous()).await?;
+        if !sample.reports.is_empty() {
+            self.all_read_epochs.store(!sample.has_older_release, Ordering::Relaxed);
+        }
         let size =
             sample.state.partitions.len() + sample.groups.values().map(|it| 1 + it.committed.len()).sum::<usize>();
         let processors = self.plugins.is_caught_up().then(|| statuses(&*self.plugins));

@@ -56,6 +56,9 @@ pub(crate) struct Document {
     /// The offset of the partition's next record. Present if the requested offset is out of range.
     #[serde(skip_serializing_if = "Option::is_none")]
     log_end: Option<i64>,
+    /// The offset from which the partition has lost records that the reader had passed. New records start there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    truncated_to: Option<i64>,
     /// Errors of individual records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<PlacedError>,
@@ -115,6 +118,7 @@ impl Problem {
             request_id: String::new(),
             log_start: None,
             log_end: None,
+            truncated_to: None,
             errors: Vec::new(),
         }))
     }
@@ -240,7 +244,14 @@ impl From<client::Error> for Problem {
         problem.0.code = Code::Kafka(code);
         problem.0.kafka_error = Some(code.name());
         problem.0.retryable = Some(is_retryable(&error));
-        if let client::Error::OutOfRange { log_start, log_end, .. } = &error {
+        if let client::Error::OutOfRange {
+            log_start,
+            log_end,
+            truncated_to,
+            ..
+        } = &error
+        {
+            problem.0.truncated_to = truncated_to.map(model::Offset::get);
             problem.0.log_start = Some(log_start.get());
             problem.0.log_end = Some(log_end.get());
         }
@@ -456,6 +467,7 @@ mod tests {
             offset: model::Offset::new(offset),
             log_start: model::Offset::new(5),
             log_end: model::Offset::new(9),
+            truncated_to: None,
         };
         let below = Problem::from(at(4));
         assert_eq!(

@@ -14,7 +14,7 @@ use plugin::calendar::parse_millis;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::cursor::{self, PARTITIONS_MAX, Positions, number};
+use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, number};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::server::stopped;
@@ -75,14 +75,16 @@ pub(crate) fn parse_time(time: &str) -> Option<Timestamp> {
 pub(crate) struct Cursor {
     pub(crate) all: bool,
     pub(crate) positions: Positions,
+    pub(crate) epochs: Epochs,
 }
 
 /// Prefix of a cursor over all partitions.
 const ALL: char = '*';
 
 impl Cursor {
-    pub(crate) fn text(&self) -> String {
-        let mut text = cursor::write(&self.positions);
+    pub(crate) fn text(&self, with_epochs: bool) -> String {
+        let none = Epochs::new();
+        let mut text = cursor::write(&self.positions, if with_epochs { &self.epochs } else { &none });
         if self.all {
             text.insert(0, ALL);
         }
@@ -90,12 +92,17 @@ impl Cursor {
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let (all, positions) = match text.strip_prefix(ALL) {
-            Some("") => (true, Positions::new()),
+        let (all, (positions, epochs)) = match text.strip_prefix(ALL) {
+            Some("") => (true, Default::default()),
             Some(positions) => (true, cursor::read(positions)?),
             None => (false, cursor::read(text)?),
         };
-        Some(Cursor { all, positions })
+        Some(Cursor { all, positions, epochs })
+    }
+
+    pub(crate) fn note_epoch(&mut self, chunk: &Chunk) {
+        let index = chunk.partition.partition;
+        self.epochs.extend(chunk.epoch.map(|epoch| (index, epoch)));
     }
 }
 
@@ -243,29 +250,46 @@ impl<'a> Reader<'a> {
             );
             return Err(Problem::invalid(detail));
         }
-        let positions = match from {
-            From::Earliest => self.list(wanted, OffsetSpec::Earliest).await?,
-            From::Latest => self.list(wanted, OffsetSpec::Latest).await?,
-            From::Time(time) => self.list_time(wanted, *time).await?,
+        let (positions, epochs) = match from {
+            From::Earliest => self.locate(wanted, OffsetSpec::Earliest).await?,
+            From::Latest => self.locate(wanted, OffsetSpec::Latest).await?,
+            From::Time(time) => self.locate(wanted, OffsetSpec::Time(*time)).await?,
             From::Offset(offset) => {
                 let positions = wanted.iter().map(|index| (*index, *offset)).collect();
-                self.within_logs(wanted, positions).await?
+                self.within_logs(wanted, positions, Epochs::new()).await?
             }
             From::Cursor(cursor) => {
                 let mut positions = cursor.positions.clone();
                 positions.retain(|index, _| !selected.offline.contains(index));
-                self.within_logs(wanted, positions).await?
+                self.within_logs(wanted, positions, cursor.epochs.clone()).await?
             }
         };
-        Ok(Cursor { all, positions })
+        Ok(Cursor { all, positions, epochs })
+    }
+
+    /// A partition with no record at or after a time starts at its end.
+    async fn locate(&self, wanted: &[PartitionIndex], spec: OffsetSpec) -> Result<(Positions, Epochs), Problem> {
+        let mut listed = BTreeMap::new();
+        if let OffsetSpec::Time(_) = spec {
+            // The ends come first: otherwise a record appended between the two lookups would be skipped.
+            listed = self.list_some(wanted, OffsetSpec::Latest).await?;
+        }
+        for (index, found) in self.list_some(wanted, spec).await? {
+            let known = listed.entry(index).or_default();
+            *known = found.or(*known);
+        }
+        let offset = |found: &Option<ListedOffset>| found.map_or(Offset::ZERO, |it| it.offset);
+        let epochs = listed
+            .iter()
+            .filter_map(|(index, found)| Some((*index, found.as_ref()?.leader_epoch?)));
+        Ok((
+            listed.iter().map(|(index, found)| (*index, offset(found))).collect(),
+            epochs.collect(),
+        ))
     }
 
     pub(crate) async fn list(&self, wanted: &[PartitionIndex], spec: OffsetSpec) -> Result<Positions, Problem> {
-        let listed = self.list_some(wanted, spec).await?;
-        Ok(listed
-            .into_iter()
-            .map(|(index, found)| (index, found.map_or(Offset::ZERO, |it| it.offset)))
-            .collect())
+        Ok(self.locate(wanted, spec).await?.0)
     }
 
     pub(crate) async fn list_some(
@@ -285,36 +309,40 @@ impl<'a> Reader<'a> {
         Ok(offsets)
     }
 
-    /// A partition with no record at or after `time` starts at its end.
-    pub(crate) async fn list_time(&self, wanted: &[PartitionIndex], time: Timestamp) -> Result<Positions, Problem> {
-        // The ends come first: otherwise a record appended between the two lookups would be skipped.
-        let mut positions = self.list(wanted, OffsetSpec::Latest).await?;
-        let found = self.list_some(wanted, OffsetSpec::Time(time)).await?;
-        positions.extend(
-            found
-                .into_iter()
-                .filter_map(|(index, found)| Some((index, found?.offset))),
-        );
-        Ok(positions)
-    }
-
-    /// Checks that the positions are in range. Partitions without one start at the log start offset.
-    async fn within_logs(&self, wanted: &[PartitionIndex], mut positions: Positions) -> Result<Positions, Problem> {
+    /// Checks that the positions are in range and that no later leader has lost records before them. Partitions without a
+    /// position start at the log start offset.
+    async fn within_logs(
+        &self,
+        wanted: &[PartitionIndex],
+        mut positions: Positions,
+        mut epochs: Epochs,
+    ) -> Result<(Positions, Epochs), Problem> {
         let starts = self.list(wanted, OffsetSpec::Earliest).await?;
-        let ends = self.list(wanted, OffsetSpec::Latest).await?;
+        let (ends, mut current_epochs) = self.locate(wanted, OffsetSpec::Latest).await?;
         for (index, log_start) in starts {
             let log_end = ends.get(&index).copied().unwrap_or(log_start);
             let offset = *positions.entry(index).or_insert(log_start);
+            if let Some(epoch) = epochs
+                .get(&index)
+                .filter(|epoch| Some(*epoch) < current_epochs.get(&index))
+            {
+                let partition = self.partition(index);
+                self.client()
+                    .check_position(self.context, &partition, offset, *epoch)
+                    .await?;
+            }
             if offset < log_start || offset > log_end {
                 return Err(Problem::from(Error::OutOfRange {
                     partition: self.partition(index),
                     offset,
                     log_start,
                     log_end,
+                    truncated_to: None,
                 }));
             }
         }
-        Ok(positions)
+        epochs.append(&mut current_epochs);
+        Ok((positions, epochs))
     }
 
     /// Opens a tail at the cursor, sized for about `limit` records.
@@ -344,7 +372,8 @@ impl<'a> Reader<'a> {
             ..TailOptions::default()
         };
         let starts = cursor.positions.iter();
-        let starts = starts.map(|(index, offset)| (self.partition(*index), Start::Offset(*offset)));
+        let start = |index, offset| Start::Resume(offset, cursor.epochs.get(index).copied());
+        let starts = starts.map(|(index, offset)| (self.partition(*index), start(index, *offset)));
         Ok(self.client().tail(self.context, starts.collect(), options).await?)
     }
 
@@ -423,7 +452,8 @@ fn wanted(
 
 /// The records collected for a response, by partition.
 struct PageBuilder {
-    all: bool,
+    /// Gets its positions when the page is complete.
+    cursor: Cursor,
     limit: usize,
     partitions: BTreeMap<PartitionIndex, Part>,
     bytes: usize,
@@ -443,11 +473,11 @@ impl PageBuilder {
             next,
             is_at_end: false,
         };
-        let partitions = cursor.positions.into_iter();
+        let partitions = cursor.positions.iter();
         PageBuilder {
-            all: cursor.all,
+            partitions: partitions.map(|(index, next)| (*index, part(*next))).collect(),
+            cursor,
             limit,
-            partitions: partitions.map(|(index, next)| (index, part(next))).collect(),
             bytes: 0,
         }
     }
@@ -488,6 +518,7 @@ impl PageBuilder {
         let Some(part) = self.partitions.get_mut(&chunk.partition.partition) else {
             return;
         };
+        self.cursor.note_epoch(&chunk);
         part.next = chunk.next;
         part.is_at_end = chunk.next >= chunk.end;
         self.bytes += chunk.records.iter().map(size_bytes).sum::<usize>();
@@ -523,8 +554,8 @@ impl PageBuilder {
             (index, next)
         });
         let next = Cursor {
-            all: self.all,
             positions: positions.collect(),
+            ..self.cursor
         };
         RecordPage { records, next }
     }
@@ -568,7 +599,7 @@ mod tests {
     #[test]
     fn a_cursor_knows_whether_it_is_of_all_partitions() {
         for text in ["*5,7", "5,7", "3:1", "*"] {
-            assert_eq!(Cursor::parse(text).unwrap().text(), text);
+            assert_eq!(Cursor::parse(text).unwrap().text(true), text);
         }
         assert_eq!(Cursor::parse("*x"), None);
     }
@@ -591,6 +622,7 @@ mod tests {
             },
             records,
             next: Offset::new(next),
+            epoch: None,
             end: Offset::new(end),
         }
     }
@@ -609,7 +641,7 @@ mod tests {
         gathering.take(chunk(1, vec![record(0, 20), record(1, 5), record(2, 40)], 5, 9));
         let gathered = gathering.merge();
         assert_eq!(offsets(&gathered), [(0, 0), (1, 0), (1, 1)]);
-        assert_eq!(gathered.next.text(), "*1,2");
+        assert_eq!(gathered.next.text(true), "*1,2");
     }
 
     #[test]
@@ -618,6 +650,6 @@ mod tests {
         assert!(!gathering.has_enough());
         gathering.take(chunk(3, vec![record(0, 10)], 4, 4));
         assert!(gathering.has_enough());
-        assert_eq!(gathering.merge().next.text(), "3:4");
+        assert_eq!(gathering.merge().next.text(true), "3:4");
     }
 }

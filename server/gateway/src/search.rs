@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
-use crate::cursor::Positions;
+use crate::cursor::{Epochs, Positions};
 use crate::problem::Problem;
 use crate::read::{Cursor, From, Reader};
 pub(crate) use matcher::{Conditions, Matcher, invalid_filter};
@@ -109,14 +109,14 @@ impl Search {
         let topic_id = reader.topic_id().await?;
         let ends = reader.list(&partitions, OffsetSpec::Latest).await?;
         let starts = match self.matcher.since() {
-            Some(since) => reader.list_time(&partitions, since).await?,
+            Some(since) => reader.list(&partitions, OffsetSpec::Time(since)).await?,
             None => reader.list(&partitions, OffsetSpec::Earliest).await?,
         };
         let positions = match from {
             From::Earliest => starts.clone(),
             From::Latest => ends.clone(),
             From::Offset(offset) => partitions.iter().map(|index| (*index, offset)).collect(),
-            From::Time(time) => reader.list_time(&partitions, time).await?,
+            From::Time(time) => reader.list(&partitions, OffsetSpec::Time(time)).await?,
             From::Cursor(cursor) => cursor.positions,
         };
         let scans = ends.into_iter().map(|(index, end)| {
@@ -205,6 +205,7 @@ impl Remaining {
         Cursor {
             all: self.is_whole_topic,
             positions: positions.chain(self.offline_positions.clone()).collect(),
+            epochs: Epochs::new(),
         }
     }
 }

@@ -2291,6 +2291,11 @@ export interface components {
             status: number;
             /** @description The reason phrase of the HTTP status. */
             title: string;
+            /**
+             * Format: int64
+             * @description The offset from which the partition has lost records that the reader had passed. New records start there.
+             */
+            truncated_to?: number | null;
             /** @description Always `about:blank`. Use `code` to identify the error. */
             type: string;
         };
@@ -5766,7 +5771,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description The offset is past the end of the log; see `log_end` */
+            /** @description The offset is past the end of the log, or the log was truncated; see `log_end` and `truncated_to` */
             416: {
                 headers: {
                     [name: string]: unknown;

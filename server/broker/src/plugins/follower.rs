@@ -83,14 +83,14 @@ pub(super) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
         match fetched {
             Ok(fetched) => {
                 back_off.reset();
-                position = Start::Offset(fetched.next);
+                position = Start::Resume(fetched.next, fetched.epoch);
                 let is_end = fetched.next >= fetched.end;
                 take(&follower, fetched).await;
                 source.reached.fetch_or(is_end, Ordering::AcqRel);
                 source.progress.send_replace(());
             }
             Err(Error::OutOfRange { log_start, .. }) => {
-                warn!(topic = source.topic, offset = %log_start, "records were deleted; reading the topic from the beginning");
+                warn!(topic = source.topic, offset = %log_start, "records were deleted or lost; reading the topic from the beginning");
                 forget(&source, &*follower);
                 position = Start::Earliest;
                 tokio::time::sleep(back_off.next()).await;

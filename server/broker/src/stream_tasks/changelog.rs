@@ -3,16 +3,23 @@
 //! A header of the progress record holds the id of the input topic. The position is valid only for that id, because a
 //! recreated topic has different records at the same offsets. For a join, the id is derived from those of both inputs.
 //!
+//! A header of a commit's last record holds the latest leader epoch that the task has seen in each input, or -1. It shows
+//! whether an input has lost records that the task has read.
+//!
 //! A commit is appended only at the offset up to which its task knows the changelog. Of two tasks that both believe they
 //! own a partition, the slower one is refused and must restore. The one with the lower epoch then finds itself fenced.
 
 use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchOptions, Record};
-use model::{Timestamp, TopicId};
+use model::{LeaderEpoch, Timestamp, TopicId};
 use streams::ChangelogRecord;
 use streams::changelog::{ChangelogError, ChangelogKey};
 
 const INPUT_TOPIC_ID: &str = "input.topic.id";
+const INPUT_EPOCHS: &str = "input.leader.epochs";
+
+/// The latest leader epoch seen in the input, and in the right side of a join.
+pub(super) type Epochs = [Option<LeaderEpoch>; 2];
 
 /// The ids of a task's topics. A topic recreated with the same name has a different id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,15 +38,27 @@ pub(super) fn input_id(left: TopicId, right: Option<TopicId>) -> TopicId {
 /// Encodes a commit.
 pub(super) fn batch(
     input: TopicId,
+    epochs: Epochs,
     now: Timestamp,
     records: &[ChangelogRecord],
 ) -> Result<Bytes, model::record_batch::BatchError> {
     let progress = ChangelogKey::Progress.encode();
     let id = input.to_string();
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    for record in records {
-        let header = [(INPUT_TOPIC_ID, Some(id.as_bytes()))];
-        let headers: &[_] = if record.key == progress { &header } else { &[] };
+    let epochs = epochs
+        .map(|epoch| epoch.map_or(-1, LeaderEpoch::get).to_string())
+        .join(",");
+    let both = [
+        (INPUT_TOPIC_ID, Some(id.as_bytes())),
+        (INPUT_EPOCHS, Some(epochs.as_bytes())),
+    ];
+    for (index, record) in records.iter().enumerate() {
+        let headers = match (record.key == progress, index + 1 == records.len()) {
+            (true, true) => &both[..],
+            (true, false) => &both[..1],
+            (false, true) => &both[1..],
+            (false, false) => &[],
+        };
         builder.append(now, Some(&record.key), record.value.as_deref(), headers)?;
     }
     builder.build()
@@ -54,6 +73,16 @@ pub(super) fn read(record: Record) -> Result<(ChangelogRecord, Option<Bytes>), C
     let key = record.key.ok_or(ChangelogError::NoKey)?;
     let value = record.value;
     Ok((ChangelogRecord { key, value }, named.and_then(|header| header.value)))
+}
+
+/// Decodes the epochs in the last record of a commit. Releases before 0.3.0 wrote none.
+pub(super) fn epochs(last: &Record) -> Option<Epochs> {
+    let header = last
+        .headers
+        .iter()
+        .find(|header| header.key == INPUT_EPOCHS.as_bytes())?;
+    let (left, right) = std::str::from_utf8(header.value.as_deref()?).ok()?.split_once(',')?;
+    Some([left, right].map(|epoch| LeaderEpoch::from_wire(epoch.parse().ok()?)))
 }
 
 /// Whether the topic id in a progress record matches `input`.

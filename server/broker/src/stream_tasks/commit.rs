@@ -72,9 +72,9 @@ impl Job {
     /// Appends to the changelog as one batch and returns its new end offset.
     pub(super) async fn append(&mut self, records: Vec<ChangelogRecord>) -> Result<Offset, Halt> {
         let count = i64::try_from(records.len()).expect("a batch's records are bounded");
-        let (input, now) = (self.ids.input, self.parts.broker.clock().now());
+        let (input, epochs, now) = (self.ids.input, self.input_epochs, self.parts.broker.clock().now());
         let is_large = records.len() > INLINE_RECORDS_MAX;
-        let encode = move || changelog::batch(input, now, &records);
+        let encode = move || changelog::batch(input, epochs, now, &records);
         let encoded = if is_large {
             self.on_pool(encode).await?
         } else {

@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
-use model::{Monotonic, Offset, TopicPartition};
+use model::{LeaderEpoch, Monotonic, Offset, TopicPartition};
 use plugin::logs::Level;
 use streams::Task;
 use tracing::warn;
 
+use super::changelog::Epochs;
 use super::queries::Query;
 use super::rows::{Step, Steps};
 use super::run::{Halt, Job};
@@ -30,6 +31,7 @@ pub(super) struct Inputs(Vec<Reader>);
 struct Reader {
     steps: Steps,
     step: Option<Step>,
+    epoch: Option<LeaderEpoch>,
     /// Its last fetch found nothing, and no input has had new rows since.
     is_at_end: bool,
 }
@@ -45,13 +47,18 @@ pub(super) enum Read {
 }
 
 impl Inputs {
-    pub(super) fn at(task: &Task) -> Self {
+    pub(super) fn at(task: &Task, epochs: Epochs) -> Self {
         let reader = |(input, position): (u32, &Offset)| Reader {
             steps: Steps::new(input, task.options().partition, *position),
             step: None,
+            epoch: epochs[input as usize],
             is_at_end: false,
         };
         Inputs((0..).zip(task.positions()).map(reader).collect())
+    }
+
+    pub(super) fn epochs(&self) -> Epochs {
+        [0, 1].map(|input| self.0.get(input)?.epoch)
     }
 
     /// Keeps the steps that the task has not finished.
@@ -136,7 +143,7 @@ impl Job {
             wait,
             isolation: Isolation::ReadCommitted,
         };
-        let (parts, start) = (&self.parts, Start::Offset(reader.steps.fetch_position()));
+        let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         Box::pin(parts.client.fetch(&parts.context, &self.inputs[input], start, &limits)).await
     }
 
@@ -144,13 +151,30 @@ impl Job {
         let position = readers[input].steps.fetch_position();
         let (records, next, end) = match fetched {
             Ok(Fetched {
-                mut records, next, end, ..
+                mut records,
+                next,
+                epoch,
+                end,
+                ..
             }) => {
+                readers[input].epoch = epoch;
                 self.place.set_end(input, end);
                 records.retain(|record| !self.redrive_targets[input].ignores(record));
                 (records, next, end)
             }
+            // The state includes the lost records, so the task cannot just go back and read the new ones.
+            Err(client::Error::OutOfRange {
+                truncated_to: Some(end),
+                ..
+            }) => {
+                return Err(Halt::Stop(format!(
+                    "{} has lost its records from offset {end} on, and the task has read up to offset {position}; it would \
+                     skip new records, so replay the processor",
+                    self.inputs[input]
+                )));
+            }
             Err(client::Error::OutOfRange { log_start, .. }) if position < log_start => {
+                readers[input].epoch = None;
                 self.report_deleted(&self.inputs[input], position, log_start);
                 (Vec::new(), log_start, log_start)
             }
@@ -175,6 +199,22 @@ impl Job {
         warn!(plugin = %self.name, topic = %input.topic, partition = %input.partition, offset = %position, lost, "rows were deleted before they were read");
         let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
         self.log(Level::Error, text, vec![("topic".to_owned(), input.topic.to_string())]);
+    }
+
+    /// Takes the current epoch of each input that has none yet, because it may be long until its next record. That is so after a
+    /// start at a given offset, and after an upgrade.
+    pub(super) async fn learn_epochs(&mut self, positions: Vec<Offset>) {
+        let parts = &self.parts;
+        for ((partition, position), known) in self.inputs.iter().zip(positions).zip(&mut self.input_epochs) {
+            let end = parts
+                .client
+                .locate(&parts.context, partition, Start::Latest, Isolation::ReadUncommitted);
+            if known.is_none()
+                && let Ok((end, epoch)) = end.await
+            {
+                *known = epoch.filter(|_| position <= end);
+            }
+        }
     }
 
     /// Updates the end offsets in the status of a task that does not fetch.

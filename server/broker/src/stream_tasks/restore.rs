@@ -10,7 +10,7 @@ use std::time::Duration;
 use client::{FetchLimits, Isolation, Start};
 use metadata::image::ConfigResource;
 use model::record_batch::Record;
-use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use plugin::Deployment;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, StateSettings, decode_value, encode_value};
 use plugin::logs::Level;
@@ -73,7 +73,9 @@ impl Job {
         let Replay {
             mut restoration, begun, ..
         } = replay;
-        if !begun {
+        if begun {
+            self.input_epochs = self.last_epochs().await?;
+        } else {
             let (record, end) = self.begin(&options).await?;
             restoration.apply(record).map_err(halt)?;
             restoration.committed(end).map_err(halt)?;
@@ -81,6 +83,20 @@ impl Job {
         // The module comes last, so that compiling it does not delay the choice of the start offset.
         let plugin = self.plugin(&options).await?;
         self.on_pool(move || restoration.finish(plugin)).await?.map_err(halt)
+    }
+
+    /// Reads the epochs of the last commit. The local store does not keep them.
+    async fn last_epochs(&self) -> Result<changelog::Epochs, Halt> {
+        let Some(last) = Offset::from_wire(self.changelog_end.get() - 1) else {
+            return Ok([None; 2]);
+        };
+        let (parts, limits) = (&self.parts, FetchLimits::default());
+        let fetched = parts
+            .client
+            .fetch(&parts.context, &self.changelog, Start::Offset(last), &limits);
+        let fetched = fetched.await.map_err(|error| Halt::Again(describe(&error)))?;
+        let last = fetched.records.first().filter(|record| record.offset == last);
+        Ok(last.and_then(changelog::epochs).unwrap_or_default())
     }
 
     /// Records with the same key meet in one task only if both sides have the same number of partitions, and keep it.
@@ -321,15 +337,18 @@ impl Job {
     /// offset.
     async fn begin(&mut self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
         let from = self.deployment.start_of(self.partition());
-        let position = self.start(&self.inputs[0], from).await?;
+        let (position, epoch) = self.start(&self.inputs[0], from).await?;
         let mut positions = vec![position];
+        self.input_epochs = [epoch, None];
         if let Some(right) = self.inputs.get(1) {
             let from = if self.deployment.operation.joins_table() {
                 From::Earliest
             } else {
                 from
             };
-            positions.push(self.start(right, from).await?);
+            let (position, epoch) = self.start(right, from).await?;
+            positions.push(position);
+            self.input_epochs[1] = epoch;
         }
         self.check_still_deployed().await?;
         let progress = Progress::initial(options, positions);
@@ -384,17 +403,21 @@ impl Job {
         }
     }
 
-    async fn start(&self, input: &TopicPartition, from: From) -> Result<Offset, Halt> {
+    async fn start(&self, input: &TopicPartition, from: From) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
         let start = match from {
             From::Earliest => Start::Earliest,
             From::Latest => Start::Latest,
             From::Time(time) => Start::Time(time),
             From::Offset(offset) => {
                 let earliest = self.bound(input, Start::Earliest).await?;
-                return Ok(offset.max(earliest));
+                Start::Offset(offset.max(earliest))
             }
         };
-        self.bound(input, start).await
+        let parts = &self.parts;
+        let found = parts
+            .client
+            .locate(&parts.context, input, start, Isolation::ReadUncommitted);
+        found.await.map_err(|error| Halt::Again(describe(&error)))
     }
 }
 

@@ -21,7 +21,7 @@ use tracing::{error, info, warn};
 
 use super::back_off::BackOff;
 use super::board::TaskEntry;
-use super::changelog::Ids;
+use super::changelog::{Epochs, Ids};
 use super::inputs::{Inputs, Read};
 use super::rows::Step;
 use super::step_size::StepSize;
@@ -83,6 +83,7 @@ pub(super) struct Job {
     pub(super) changelog: TopicPartition,
     /// The offset up to which the task has read or written its changelog.
     pub(super) changelog_end: Offset,
+    pub(super) input_epochs: Epochs,
     pub(super) ids: Ids,
     pub(super) assignment: TaskAssignment,
     pub(super) logs: Arc<Logs>,
@@ -183,11 +184,12 @@ impl Job {
         self.refused = 0;
         self.place.show(&task, self.refused);
         let task = self.wait_while_paused(task).await?;
+        self.learn_epochs(task.positions().to_vec()).await;
         let mut size = StepSize::new(task.options().definition.folds_per_row());
         let task = self.advance(task, Call::Claim, &mut size).await?;
         self.place.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
-        let (restored_end, mut inputs) = (self.changelog_end, Inputs::at(&task));
+        let (restored_end, mut inputs) = (self.changelog_end, Inputs::at(&task, self.input_epochs));
         loop {
             if self.changelog_end > restored_end {
                 back_off.reset();
@@ -195,12 +197,14 @@ impl Job {
             if !self.may_run() {
                 task = self.flush(task, &mut size).await?;
                 // A paused task holds no records.
-                inputs = Inputs::at(&task);
+                inputs = Inputs::at(&task, self.input_epochs);
                 task = self.wait_while_paused(task).await?;
                 task = self.advance(task, Call::Resume, &mut size).await?;
                 continue;
             }
-            match self.read(&mut inputs, task.deadline(), &size).await? {
+            let read = self.read(&mut inputs, task.deadline(), &size).await?;
+            self.input_epochs = inputs.epochs();
+            match read {
                 Read::Rows(steps) => {
                     let steps = Arc::new(steps);
                     task = self.advance(task, Call::Rows(steps.clone()), &mut size).await?;

@@ -284,6 +284,7 @@ impl Supervision {
             redrive_targets: [input, right.unwrap_or_default()].map(|input| RedriveTarget { input, changelog }),
             changelog: of(name.changelog_topic()),
             changelog_end: Offset::ZERO,
+            input_epochs: [None; 2],
             assignment: wanted.assignment(),
             deployment: deployed.deployment,
             name,

@@ -196,7 +196,7 @@ impl Client {
         listed
     }
 
-    async fn list_one(
+    pub(crate) async fn list_one(
         &self,
         context: &CallContext,
         partition: &TopicPartition,

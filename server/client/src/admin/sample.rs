@@ -16,6 +16,7 @@ use protocol::messages::list_groups_response::ListedGroup;
 use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use tokio::task::JoinSet;
 
+use super::ClusterFault;
 use super::configs::ConfigResource;
 use super::groups::{GroupDescription, classic_group, committed, consumer_group};
 use super::node_report::NodeReport;
@@ -40,6 +41,8 @@ pub struct ClusterSample {
     /// Whether every coordinator answered. Only then is a missing group a deleted one.
     pub has_all_groups: bool,
     pub reports: BTreeMap<BrokerId, NodeReport>,
+    /// Whether a broker runs a release before 0.3.0.
+    pub has_older_release: bool,
 }
 
 /// How long a topic keeps its records. A limit of -1 means none.
@@ -84,6 +87,7 @@ impl Client {
         while let Some(part) = asked.join_next().await {
             let mut part = part.unwrap_or_default();
             sample.has_all_groups &= part.has_all_groups;
+            sample.has_older_release |= part.has_older_release;
             sample.starts.append(&mut part.starts);
             sample.ends.append(&mut part.ends);
             sample.groups.append(&mut part.groups);
@@ -95,8 +99,10 @@ impl Client {
 
 /// The groups come last, because a coordinator's answer may wait for replication.
 async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartition>) -> ClusterSample {
+    let report = report(&mut session).await;
     let mut part = ClusterSample {
-        reports: report(&mut session).await.map(|it| (id, it)).into_iter().collect(),
+        has_older_release: report.as_ref().is_some_and(|(_, has_faults)| !has_faults),
+        reports: report.map(|(it, _)| (id, it)).into_iter().collect(),
         starts: bounds(&mut session, &led, OffsetSpec::Earliest).await,
         ends: bounds(&mut session, &led, OffsetSpec::Latest).await,
         ..ClusterSample::default()
@@ -114,16 +120,20 @@ async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartiti
     part
 }
 
-async fn report(session: &mut Session) -> Option<NodeReport> {
+/// Also returns whether the node reports its faults, as all do since 0.3.0.
+async fn report(session: &mut Session) -> Option<(NodeReport, bool)> {
     let mut request = DescribeLogDirsRequest {
         topics: Some(Vec::new()),
         ..Default::default()
     };
     request.unknown_tagged_fields.push(NodeReport::TAG, Bytes::new());
+    request.unknown_tagged_fields.push(ClusterFault::TAG, Bytes::new());
     let Response::DescribeLogDirs(response) = session.ask(request.into()).await? else {
         return None;
     };
-    NodeReport::decode(response.unknown_tagged_fields.get(NodeReport::TAG)?)
+    let fields = response.unknown_tagged_fields;
+    let report = NodeReport::decode(fields.get(NodeReport::TAG)?)?;
+    Some((report, fields.get(ClusterFault::TAG).is_some()))
 }
 
 async fn bounds(session: &mut Session, led: &[TopicPartition], spec: OffsetSpec) -> BTreeMap<TopicPartition, Offset> {

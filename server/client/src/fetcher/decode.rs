@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use model::record_batch::{BatchError, Batches, ControlType, Record, RecordHeader, records};
-use model::{Offset, TopicPartition};
+use model::{LeaderEpoch, Offset, TopicPartition};
 use protocol::messages::fetch_response::AbortedTransaction;
 
 use super::fetch::PartitionAnswer;
@@ -19,6 +19,8 @@ const DECODED_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub(super) struct Decoded {
     pub(super) records: Vec<Record>,
     pub(super) next: Offset,
+    /// The latest leader epoch of the batches.
+    pub(super) epoch: Option<LeaderEpoch>,
 }
 
 impl PartitionAnswer {
@@ -106,6 +108,7 @@ impl<'a> Decoding<'a> {
         let mut decoded = Decoded {
             records: Vec::new(),
             next: position,
+            epoch: None,
         };
         let mut decoded_bytes = 0;
         while decoded.records.len() < records_max && decoded_bytes < bytes_max {
@@ -149,6 +152,7 @@ impl<'a> Decoding<'a> {
         if header.last_offset() < position {
             return Ok(true);
         }
+        decoded.epoch = decoded.epoch.max(header.leader_epoch());
         let whole = self.bytes.slice_ref(batch.bytes());
         let is_hidden = self.filter.hides(&header, &whole) || header.attributes.is_control();
         let is_whole = is_hidden || take_records(whole, position, records_max, decoded, decoded_bytes)?;

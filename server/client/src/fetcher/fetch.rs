@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::{ErrorCode, Offset, TopicName, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::fetch_response::{AbortedTransaction, FetchResponse, FetchableTopicResponse, PartitionData};
 use protocol::{ApiKey, Request, Response, Text};
@@ -24,6 +24,7 @@ const NO_SESSION_EPOCH: i32 = -1;
 pub(super) struct PartitionFetch {
     pub(super) partition: TopicPartition,
     pub(super) position: Offset,
+    pub(super) epoch: Option<LeaderEpoch>,
     pub(super) bytes_max: usize,
 }
 
@@ -35,6 +36,9 @@ pub(super) struct PartitionAnswer {
     pub(super) end: Offset,
     pub(super) log_start: Option<Offset>,
     pub(super) aborted: Vec<AbortedTransaction>,
+    /// Set in place of records if the leader lacks the reader's epoch, or a part of it: the last epoch up to that one which
+    /// it has, and where that ends.
+    pub(super) diverging: Option<(LeaderEpoch, Offset)>,
 }
 
 pub(super) fn lacking(partition: &TopicPartition) -> Error {
@@ -95,6 +99,7 @@ fn fetch_topic(topic: &Topic, wanted: &[PartitionFetch]) -> FetchTopic {
             .map(|wanted| FetchPartition {
                 partition: wanted.partition.partition.get(),
                 fetch_offset: wanted.position.get(),
+                last_fetched_epoch: wanted.epoch.map_or(-1, LeaderEpoch::get),
                 partition_max_bytes: wire_i32(wanted.bytes_max),
                 ..Default::default()
             })
@@ -145,7 +150,9 @@ fn partition_answer(of: &TopicPartition, row: PartitionData, isolation: Isolatio
         Isolation::ReadUncommitted => row.high_watermark,
         Isolation::ReadCommitted => row.last_stable_offset,
     };
+    let diverging = &row.diverging_epoch;
     Ok(PartitionAnswer {
+        diverging: LeaderEpoch::from_wire(diverging.epoch).zip(Offset::from_wire(diverging.end_offset)),
         records: row.records.unwrap_or_default(),
         end: Offset::from_wire(end).unwrap_or_default(),
         log_start: Offset::from_wire(row.log_start_offset),

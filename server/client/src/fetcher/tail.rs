@@ -13,13 +13,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::record_batch::Record;
-use model::{BrokerId, ErrorCode, Offset, TopicPartition};
+use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::decode::{Decoded, record_bytes};
 use super::fetch::{PartitionAnswer, PartitionFetch};
-use super::{Isolation, Start};
+use super::{Isolation, Start, refuses_position};
 use crate::admin::OffsetSpec;
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Target};
@@ -83,6 +83,8 @@ pub struct Chunk {
     pub records: Vec<Record>,
     /// The next offset to read.
     pub next: Offset,
+    /// As [`super::Fetched::epoch`].
+    pub epoch: Option<LeaderEpoch>,
     /// The end offset visible at the reader's isolation level.
     pub end: Offset,
 }
@@ -146,16 +148,9 @@ impl Client {
         }
         let mut idle = BTreeMap::new();
         for (partition, start) in starts {
-            let resolve = || self.position(context, &partition, start, options.isolation);
-            let offset = retrying(self.options().call_wait_max, resolve).await?;
-            idle.insert(
-                partition,
-                ReadState {
-                    position: offset,
-                    end: Offset::ZERO,
-                    was_at_end: false,
-                },
-            );
+            let resolve = || self.locate(context, &partition, start, options.isolation);
+            let start = retrying(self.options().call_wait_max, resolve).await?;
+            idle.insert(partition, ReadState::at(start));
         }
         self.learn_ends(context, &mut idle, options.isolation).await;
         let (sender, chunks) = mpsc::channel(CHUNKS_WAITING_MAX);
@@ -198,9 +193,21 @@ impl Client {
 #[derive(Clone, Copy)]
 struct ReadState {
     position: Offset,
+    epoch: Option<LeaderEpoch>,
     /// The highest end offset seen.
     end: Offset,
     was_at_end: bool,
+}
+
+impl ReadState {
+    fn at((position, epoch): (Offset, Option<LeaderEpoch>)) -> Self {
+        ReadState {
+            position,
+            epoch,
+            end: Offset::ZERO,
+            was_at_end: false,
+        }
+    }
 }
 
 type Batch = BTreeMap<TopicPartition, ReadState>;
@@ -295,6 +302,7 @@ impl Driver {
             let wanted = batch.iter().map(|(partition, reading)| PartitionFetch {
                 partition: partition.clone(),
                 position: reading.position,
+                epoch: reading.epoch,
                 bytes_max: options.partition_bytes_max,
             });
             let mut wanted: Vec<PartitionFetch> = wanted.collect();
@@ -331,18 +339,13 @@ impl Driver {
                 continue;
             };
             let handed_out = match answer {
-                Ok(answer) => self.hand_out_one(partition, reading, &answer).await,
-                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
-                    self.reset(&partition, reading.position).await.map(|position| {
-                        let reading = ReadState {
-                            position,
-                            end: Offset::ZERO,
-                            was_at_end: false,
-                        };
+                refused if refuses_position(&refused) => {
+                    self.reset(&partition, reading, &refused).await.map(|reading| {
                         resting.insert(partition, reading);
                         true
                     })
                 }
+                Ok(answer) => self.hand_out_one(partition, reading, &answer).await,
                 Err(error) if error.is_retriable() => {
                     self.client
                         .invalidate_route(&Target::LeaderOf(partition.clone()), &error);
@@ -380,7 +383,9 @@ impl Driver {
         let mut decoding = answer.decoding(reading.position, self.options.isolation);
         while !decoding.is_over() {
             let part = decoding.part(usize::MAX, FETCH_ROOM_BYTES as usize);
-            let part = part.map_err(|damage| damage.of(&partition))?;
+            let mut part = part.map_err(|damage| damage.of(&partition))?;
+            let epoch = reading.epoch.max(part.epoch);
+            part.epoch = epoch;
             let is_at_end = part.next >= end;
             let has_news = !part.records.is_empty() || (is_at_end && !reading.was_at_end);
             if has_news && !self.hand_out_part(&partition, part, end).await {
@@ -388,6 +393,7 @@ impl Driver {
             }
             reading = ReadState {
                 position: decoding.position(),
+                epoch,
                 end,
                 was_at_end: is_at_end,
             };
@@ -402,6 +408,7 @@ impl Driver {
         let Decoded {
             records: mut rest,
             next,
+            epoch,
         } = part;
         loop {
             let after = rest.split_off(records_max.min(rest.len()));
@@ -410,6 +417,7 @@ impl Driver {
                 partition: partition.clone(),
                 records: rest,
                 next,
+                epoch,
                 end,
             };
             if !self.send(chunk).await {
@@ -431,24 +439,35 @@ impl Driver {
         self.chunks.send((Ok(chunk), Some(room))).await.is_ok()
     }
 
-    async fn reset(&self, partition: &TopicPartition, position: Offset) -> Result<Offset, Error> {
-        let start = match self.options.out_of_range {
-            OutOfRange::Fails => {
-                return Err(self.client.out_of_range(&self.context, partition, position).await?);
-            }
-            OutOfRange::ToEarliest => Start::Earliest,
-            OutOfRange::ToLatest => Start::Latest,
+    /// Decides where to go on after the leader has refused the position.
+    async fn reset(
+        &self,
+        partition: &TopicPartition,
+        reading: ReadState,
+        refused: &Result<PartitionAnswer, Error>,
+    ) -> Result<ReadState, Error> {
+        let (client, context, wait) = (&self.client, &self.context, self.client.options().call_wait_max);
+        let recheck = || client.recheck(context, partition, (reading.position, reading.epoch), refused);
+        let (error, truncated_to) = match retrying(wait, recheck).await {
+            Ok(epoch) => return Ok(ReadState { epoch, ..reading }),
+            Err(error @ Error::OutOfRange { truncated_to, .. }) => (error, truncated_to),
+            Err(error) => return Err(error),
         };
-        let resolve = || {
-            self.client
-                .position(&self.context, partition, start, self.options.isolation)
+        let start = match (self.options.out_of_range, truncated_to) {
+            (OutOfRange::Fails, _) => return Err(error),
+            (_, Some(end)) => Start::Offset(end),
+            (OutOfRange::ToEarliest, None) => Start::Earliest,
+            (OutOfRange::ToLatest, None) => Start::Latest,
         };
-        let reset = retrying(self.client.options().call_wait_max, resolve).await?;
+        let start = retrying(wait, || {
+            client.locate(context, partition, start, self.options.isolation)
+        })
+        .await?;
         tracing::info!(
-            topic = %partition.topic, partition = %partition.partition, from = %position, to = %reset,
+            topic = %partition.topic, partition = %partition.partition, from = %reading.position, to = %start.0,
             "offset out of range, resetting position"
         );
-        Ok(reset)
+        Ok(ReadState::at(start))
     }
 }
 

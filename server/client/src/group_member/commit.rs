@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{GroupId, Offset, TopicPartition};
+use model::{GroupId, LeaderEpoch, Offset, TopicPartition};
 use protocol::Text;
 
 use super::membership::Membership;
@@ -14,6 +14,8 @@ use crate::{CallContext, Client, Error, Target};
 pub struct Commit {
     /// The next offset to read in each partition.
     pub offsets: BTreeMap<TopicPartition, Offset>,
+    /// The leader epoch of some of the offsets. It shows a later reader whether the log has been truncated since.
+    pub epochs: BTreeMap<TopicPartition, LeaderEpoch>,
     /// Text to store beside some of the offsets.
     pub metadata: BTreeMap<TopicPartition, String>,
 }
@@ -37,6 +39,7 @@ impl Client {
         // The request lists the partitions in the order of the map.
         let rows = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for (row, partition) in rows.zip(commit.offsets.keys()) {
+            row.committed_leader_epoch = commit.epochs.get(partition).map_or(-1, |epoch| epoch.get());
             if let Some(metadata) = commit.metadata.get(partition) {
                 row.committed_metadata = Some(Text::from(metadata));
             }

@@ -272,13 +272,14 @@ impl Consumer {
             .client
             .list_available_offsets(&self.context, &specs, Isolation::default())
             .await;
-        let found = listed
-            .into_iter()
-            .filter_map(|(partition, found)| Some((partition, found.ok()??.offset)));
-        let starts = Commit {
-            offsets: found.collect(),
-            ..Commit::default()
-        };
+        let mut starts = Commit::default();
+        for (partition, found) in listed {
+            let Ok(Some(found)) = found else { continue };
+            starts
+                .epochs
+                .extend(found.leader_epoch.map(|epoch| (partition.clone(), epoch)));
+            starts.offsets.insert(partition, found.offset);
+        }
         if spec == OffsetSpec::Latest && self.settings.delivery == Delivery::UntilCommitted {
             // A successor would look up a later end, and skip the records in between.
             self.store(membership.as_deref(), &starts).await?;
@@ -306,8 +307,12 @@ impl Consumer {
         if commit.offsets.is_empty() {
             return Ok(());
         }
+        let mut commit = commit.clone();
+        commit
+            .epochs
+            .extend(self.view(|state| state.progress.epochs(&commit.offsets)));
         self.client
-            .commit_offsets(&self.context, &self.id.group, membership, commit)
+            .commit_offsets(&self.context, &self.id.group, membership, &commit)
             .await
     }
 

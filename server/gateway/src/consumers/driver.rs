@@ -187,12 +187,16 @@ impl Driver<'_> {
         } else {
             client.group_offsets(context, &id.group, Some(partitions), true).await?
         };
+        let epochs = committed.iter();
+        let epochs = epochs.filter_map(|(partition, it)| Some((partition.clone(), it.leader_epoch?)));
+        let epochs = epochs.collect();
         let committed = committed
             .into_iter()
             .map(|(partition, it)| (partition, it.offset))
             .collect();
         self.consumer.update(|state| {
             state.progress.assign(partitions, &committed);
+            state.progress.note_committed_epochs(&epochs);
             state.membership = membership;
             state.epoch += 1;
         });

@@ -9,10 +9,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Offset, TopicId, TopicName, TopicPartition};
+use model::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 /// The next offset to read in each partition.
 pub(super) type Offsets = BTreeMap<TopicPartition, Offset>;
+
+/// The latest leader epoch seen in each partition, if it is known.
+pub(super) type Epochs = BTreeMap<TopicPartition, LeaderEpoch>;
 
 #[derive(Default, Debug)]
 pub(super) struct Progress {
@@ -28,6 +31,8 @@ struct Marks {
     position: Option<Offset>,
     /// The highest position since the last seek.
     furthest: Option<Offset>,
+    /// The log had the records up to `furthest` in this leader epoch.
+    epoch: Option<LeaderEpoch>,
 }
 
 impl Marks {
@@ -37,6 +42,7 @@ impl Marks {
             confirmed: start,
             position: start,
             furthest: start,
+            epoch: None,
         }
     }
 }
@@ -125,6 +131,33 @@ impl Progress {
     pub(super) fn advances(&self, partition: &TopicPartition, offset: Offset) -> bool {
         let marks = self.partitions.get(partition);
         marks.is_some_and(|marks| Some(offset) >= marks.confirmed && Some(offset) != marks.committed)
+    }
+
+    /// The epochs that belong to these offsets. A client can commit an offset that this consumer has not reached.
+    pub(super) fn epochs(&self, offsets: &Offsets) -> Epochs {
+        let reached = offsets
+            .iter()
+            .filter(|(partition, offset)| self.has_sent(partition, **offset));
+        reached
+            .filter_map(|(partition, _)| Some((partition.clone(), self.partitions.get(partition)?.epoch?)))
+            .collect()
+    }
+
+    pub(super) fn note_epochs(&mut self, epochs: &Epochs) {
+        for (partition, epoch) in epochs {
+            if let Some(marks) = self.partitions.get_mut(partition) {
+                marks.epoch = Some(*epoch);
+            }
+        }
+    }
+
+    /// Notes the epochs of the group's offsets, for the partitions that are still there.
+    pub(super) fn note_committed_epochs(&mut self, epochs: &Epochs) {
+        for (partition, marks) in &mut self.partitions {
+            if marks.epoch.is_none() && marks.furthest == marks.committed {
+                marks.epoch = epochs.get(partition).copied();
+            }
+        }
     }
 
     /// Sets the position of partitions that have none.

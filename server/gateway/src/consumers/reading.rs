@@ -9,12 +9,12 @@ use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::{Error, FetchLimits, Fetched, Isolation, Start, TailOptions};
 use model::record_batch::Record;
-use model::{ErrorCode, Offset, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::consumer::{Consumer, State};
 use super::definition::{Delivery, Reset};
-use super::progress::Offsets;
+use super::progress::{Epochs, Offsets};
 use super::source::Source;
 use crate::problem::Problem;
 
@@ -44,6 +44,7 @@ pub(crate) struct Page {
     pub(crate) records: Vec<(TopicPartition, Vec<Record>)>,
     /// The position after this page, for each partition in which it moves.
     pub(crate) next: Offsets,
+    leader_epochs: Epochs,
     count: usize,
     bytes: usize,
     is_full: bool,
@@ -68,9 +69,16 @@ impl Page {
             self.is_full = self.count >= limits.records_max;
         }
         self.next.insert(partition.clone(), next);
+        self.note_epoch(partition, fetched.epoch);
         if !taken.is_empty() {
             self.records.push((partition.clone(), taken));
         }
+    }
+
+    fn note_epoch(&mut self, partition: &TopicPartition, epoch: Option<LeaderEpoch>) {
+        let latest = epoch.max(self.leader_epochs.get(partition).copied());
+        self.leader_epochs
+            .extend(latest.map(|epoch| (partition.clone(), epoch)));
     }
 
     fn is_current(&self, state: &State) -> bool {
@@ -139,6 +147,7 @@ impl Consumer {
                 return false;
             }
             state.progress.on_sent(&page.next);
+            state.progress.note_epochs(&page.leader_epochs);
             if let Some((partition, _)) = page.records.last() {
                 state.last_read = Some(partition.clone());
                 state.sent_at = Some(Instant::now());
@@ -214,9 +223,16 @@ impl Consumer {
             .list_available_offsets(&self.context, &specs, Isolation::default())
             .await;
         let (mut due, mut errors) = (Vec::new(), Vec::new());
+        let mut epochs = self.view(|state| state.progress.epochs(&state.progress.positions()));
+        epochs.extend(page.leader_epochs.clone());
         for (partition, position) in positions {
+            let epoch = epochs.get(partition).copied();
             match ends.remove(partition) {
-                Some(Ok(Some(end))) if end.offset != *position => due.push((partition, *position)),
+                // After an election, other records may have filled the log up to the same position.
+                Some(Ok(Some(end))) if end.offset != *position || epoch < end.leader_epoch => {
+                    let current = end.leader_epoch.filter(|_| *position <= end.offset);
+                    due.push((partition, (Start::Resume(*position, epoch.or(current)), current)));
+                }
                 Some(Err(error)) => errors.push(error),
                 _ => {}
             }
@@ -224,8 +240,11 @@ impl Consumer {
         let served = self.view(|state| due.partition_point(|(it, _)| Some(*it) <= state.last_read.as_ref()));
         due.rotate_left(served);
         due.truncate(FETCHES_PER_ROUND_MAX);
-        for (partition, position) in due {
-            errors.extend(self.fetch_into(page, partition, position, limits).await.err());
+        for (partition, (start, current)) in due {
+            match self.fetch_into(page, partition, start, limits).await {
+                Ok(()) => page.note_epoch(partition, current),
+                Err(error) => errors.push(error),
+            }
             if page.is_full {
                 break;
             }
@@ -238,7 +257,7 @@ impl Consumer {
         &self,
         page: &mut Page,
         partition: &TopicPartition,
-        position: Offset,
+        start: Start,
         limits: &ReadLimits,
     ) -> Result<(), Error> {
         let _turn = self.fetches.acquire().await.expect("the semaphore is never closed");
@@ -247,15 +266,16 @@ impl Consumer {
             bytes_max: limits.bytes_max.saturating_sub(page.bytes).clamp(1, FETCH_BYTES_MAX),
             ..FetchLimits::default()
         };
-        match self
-            .client
-            .fetch(&self.context, partition, Start::Offset(position), &room)
-            .await
-        {
+        match self.client.fetch(&self.context, partition, start, &room).await {
             Ok(fetched) => page.add(partition, fetched, limits),
-            Err(Error::OutOfRange { log_start, log_end, .. }) if self.settings.reset != Reset::Fail => {
+            Err(Error::OutOfRange {
+                log_start,
+                log_end,
+                truncated_to,
+                ..
+            }) if self.settings.reset != Reset::Fail => {
                 let skips = self.settings.reset == Reset::Latest && self.settings.delivery != Delivery::UntilCommitted;
-                let start = if skips { log_end } else { log_start };
+                let start = truncated_to.unwrap_or(if skips { log_end } else { log_start });
                 self.update(|state| {
                     if page.is_current(state) {
                         state.progress.seek(&[(partition.clone(), start)].into());

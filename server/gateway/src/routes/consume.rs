@@ -203,7 +203,7 @@ impl ReadRecord {
         )),
         (status = 410, description = "The offset is before the start of the log; see `log_start`", body = Document,
             content_type = "application/problem+json"),
-        (status = 416, description = "The offset is past the end of the log; see `log_end`", body = Document,
+        (status = 416, description = "The offset is past the end of the log, or the log was truncated; see `log_end` and `truncated_to`", body = Document,
             content_type = "application/problem+json"),
         (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
@@ -254,12 +254,15 @@ pub(crate) async fn consume(
     }
     gathered.next.positions.extend(selected.offline_positions(&from));
     if wants_lines {
-        let headers = [(CONTENT_TYPE, NDJSON.to_owned()), (NEXT_CURSOR, gathered.next.text())];
+        let headers = [
+            (CONTENT_TYPE, NDJSON.to_owned()),
+            (NEXT_CURSOR, gathered.next.text(gateway.monitor.all_read_epochs())),
+        ];
         return Ok((headers, formats.lines(&gateway, &topic, &gathered.records).await).into_response());
     }
     let answer = Records {
         records: formats.show(&gateway, &topic, &gathered.records).await,
-        next: gathered.next.text(),
+        next: gathered.next.text(gateway.monitor.all_read_epochs()),
         offline_partitions: selected.offline.iter().map(|index| index.get()).collect(),
     };
     Ok(Json(answer).into_response())

@@ -14,7 +14,7 @@ use super::positions;
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
-use crate::read::{Cursor, Reader};
+use crate::read::Reader;
 use crate::search::{Conditions, Matcher, Order, Remaining, Search};
 
 pub(super) const WAIT_DEFAULT: Duration = Duration::from_secs(1);
@@ -143,7 +143,7 @@ pub(crate) async fn search(
     let page = search.page(&reader, &mut remaining, limit, wait).await?;
     Ok(Json(SearchPage {
         records: formats.show(&gateway, &topic, &page.records).await,
-        next: page.next.as_ref().map(Cursor::text),
+        next: page.next.as_ref().map(|cursor| cursor.text(false)),
         offline_partitions: remaining.offline.iter().map(|index| index.get()).collect(),
         progress: SearchProgress {
             records_read: page.tally.records,

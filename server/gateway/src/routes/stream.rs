@@ -167,6 +167,7 @@ impl Stream {
     fn take(&mut self, chunk: Chunk) {
         let index = chunk.partition.partition;
         self.ends.insert(index, chunk.end);
+        self.cursor.note_epoch(&chunk);
         if chunk.records.is_empty() {
             self.cursor.positions.insert(index, chunk.next);
         } else {
@@ -192,12 +193,16 @@ impl Stream {
                 .map_or(after_piece, |_| piece[place].1.offset.plus(1));
             self.cursor.positions.insert(index, next);
             let data = serde_json::to_string(shown).expect("a record that was read is plain data");
-            write_event(&mut text, Some(&self.cursor.text()), "record", &data);
+            write_event(&mut text, Some(&self.event_id()), "record", &data);
         }
         if !records.as_slice().is_empty() {
             self.waiting = Some((index, records, after));
         }
         Some(Bytes::from(text))
+    }
+
+    fn event_id(&self) -> String {
+        self.cursor.text(self.open.gateway.monitor.all_read_epochs())
     }
 
     fn ping(&mut self) -> Bytes {
@@ -206,7 +211,7 @@ impl Stream {
         let tail = ends.collect();
         let data = serde_json::to_string(&Ping { tail: &tail }).expect("numbers are plain data");
         let mut text = String::new();
-        write_event(&mut text, Some(&self.cursor.text()), "ping", &data);
+        write_event(&mut text, Some(&self.event_id()), "ping", &data);
         Bytes::from(text)
     }
 

@@ -30,7 +30,7 @@ async fn commit_as(node: &TestNode, epoch: u32, offset: i64) -> Append {
         partition: partition_of("p-changelog", 0),
         topic_id: ids.changelog,
         offset: Offset::new(offset),
-        batch: changelog::batch(ids.input, Timestamp::from_millis(1), &records).unwrap(),
+        batch: changelog::batch(ids.input, [None; 2], Timestamp::from_millis(1), &records).unwrap(),
     };
     node.client.append_at(&CallContext::anonymous(), &batch).await.unwrap()
 }
