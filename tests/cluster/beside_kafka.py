@@ -3,6 +3,8 @@
 import contextlib
 import signal
 
+import tombstones
+import wire
 from cluster import BROKER, CONTROLLER, WAIT_SECONDS, Node, until, until_equal
 from confluent_kafka import Consumer, KafkaException, Producer
 from steps import kafka_tools
@@ -93,6 +95,23 @@ def kafka_broker_follows_and_leads_under_our_controller(cluster, admin):
     ours, kafka = cluster.add(1, BROKER), add_kafka(cluster, 2, BROKER)
     cluster.start()
     exchange_leadership(cluster, admin, kafka, ours)
+
+
+@extended_scenario
+def key_that_kafka_has_deleted_does_not_return_with_our_absent_replica(cluster, admin):
+    cluster.settings |= SETTINGS | {"log.cleaner.backoff.ms": 100}
+    cluster.add(101, CONTROLLER)
+    kafka, ours = add_kafka(cluster, 1, BROKER), cluster.add(2, BROKER)
+    cluster.start()
+    topic = admin.create("users", [1, 2], configs=tombstones.COMPACTED)
+    topic.write("personal data", key="erased")
+    topic.expect_stored([ours], ["personal data"])
+    ours.stop()
+    offset = topic.append(wire.batch_of([(b"erased", None)]))
+    until(lambda: (tombstones.churn(topic, kafka) or 0) > offset, "Kafka has removed the tombstone")
+    ours.start()
+    tombstones.lead(topic, admin, ours)
+    equal({"value"}, set(topic.read()), "the values")
 
 
 # A Kafka broker offers an API that it forwards only if the controller serves it.

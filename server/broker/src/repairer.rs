@@ -154,7 +154,11 @@ impl Repairer {
             let live = others.filter(|id| view.live_broker(**id).is_some());
             let (fitting, others): (Vec<_>, Vec<_>) = live
                 .filter_map(|id| runtime.block_on(self.fetch(*id, partition, from)))
-                .partition(|copy| partition.reader().can_repair_from(from, tombstones_removed_to(copy)));
+                .partition(|copy| {
+                    partition
+                        .reader()
+                        .can_repair_from(from, tombstones_removed_to(copy).unwrap_or_default())
+                });
             refused = (!others.is_empty()).then_some(from);
             fitting.into_iter().filter_map(|copy| copy.records).collect()
         };

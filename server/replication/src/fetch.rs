@@ -10,19 +10,16 @@ use storage::EpochEnd;
 /// The tagged field of a partition in a response that holds `tombstones_removed_to`. Kafka ignores it.
 const TOMBSTONES_TAG: u32 = 0x4d54;
 
-/// The offset below which the sender's log may lack tombstones.
+/// The offset below which the sender's log may lack tombstones, if it says so.
 #[must_use]
-pub fn tombstones_removed_to(data: &PartitionData) -> Offset {
-    let field = data.unknown_tagged_fields.get(TOMBSTONES_TAG);
-    let offset = field.and_then(|field| Offset::from_wire(i64::from_be_bytes(*field.first_chunk()?)));
-    offset.unwrap_or_default()
+pub fn tombstones_removed_to(data: &PartitionData) -> Option<Offset> {
+    let field = data.unknown_tagged_fields.get(TOMBSTONES_TAG)?;
+    Offset::from_wire(i64::from_be_bytes(*field.first_chunk()?))
 }
 
 pub fn set_tombstones_removed_to(data: &mut PartitionData, offset: Offset) {
-    if offset > Offset::ZERO {
-        let field = Bytes::copy_from_slice(&offset.get().to_be_bytes());
-        data.unknown_tagged_fields.push(TOMBSTONES_TAG, field);
-    }
+    let field = Bytes::copy_from_slice(&offset.get().to_be_bytes());
+    data.unknown_tagged_fields.push(TOMBSTONES_TAG, field);
 }
 
 /// The sender of a follower fetch.
@@ -101,8 +98,9 @@ pub enum Fetched {
     Records {
         records: Bytes,
         ends: LogEnds,
-        /// The offset below which the leader may lack tombstones. It is 0 unless the follower's log ends below it.
-        tombstones_removed_to: Offset,
+        /// The offset below which the leader may lack tombstones. It is 0 unless the follower's log ends below it. Apache
+        /// Kafka and releases before 0.3.0 do not tell, and neither does a leader that has no compaction to tell of.
+        tombstones_removed_to: Option<Offset>,
     },
     /// The logs differ after this point at the latest (KIP-595).
     Diverged(EpochEnd),
@@ -114,13 +112,13 @@ pub enum Fetched {
 }
 
 impl Fetched {
-    /// An answer for a follower that has passed every tombstone that the leader has removed.
+    /// An answer that says nothing about tombstones.
     #[must_use]
     pub fn records(records: Bytes, ends: LogEnds) -> Self {
         Fetched::Records {
             records,
             ends,
-            tombstones_removed_to: Offset::ZERO,
+            tombstones_removed_to: None,
         }
     }
 
@@ -167,7 +165,9 @@ impl Fetched {
                 ends,
                 tombstones_removed_to,
             } => {
-                set_tombstones_removed_to(&mut data, tombstones_removed_to);
+                if let Some(offset) = tombstones_removed_to {
+                    set_tombstones_removed_to(&mut data, offset);
+                }
                 data.records = Some(records);
                 data.high_watermark = ends.high_watermark.get();
                 data.last_stable_offset = ends.high_watermark.get();

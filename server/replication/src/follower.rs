@@ -4,7 +4,8 @@
 //!   its log is synced.
 //! - A follower truncates only where the leader's epochs differ from its own, never to its high watermark, which may be
 //!   behind the leader's (KIP-101, KIP-279).
-//! - It copies the log again from the start if the leader has removed tombstones that it lacks.
+//! - It copies the log again from the start if the leader has removed tombstones that it lacks. If the leader does not tell,
+//!   any record that compaction has removed beyond the follower's end may have been a tombstone.
 //! - It takes the leader's high watermark only from an answer that confirms its log.
 
 use std::io;
@@ -40,6 +41,8 @@ pub(crate) struct Follower {
     /// The leader's high watermark in its last answer that confirmed this log.
     leader_high_watermark: Offset,
     pub(crate) has_heard_leader: bool,
+    /// The whole log is from this leader, and has not caught up yet. Gaps are expected then.
+    copies_from_start: bool,
 }
 
 impl Follower {
@@ -48,6 +51,7 @@ impl Follower {
             leader_epoch,
             leader_high_watermark: Offset::ZERO,
             has_heard_leader: false,
+            copies_from_start: false,
         }
     }
 
@@ -85,11 +89,13 @@ impl Follower {
                 ends,
                 tombstones_removed_to,
             } => {
-                if !records.is_empty() && has_missed_tombstones(log, *tombstones_removed_to)? {
+                self.copies_from_start |= is_empty(log);
+                if !records.is_empty() && self.has_missed_tombstones(log, records, *tombstones_removed_to)? {
                     return Ok(restart(log, ends.log_start_offset, now, lower)?);
                 }
                 self.append(log, records, ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;
+                self.copies_from_start &= log.log_end_offset() < ends.high_watermark;
                 let committed = ends.high_watermark.min(log.log_end_offset());
                 log.delete_records_before(ends.log_start_offset.min(committed), committed)?;
                 Ok(())
@@ -112,6 +118,31 @@ impl Follower {
             Fetched::OutOfRange { .. } => Err(FollowError::Refused(ErrorCode::OffsetOutOfRange)),
             Fetched::Refused(code) => Err(FollowError::Refused(*code)),
         }
+    }
+
+    /// Whether the log may have records whose tombstones the leader no longer has. Otherwise the log is about to lack the same
+    /// tombstones as the leader's, and notes that.
+    fn has_missed_tombstones<D: Disk>(
+        &self,
+        log: &mut PartitionLog<D>,
+        records: &[u8],
+        reported: Option<Offset>,
+    ) -> io::Result<bool> {
+        let (removed_to, end) = (log.reader().tombstones_removed_to(), log.log_end_offset());
+        let (leader_removed_to, is_new_copy) = match reported {
+            Some(reported) => (reported, is_empty(log)),
+            None if log.options().compact => (compacted_to(records, end), self.copies_from_start),
+            None => (Offset::ZERO, false),
+        };
+        if leader_removed_to > end.max(removed_to) && !is_new_copy {
+            return Ok(true);
+        }
+        // Beyond its end, the log may have noted more for an earlier leader than holds for this one.
+        let next = removed_to.min(end).max(leader_removed_to);
+        if next != removed_to {
+            log.set_tombstones_removed_to(next)?;
+        }
+        Ok(false)
     }
 
     fn append<D: Disk>(
@@ -158,19 +189,18 @@ fn common_end<D: Disk>(log: &PartitionLog<D>, leader_end: EpochEnd) -> Offset {
     own_end.min(leader_end.end_offset)
 }
 
-/// Whether the log may have records whose tombstones the leader no longer has. Otherwise the log is about to lack the same
-/// tombstones as the leader's, and notes that.
-fn has_missed_tombstones<D: Disk>(log: &mut PartitionLog<D>, leader_removed_to: Offset) -> io::Result<bool> {
-    let (removed_to, end) = (log.reader().tombstones_removed_to(), log.log_end_offset());
-    if leader_removed_to > end.max(removed_to) && !is_empty(log) {
-        return Ok(true);
+/// The offset after the last record that these batches lack from `from` on, or 0 if they lack none.
+fn compacted_to(records: &[u8], from: Offset) -> Offset {
+    let (mut compacted_to, mut next) = (Offset::ZERO, from);
+    for header in Batches::new(records).map_while(Result::ok).map(|batch| batch.header) {
+        if i64::from(header.record_count) < header.next_offset().since(header.first_offset()) {
+            compacted_to = header.next_offset();
+        } else if header.first_offset() > next {
+            compacted_to = header.first_offset();
+        }
+        next = header.next_offset();
     }
-    // Beyond its end, the log may have noted more for an earlier leader than holds for this one.
-    let next = removed_to.min(end).max(leader_removed_to);
-    if next != removed_to {
-        log.set_tombstones_removed_to(next)?;
-    }
-    Ok(false)
+    compacted_to
 }
 
 fn is_empty<D: Disk>(log: &PartitionLog<D>) -> bool {

@@ -278,6 +278,12 @@ impl<D: Disk> LogReader<D> {
         self.shared.with_epochs(LeaderEpochs::latest)
     }
 
+    /// Whether compaction may have removed records, here or on the replica from which they were copied.
+    #[must_use]
+    pub fn may_have_gaps(&self) -> bool {
+        self.shared.has_gaps.load(Ordering::Relaxed)
+    }
+
     /// Returns the end of `epoch`, or of the largest known epoch below it. Returns `None` if `epoch` is above all known
     /// epochs.
     #[must_use]

@@ -59,6 +59,8 @@ pub(crate) struct BrokerHalf {
     /// The proposals in flight.
     proposals: Proposals,
     coordinator: Option<coordinating::Coordinator>,
+    /// The broker asks to stay fenced until this time, as if it were opening its logs.
+    pub(crate) ready_at: Monotonic,
     /// No repair starts before this time.
     repairs_from: Monotonic,
 }
@@ -84,6 +86,7 @@ impl BrokerHalf {
             sessions: BTreeMap::new(),
             proposals: Proposals::new(),
             coordinator: None,
+            ready_at: Monotonic::default(),
             repairs_from: Monotonic::default(),
         })
     }

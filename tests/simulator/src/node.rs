@@ -126,9 +126,11 @@ impl Node {
 
     fn open(&mut self, id: ProcessId, scenario: &Scenario, world: &mut World) -> Step {
         let incarnation = world.random.uuid();
+        let mut broker = BrokerHalf::open(id, *scenario, incarnation, self.disk.clone())?;
+        broker.ready_at = world.now.plus(world.random.millis(0..1500));
         self.process = Some(Process {
             id,
-            broker: BrokerHalf::open(id, *scenario, incarnation, self.disk.clone())?,
+            broker,
             quorum: QuorumHalf::open(id, self.disk.clone(), scenario.options(self.key, incarnation), world)?,
             paused_until: world.now,
         });

@@ -46,6 +46,8 @@ pub(crate) struct Scenario {
     pub(crate) durability: Durability,
     pub(crate) deletes_records: bool,
     pub(crate) compacts: bool,
+    /// Leaders do not say which tombstones they have removed, like Apache Kafka's.
+    pub(crate) hides_removed_tombstones: bool,
     snapshot_after_bytes: u64,
     fetch_bytes_max: usize,
 }
@@ -66,6 +68,7 @@ impl Scenario {
             },
             deletes_records: random.percent(40),
             compacts: random.percent(50),
+            hides_removed_tombstones: random.percent(30),
             snapshot_after_bytes: random.pick(&[1500, 6000, 1 << 20]),
             fetch_bytes_max: random.pick(&[300, 1 << 20]),
         }

@@ -256,7 +256,7 @@ impl FollowerRead {
                 let fetched = Fetched::Records {
                     records: found.bytes,
                     ends: self.ends,
-                    tombstones_removed_to: removed_to.unwrap_or_default(),
+                    tombstones_removed_to: removed_to.or(reader.may_have_gaps().then_some(Offset::ZERO)),
                 };
                 return Some((fetched, found.next_offset < self.log_end));
             }

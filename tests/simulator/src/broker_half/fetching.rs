@@ -64,7 +64,13 @@ impl BrokerHalf {
         if answers.is_none() {
             fetcher.reset();
         }
-        for (key, asked, fetched) in answers.unwrap_or_default() {
+        for (key, asked, mut fetched) in answers.unwrap_or_default() {
+            if let Fetched::Records {
+                tombstones_removed_to, ..
+            } = &mut fetched
+            {
+                tombstones_removed_to.take_if(|_| self.scenario.hides_removed_tombstones);
+            }
             let Some(Hosted { replica, effects, .. }) = self.hosted.get_mut(&key) else {
                 continue;
             };

@@ -30,6 +30,7 @@ impl BrokerHalf {
             broker_id: self.process.node.get(),
             broker_epoch,
             current_metadata_offset: self.image.end_offset.get() - 1,
+            want_fence: around.world.now < self.ready_at,
             want_shut_down: self.wants_shutdown,
             ..Default::default()
         };

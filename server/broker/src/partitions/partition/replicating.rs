@@ -75,7 +75,7 @@ impl Partition {
         }
         if let Fetched::Records {
             records,
-            tombstones_removed_to: Offset::ZERO,
+            tombstones_removed_to: None | Some(Offset::ZERO),
             ..
         } = &answer.0
             && !records.is_empty()

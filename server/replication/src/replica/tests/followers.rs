@@ -6,6 +6,7 @@ use model::{PartitionIndex, Uuid};
 use storage::Wait;
 
 use super::*;
+use crate::Fetched;
 use crate::{FollowerIdentity, ProducerHistory, ProposalOutcome, SessionRead};
 
 const LAG_MAX: Duration = Duration::from_secs(30);
@@ -39,6 +40,15 @@ pub(super) fn replicas(durability: Durability, in_sync: &[i32]) -> [Replica<SimD
 
 /// Runs one fetch and returns the leader's effects.
 pub(super) fn fetch(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDisk>) -> Vec<Effect> {
+    fetch_changed(follower, leader, |_| {})
+}
+
+/// Like [`fetch`], and lets `change` edit the leader's answer.
+pub(super) fn fetch_changed(
+    follower: &mut Replica<SimDisk>,
+    leader: &mut Replica<SimDisk>,
+    change: impl FnOnce(&mut Fetched),
+) -> Vec<Effect> {
     let read = SessionRead {
         key: (Uuid::ZERO, PartitionIndex::new(0)),
         position: follower.fetch_position(leader.broker).unwrap(),
@@ -52,10 +62,11 @@ pub(super) fn fetch(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDis
         may_join: true,
     };
     let mut effects = Vec::new();
-    let fetched = match leader.on_follower_fetch(identity, &read, Monotonic::default(), &mut effects) {
+    let mut fetched = match leader.on_follower_fetch(identity, &read, Monotonic::default(), &mut effects) {
         Ok(accepted) => accepted.read(&leader.log().reader(), &read, Wait::Allowed).unwrap().0,
         Err(answer) => answer,
     };
+    change(&mut fetched);
     follower
         .on_fetched(read.position, &fetched, NOW, &mut |_| Ok(()), &mut Vec::new())
         .unwrap();

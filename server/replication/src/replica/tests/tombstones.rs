@@ -6,8 +6,9 @@ use model::record_batch::BatchHeader;
 use storage::compaction::CleaningLimits;
 use storage::{ReadRequest, Wait};
 
-use super::followers::{fetch, replicas, state, tell};
+use super::followers::{fetch, fetch_changed, replicas, state, tell};
 use super::*;
+use crate::Fetched;
 
 const DAY_MS: i64 = 24 * 3_600_000;
 
@@ -99,4 +100,28 @@ fn a_follower_that_has_missed_a_tombstone_copies_the_log_again() {
     assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (2, 4));
     let restarted = idle(3, c.log().disk(), Durability::Replicated);
     assert_eq!(restarted.log().reader().tombstones_removed_to().get(), 2);
+}
+
+#[test]
+fn a_follower_copies_the_log_again_if_a_leader_that_does_not_tell_has_compacted_beyond_it() {
+    for (is_compacted, expected) in [(false, (0, 0)), (true, (2, 2))] {
+        let [mut a, _, mut c] = with_missed_tombstone();
+        c.set_options(a.log().options().clone(), &mut Vec::new());
+        tell(&mut a, state(1, 0, 2, &[1, 2, 3]));
+        if is_compacted {
+            compact(&mut a);
+        }
+        for _ in 0..8 {
+            fetch_changed(&mut c, &mut a, |answer| {
+                if let Fetched::Records { records, ends, .. } = answer {
+                    *answer = Fetched::records(records.clone(), *ends);
+                }
+            });
+        }
+        assert_eq!(c.log().log_end_offset().get(), 4);
+        assert_eq!(
+            (first_offset(&c), c.log().reader().tombstones_removed_to().get()),
+            expected
+        );
+    }
 }
