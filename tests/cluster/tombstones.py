@@ -68,3 +68,28 @@ def replica_from_a_snapshot_does_not_bring_back_a_deleted_key(cluster, admin):
     lead(topic, admin, follower)
     equal({"value"}, set(topic.read()), "the values")
     contains(follower.log(), "copying the log again")
+
+
+@scenario
+def value_that_a_repair_brings_back_is_removed_again(cluster, admin):
+    cleaned, uncleaned, _ = cluster.define(controllers=1, brokers=2, settings={"log.cleaner.backoff.ms": 20})
+    uncleaned.settings["log.cleaner.backoff.ms"] = 3_600_000
+    cluster.start()
+    topic = admin.create("users", [1, 2], configs={**COMPACTED, "delete.retention.ms": 3_600_000})
+    for key, value in ((b"first", b"a"), (b"erased", b"personal data"), (b"last", b"b"), (b"erased", None)):
+        topic.append(wire.batch_of([(key, value)]))
+
+    def is_removed():
+        churn(topic, cleaned)
+        data = topic.segments(cleaned)[0].read_bytes()
+        return b"first" in data and b"last" in data and b"personal data" not in data
+
+    until(is_removed, "the value is removed, and its neighbours are in one segment")
+    cleaned.stop()
+    segment = topic.segments(cleaned)[0]
+    segment.write_bytes(segment.read_bytes().replace(b"first", b"fir$t"))
+    cleaned.start()
+    lead(topic, admin, cleaned)
+    topic.fetch(cleaned)
+    until(lambda: "repaired corrupt records" in cleaned.log(), "the segment is repaired")
+    until(is_removed, "the value is removed again")

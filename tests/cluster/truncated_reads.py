@@ -62,17 +62,18 @@ def cursors_and_the_command_line_name_the_offset_of_the_new_records(cluster, adm
     topic.write("kept")
     topic.wait_in_sync()
 
-    def read(position):
-        status, text = reader.request("GET", f"topics/orders/records?value_format=text&{position}")
+    def read(path):
+        status, text = reader.request("GET", f"topics/orders/{path}")
         return status, json.loads(text)
 
-    def cursor(position):
-        return f"cursor={urllib.parse.quote(read(position)[1]['next'])}"
+    def cursor(position, route="records?value_format=text"):
+        return f"{route}&cursor={urllib.parse.quote(read(f'{route}&{position}')[1]['next'])}"
 
     early = until(lambda: cursor("from=earliest"), "cursors have epochs", lambda it: "%40" in it)
     second.stop()
     topic.write("lost-1", "lost-2")
-    cursors = [cursor(early), cursor("from=earliest"), cursor("from=latest"), cursor("from=offset:3")]
+    cursors = [cursor(it) for it in (early.partition("&")[2], "from=earliest", "from=latest", "from=offset:3")]
+    cursors.append(cursor("limit=2", "search?order=oldest"))
     with consume(reader) as follower:
         equal(["kept\n", "lost-1\n", "lost-2\n"], [follower.stdout.readline() for _ in range(3)], "the first lines")
         lose_leader(admin, topic, first, second)
@@ -83,6 +84,8 @@ def cursors_and_the_command_line_name_the_offset_of_the_new_records(cluster, adm
         for position in cursors:
             status, problem = read(position)
             equal((416, 1), (status, problem.get("truncated_to")), f"the answer to {position}")
+            page = read(f"{position.partition('&')[0]}&cursor={urllib.parse.quote(problem['next'])}")[1]
+            equal(NEW[: NEW.index(values[-1]) + 1], [it["value"] for it in page["records"]], "the records from there")
     equal(NEW, [it["value"] for it in read(early)[1]["records"]], "the records of a cursor that had not passed the loss")
 
 
@@ -136,6 +139,34 @@ def processor_stays_stopped_until_it_is_replayed(cluster, admin):
     expect_stopped()
     third.api("POST", "processors/lists/replay", {"from": "earliest"})
     lists.expect_tasks([(2, "running", 9, 0)], "broker", "state", "processed", "lag")
+
+
+@scenario
+def local_store_with_commits_that_its_changelog_has_lost_is_rebuilt(cluster, admin):
+    first, second, *_ = cluster.form(controllers=1, brokers=3)
+    lists, changelog = Lists(cluster, admin, [1, 3]), Topic(cluster, "lists-changelog")
+    lists.write()
+    lists.expect_running(1)
+    for topic, replicas in ((changelog, [1, 2]), (Topic(cluster, "output"), [3, 1, 2])):
+        move(admin, topic, replicas)
+    second.stop()
+    lists.write()
+    lists.expect_running(1)
+    lost_end = changelog.offset()
+    first.stop()
+    second.start()
+    changelog.expect(leader=NO_LEADER)
+    admin.elect(changelog, "unclean")
+    for _ in range(5):
+        lists.write()
+        lists.expect_running(3)
+    assert changelog.offset() > lost_end, "new commits have taken the offsets of the lost ones"
+    first.start()
+    lists.input.wait_in_sync()
+    admin.elect(lists.input, "preferred")
+    lists.expect_running(1)
+    lists.expect_results(1)
+    contains(first.log(), "may have lost commits that the local store has")
 
 
 @scenario

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::admin::{ClusterFault, FaultKind};
+use plugin::report::TASKS_TOPIC;
 use storage::disk::is_full;
 use tokio::time::sleep;
 use tracing::error;
@@ -72,7 +73,11 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
             continue;
         }
         // A directory that cannot be listed is a fault of its own.
-        let saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
+        let mut saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
+        if partition.topic().as_str() == TASKS_TOPIC {
+            // This topic allows unclean elections, because brokers write their reports again.
+            saved.retain(|path| std::fs::remove_file(path).is_err());
+        }
         partitions.extend((!saved.is_empty()).then(|| partition.place()));
         files.extend(saved);
     }
@@ -221,6 +226,23 @@ mod tests {
             corrupt_records(&broker).unwrap().detail.split_once(" in ").unwrap().1,
             "a-0 from offset 1 up to 2, a-0 from offset 3 up to 4, a-0 from offset 5 up to 6, and 2 more. Reads of them fail."
         );
+    }
+
+    #[tokio::test]
+    async fn truncated_records_are_a_fault_unless_they_are_reports_of_tasks() {
+        for (topic, is_fault) in [("a", true), (TASKS_TOPIC, false)] {
+            let temporary = tempfile::tempdir().unwrap();
+            let broker = broker(temporary.path());
+            let partition = lead(&broker, topic, LogOptions::default(), |_| {});
+            let (mut builder, now) = (BatchBuilder::new(BatchOptions::default()), broker.clock().now());
+            builder.append(now, None, Some(b"v"), &[]).unwrap();
+            partition
+                .append(&builder.build().unwrap(), Origin::Client, now, false)
+                .unwrap();
+            let saved = partition.with_replica(|it| it.log().save_tail(model::Offset::ZERO, LeaderEpoch::ZERO));
+            saved.unwrap();
+            assert_eq!(truncated_records(&broker).is_some(), is_fault, "{topic}");
+        }
     }
 
     #[tokio::test]

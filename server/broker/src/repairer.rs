@@ -20,7 +20,7 @@ use tracing::{info, warn};
 use crate::background::Background;
 use crate::errors::describe;
 use crate::node::Broker;
-use crate::partitions::{LogDisk, Partition};
+use crate::partitions::{LogDirectoriesError, LogDisk, Partition};
 use crate::peers::{self, DEBUGGING_REPLICA_ID};
 
 /// How often the partitions are checked for known corruption.
@@ -43,6 +43,8 @@ enum RepairError {
     Write(CleanError),
     #[error(transparent)]
     Swap(#[from] SwapError),
+    #[error(transparent)]
+    Checkpoint(#[from] LogDirectoriesError),
 }
 
 pub(crate) struct Repairer {
@@ -172,6 +174,12 @@ impl Repairer {
             error => RepairError::Write(error),
         })?;
         let end = repaired.end();
+        // The copy can have values that the cleaner had removed here. It must find them again before it removes their tombstones.
+        let (directories, place) = (self.broker.directories(), partition.place());
+        if directories.cleaned_to(&place).is_some() {
+            directories.write_cleaned_to(&place, Offset::ZERO)?;
+            partition.cleaning_state().cleaned_to = Some(None);
+        }
         // The directory may belong to another partition by now.
         let removed = partition.with_replica(|replica| match partition.is_writable() {
             true => replica.log_mut().complete_repair(repaired),

@@ -79,6 +79,11 @@ impl Monitor {
         self.all_read_epochs.load(Ordering::Relaxed)
     }
 
+    /// Only a node that knows all to be upgraded writes such a cursor. One that has just started need not wait for a sample then.
+    pub(crate) fn note_epoch_in_cursor(&self) {
+        self.all_read_epochs.store(true, Ordering::Relaxed);
+    }
+
     /// The statistics. With `fresh`, they show every change made before the call.
     pub(crate) async fn stats(&self, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Problem> {
         let is_large = matches!(self.outcome.borrow().size, Ok(size) if size > SMALL_SIZE_MAX);

@@ -59,6 +59,9 @@ pub(crate) struct Document {
     /// The offset from which the partition has lost records that the reader had passed. New records start there.
     #[serde(skip_serializing_if = "Option::is_none")]
     truncated_to: Option<i64>,
+    /// With `truncated_to`: a cursor that continues at the new records, and keeps its place in the other partitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
     /// Errors of individual records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<PlacedError>,
@@ -119,6 +122,7 @@ impl Problem {
             log_start: None,
             log_end: None,
             truncated_to: None,
+            next: None,
             errors: Vec::new(),
         }))
     }
@@ -153,6 +157,11 @@ impl Problem {
             .map(|(index, error)| PlacedError { index, error })
             .collect();
         problem
+    }
+
+    pub(crate) fn with_next(mut self, cursor: String) -> Self {
+        self.0.next = Some(cursor);
+        self
     }
 
     pub(crate) fn retryable(mut self) -> Self {

@@ -256,19 +256,27 @@ impl<'a> Reader<'a> {
             From::Time(time) => self.locate(wanted, OffsetSpec::Time(*time)).await?,
             From::Offset(offset) => {
                 let positions = wanted.iter().map(|index| (*index, *offset)).collect();
-                self.within_logs(wanted, positions, Epochs::new()).await?
+                self.within_logs(
+                    selected,
+                    &Cursor {
+                        all,
+                        positions,
+                        epochs: Epochs::new(),
+                    },
+                )
+                .await?
             }
-            From::Cursor(cursor) => {
-                let mut positions = cursor.positions.clone();
-                positions.retain(|index, _| !selected.offline.contains(index));
-                self.within_logs(wanted, positions, cursor.epochs.clone()).await?
-            }
+            From::Cursor(cursor) => self.within_logs(selected, cursor).await?,
         };
         Ok(Cursor { all, positions, epochs })
     }
 
     /// A partition with no record at or after a time starts at its end.
-    async fn locate(&self, wanted: &[PartitionIndex], spec: OffsetSpec) -> Result<(Positions, Epochs), Problem> {
+    pub(crate) async fn locate(
+        &self,
+        wanted: &[PartitionIndex],
+        spec: OffsetSpec,
+    ) -> Result<(Positions, Epochs), Problem> {
         let mut listed = BTreeMap::new();
         if let OffsetSpec::Time(_) = spec {
             // The ends come first: otherwise a record appended between the two lookups would be skipped.
@@ -311,26 +319,15 @@ impl<'a> Reader<'a> {
 
     /// Checks that the positions are in range and that no later leader has lost records before them. Partitions without a
     /// position start at the log start offset.
-    async fn within_logs(
-        &self,
-        wanted: &[PartitionIndex],
-        mut positions: Positions,
-        mut epochs: Epochs,
-    ) -> Result<(Positions, Epochs), Problem> {
-        let starts = self.list(wanted, OffsetSpec::Earliest).await?;
-        let (ends, mut current_epochs) = self.locate(wanted, OffsetSpec::Latest).await?;
+    async fn within_logs(&self, selected: &Selected, cursor: &Cursor) -> Result<(Positions, Epochs), Problem> {
+        let starts = self.list(&selected.online, OffsetSpec::Earliest).await?;
+        let (ends, mut current_epochs) = self.locate(&selected.online, OffsetSpec::Latest).await?;
+        self.check_not_truncated(cursor, &current_epochs).await?;
+        let (mut positions, mut epochs) = (cursor.positions.clone(), cursor.epochs.clone());
+        positions.retain(|index, _| !selected.offline.contains(index));
         for (index, log_start) in starts {
             let log_end = ends.get(&index).copied().unwrap_or(log_start);
             let offset = *positions.entry(index).or_insert(log_start);
-            if let Some(epoch) = epochs
-                .get(&index)
-                .filter(|epoch| Some(*epoch) < current_epochs.get(&index))
-            {
-                let partition = self.partition(index);
-                self.client()
-                    .check_position(self.context, &partition, offset, *epoch)
-                    .await?;
-            }
             if offset < log_start || offset > log_end {
                 return Err(Problem::from(Error::OutOfRange {
                     partition: self.partition(index),
@@ -343,6 +340,42 @@ impl<'a> Reader<'a> {
         }
         epochs.append(&mut current_epochs);
         Ok((positions, epochs))
+    }
+
+    /// Fails if a leader that is later than the cursor has lost records before one of its positions. The error names the first
+    /// such partition, and has a cursor that is corrected in all of them.
+    pub(crate) async fn check_not_truncated(&self, cursor: &Cursor, current_epochs: &Epochs) -> Result<(), Problem> {
+        let (mut corrected, mut first) = (cursor.clone(), None);
+        for (index, epoch) in &cursor.epochs {
+            self.gateway.monitor.note_epoch_in_cursor();
+            let offset = cursor.positions.get(index);
+            let Some(offset) = offset.filter(|_| Some(epoch) < current_epochs.get(index)) else {
+                continue;
+            };
+            let partition = self.partition(*index);
+            match self
+                .client()
+                .check_position(self.context, &partition, *offset, *epoch)
+                .await
+            {
+                Err(
+                    error @ Error::OutOfRange {
+                        truncated_to: Some(end),
+                        ..
+                    },
+                ) => {
+                    corrected.positions.insert(*index, end);
+                    corrected.epochs.insert(*index, current_epochs[index]);
+                    first.get_or_insert(error);
+                }
+                Ok(()) | Err(Error::OutOfRange { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        first.map_or(
+            Ok(()),
+            |error| Err(Problem::from(error).with_next(corrected.text(true))),
+        )
     }
 
     /// Opens a tail at the cursor, sized for about `limit` records.

@@ -87,6 +87,8 @@ pub(crate) struct Remaining {
     /// The partitions that are left out, and where the cursor continues in them once they have a leader.
     pub(crate) offline: Vec<PartitionIndex>,
     offline_positions: Positions,
+    /// Empty if the search goes back in time, because it then misses no new records.
+    epochs: Epochs,
 }
 
 impl Search {
@@ -107,7 +109,15 @@ impl Search {
         };
         let partitions = selected.online;
         let topic_id = reader.topic_id().await?;
-        let ends = reader.list(&partitions, OffsetSpec::Latest).await?;
+        let (ends, mut epochs) = reader.locate(&partitions, OffsetSpec::Latest).await?;
+        match (&from, self.order) {
+            (_, Order::Newest) => epochs.clear(),
+            (From::Cursor(cursor), Order::Oldest) => {
+                reader.check_not_truncated(cursor, &epochs).await?;
+                epochs = cursor.epochs.clone().into_iter().chain(epochs).collect();
+            }
+            _ => {}
+        }
         let starts = match self.matcher.since() {
             Some(since) => reader.list(&partitions, OffsetSpec::Time(since)).await?,
             None => reader.list(&partitions, OffsetSpec::Earliest).await?,
@@ -135,6 +145,7 @@ impl Search {
             scans: scans.collect(),
             offline: selected.offline,
             offline_positions,
+            epochs,
         };
         if remaining.offsets() == 0 {
             reader.check_none_offline(&remaining.offline)?;
@@ -205,7 +216,7 @@ impl Remaining {
         Cursor {
             all: self.is_whole_topic,
             positions: positions.chain(self.offline_positions.clone()).collect(),
-            epochs: Epochs::new(),
+            epochs: self.epochs.clone(),
         }
     }
 }

@@ -41,8 +41,8 @@ pub(crate) struct Follower {
     /// The leader's high watermark in its last answer that confirmed this log.
     leader_high_watermark: Offset,
     pub(crate) has_heard_leader: bool,
-    /// The whole log is from this leader, and has not caught up yet. Gaps are expected then.
-    copies_from_start: bool,
+    /// The whole log is from this leader, and the replica is not in sync yet. Gaps are expected then.
+    pub(crate) copies_from_start: bool,
 }
 
 impl Follower {
@@ -95,7 +95,6 @@ impl Follower {
                 }
                 self.append(log, records, ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;
-                self.copies_from_start &= log.log_end_offset() < ends.high_watermark;
                 let committed = ends.high_watermark.min(log.log_end_offset());
                 log.delete_records_before(ends.log_start_offset.min(committed), committed)?;
                 Ok(())

@@ -30,8 +30,10 @@ pub enum ProducerHistory {
     Known,
     /// The log has none. Any that is still in flight was sent to this broker.
     Unknown,
-    /// The log never had a record, or its leader is new. A batch may be in flight to another broker.
+    /// The log never had a record. A batch may be in flight to another broker.
     Doubtful,
+    /// The same holds for a leader that took over at this time. Its predecessor may have stored what it had refused before.
+    NewLeader(Monotonic),
 }
 
 /// The place of a batch among those that its producer sends to one partition.
@@ -81,7 +83,10 @@ impl RefusedBatches {
     /// Whether the batch may be passed to the log. If not, the caller refuses it with a retriable error and calls
     /// [`RefusedBatches::on_refused`].
     #[must_use]
-    pub fn admits(&self, batch: BatchSequence, history: ProducerHistory, now: Monotonic) -> bool {
+    pub fn admits(&mut self, batch: BatchSequence, history: ProducerHistory, now: Monotonic) -> bool {
+        if let ProducerHistory::NewLeader(elected_at) = history {
+            self.forget_if(batch, |_, refused_at| refused_at < elected_at);
+        }
         let has_forgotten = self.overflowed_at.is_some_and(|at| is_recent(at, now));
         match (history, self.awaited(batch, now)) {
             (ProducerHistory::Known, _) => true,
@@ -107,9 +112,18 @@ impl RefusedBatches {
         self.lowest.insert(batch.sender, (batch.first, now));
     }
 
-    /// The batch was appended or refused for good, so its producer will not send it again.
-    pub fn on_settled(&mut self, batch: BatchSequence) {
-        if self.lowest.get(&batch.sender).is_some_and(|it| it.0 == batch.first) {
+    /// The log has the batch, and so all earlier ones. Another leader may have appended the one that was refused here.
+    pub fn on_appended(&mut self, batch: BatchSequence) {
+        self.forget_if(batch, |awaited, _| !precedes(batch.first, awaited));
+    }
+
+    /// The batch was refused for good, so its producer will not send it again.
+    pub fn on_rejected(&mut self, batch: BatchSequence) {
+        self.forget_if(batch, |awaited, _| awaited == batch.first);
+    }
+
+    fn forget_if(&mut self, batch: BatchSequence, is_over: impl FnOnce(Sequence, Monotonic) -> bool) {
+        if self.lowest.get(&batch.sender).is_some_and(|it| is_over(it.0, it.1)) {
             self.lowest.remove(&batch.sender);
         }
     }
@@ -131,7 +145,7 @@ fn precedes(one: Sequence, other: Sequence) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::ProducerHistory::{Doubtful, Known, Unknown};
+    use super::ProducerHistory::{Doubtful, Known, NewLeader, Unknown};
     use super::*;
 
     const START: Monotonic = Monotonic::from_millis(0);
@@ -151,7 +165,7 @@ mod tests {
     fn offer(refused: &mut RefusedBatches, first: i32, history: ProducerHistory) -> bool {
         let is_admitted = refused.admits(batch(0, first), history, START);
         match is_admitted {
-            true => refused.on_settled(batch(0, first)),
+            true => refused.on_appended(batch(0, first)),
             false => refused.on_refused(batch(0, first), START),
         }
         is_admitted
@@ -189,6 +203,23 @@ mod tests {
         refused.on_refused(batch(0, 0), START);
         refused.on_refused(batch(0, 1), Monotonic::from_millis(1000));
         assert!(refused.admits(batch(0, 1), Unknown, START.plus(IN_FLIGHT_MAX)));
+    }
+
+    #[test]
+    fn a_batch_that_another_leader_has_stored_is_not_awaited_when_its_producer_expires() {
+        let mut refused = RefusedBatches::default();
+        refused.on_refused(batch(0, 5), START);
+        assert!(offer(&mut refused, 6, Known));
+        assert!(offer(&mut refused, 7, Unknown));
+
+        let elected_at = Monotonic::from_millis(1000);
+        for (refused_at, expected) in [(START, true), (elected_at, false)] {
+            let mut refused = RefusedBatches::default();
+            refused.on_refused(batch(0, 5), refused_at);
+            assert!(!refused.admits(batch(0, 6), NewLeader(elected_at), elected_at));
+            refused.on_refused(batch(0, 6), elected_at);
+            assert_eq!(refused.admits(batch(0, 6), NewLeader(elected_at), elected_at), expected);
+        }
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod upkeep;
 
 use std::io;
 
-use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, Offset};
+use model::{BrokerId, ErrorCode, Monotonic, Offset};
 use storage::{Disk, Durability, LogOptions, PartitionLog, SyncDone, SyncHandle};
 
 use crate::follower::Follower;
@@ -56,8 +56,6 @@ pub struct Replica<D: Disk> {
     state: PartitionState,
     role: Role,
     high_watermark: Offset,
-    /// The last epoch without a leader that this process has seen. It has reported its log for the election.
-    leaderless_epoch: Option<LeaderEpoch>,
     /// The start of corruption that may or may not have hit committed records.
     torn_from: Option<Offset>,
     /// Since when this replica has led with that corruption.
@@ -95,7 +93,6 @@ impl<D: Disk> Replica<D> {
             broker,
             high_watermark: high_watermark.min(log.log_end_offset()).max(log.log_start_offset()),
             log,
-            leaderless_epoch: None,
             torn_from,
             torn_leader_since: None,
             acknowledged_end: Offset::ZERO,
@@ -158,10 +155,7 @@ impl<D: Disk> Replica<D> {
                     Role::Leader(Leader::new(&state, self.log.log_end_offset(), now))
                 }
                 Some(_) => Role::Follower(Follower::new(state.leader_epoch)),
-                None => {
-                    self.leaderless_epoch = Some(state.leader_epoch);
-                    Role::Idle
-                }
+                None => Role::Idle,
             };
         } else if let Role::Leader(leader) = &mut self.role {
             leader.on_state(&state, now);

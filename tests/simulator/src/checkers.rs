@@ -64,7 +64,7 @@ impl Checkers {
         self.committed_prefix.on_image(node, image);
         if image.end_offset > self.image.end_offset {
             self.complete_leader
-                .check((&self.image, delta, image), &self.records, running);
+                .check((&self.image, delta, image), &self.records, running, &self.fresh_reports);
             self.fresh_reports.check((&self.image, delta, image));
             self.image = image.clone();
         }

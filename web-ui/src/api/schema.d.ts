@@ -2283,6 +2283,8 @@ export interface components {
              * @description The partition's log start offset. Present if the requested offset is out of range.
              */
             log_start?: number | null;
+            /** @description With `truncated_to`: a cursor that continues at the new records, and keeps its place in the other partitions. */
+            next?: string | null;
             /** @description The request id. It also appears in the node's log and the `x-request-id` header. */
             request_id: string;
             /** @description Whether retrying the same request may succeed. */

@@ -87,8 +87,16 @@ impl Job {
             offset: self.changelog_end,
             batch: encoded.map_err(|error| Halt::Again(describe(&error)))?,
         };
+        // The append is in this epoch or a later one. One that is too low only makes a later restore rebuild the store.
+        let view = parts.broker.view();
+        let epoch = view
+            .image
+            .topics
+            .partition(self.changelog.topic.as_str(), self.partition());
+        let epoch = epoch.map(|partition| partition.leader_epoch);
         let reason = match parts.client.append_at(&parts.context, &batch).await {
             Ok(Append::Committed) => {
+                self.changelog_epoch.raise(epoch);
                 self.changelog_end = batch.offset.plus(count);
                 return Ok(self.changelog_end);
             }

@@ -165,11 +165,13 @@ impl Job {
             // The state includes the lost records, so the task cannot just go back and read the new ones.
             Err(client::Error::OutOfRange {
                 truncated_to: Some(end),
+                log_end,
                 ..
             }) => {
+                self.place.set_end(input, log_end);
                 return Err(Halt::Stop(format!(
                     "{} has lost its records from offset {end} on, and the task has read up to offset {position}; it would \
-                     skip new records, so replay the processor",
+                     skip new records, so replay the processor, best into a new output topic",
                     self.inputs[input]
                 )));
             }

@@ -1,7 +1,7 @@
 //! The local state stores of this node's tasks: one fjall database with one keyspace per task (docs/decisions/0010).
 //!
-//! A store writes only data that is already in the changelog. Each write includes the changelog's end offset and the
-//! ids of the changelog and input topics. After any shutdown, a store is therefore either completed by replaying
+//! A store writes only data that is already in the changelog. Each write includes the changelog's end offset, its leader
+//! epoch and the ids of the changelog and input topics. After any shutdown, a store is therefore either completed by replaying
 //! the changelog from that offset, or is detected as invalid and wiped.
 //!
 //! The database is opened when the first task starts. It is never synced, because data lost in a power failure is
@@ -12,11 +12,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Bound;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
-use model::{Offset, PartitionIndex, TopicId};
+use model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use plugin::ProcessorName;
 use streams::{ChangelogRecord, ScanLimit, Store, StoreError};
 use tracing::{info, warn};
@@ -185,6 +186,24 @@ fn failed(error: impl std::error::Error + Send + Sync + 'static) -> StoreError {
     StoreError(Box::new(error))
 }
 
+/// A leader epoch in which the changelog had all commits of a store. The run raises it while its task owns the store.
+#[derive(Clone)]
+pub(super) struct ChangelogEpoch(Arc<AtomicI32>);
+
+impl ChangelogEpoch {
+    pub(super) fn new(epoch: Option<LeaderEpoch>) -> Self {
+        ChangelogEpoch(Arc::new(AtomicI32::new(epoch.map_or(-1, LeaderEpoch::get))))
+    }
+
+    pub(super) fn get(&self) -> Option<LeaderEpoch> {
+        LeaderEpoch::from_wire(self.0.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn raise(&self, epoch: Option<LeaderEpoch>) {
+        self.0.fetch_max(epoch.map_or(-1, LeaderEpoch::get), Ordering::Relaxed);
+    }
+}
+
 /// The store of one task.
 pub(super) struct LocalStore {
     database: Database,
@@ -192,6 +211,7 @@ pub(super) struct LocalStore {
     ids: Ids,
     /// The changelog's end when the store was last written; `None` for a new one.
     end: Option<Offset>,
+    pub(super) epoch: ChangelogEpoch,
     /// The applied changes that have not been written yet.
     pending: BTreeMap<Bytes, Option<Bytes>>,
     /// The keyspace has no pane below this key. Scans start here to skip the tombstones of closed windows.
@@ -200,9 +220,10 @@ pub(super) struct LocalStore {
 
 impl LocalStore {
     fn of(database: Database, keyspace: Keyspace, ids: Ids) -> Result<Self, StoreError> {
-        let meta = keyspace.get(META).map_err(failed)?;
+        let meta = keyspace.get(META).map_err(failed)?.and_then(|meta| read_meta(&meta));
         Ok(LocalStore {
-            end: meta.and_then(|meta| read_meta(&meta)).map(|(_, end)| end),
+            end: meta.map(|(_, end, _)| end),
+            epoch: ChangelogEpoch::new(meta.and_then(|(.., epoch)| epoch)),
             database,
             keyspace,
             ids,
@@ -215,7 +236,7 @@ impl LocalStore {
     fn is_of(&self, ids: Ids) -> Result<bool, StoreError> {
         let meta = self.keyspace.get(META).map_err(failed)?;
         Ok(match meta {
-            Some(meta) => read_meta(&meta).is_some_and(|(found, _)| found == ids),
+            Some(meta) => read_meta(&meta).is_some_and(|(found, ..)| found == ids),
             None => self.keyspace.is_empty().map_err(failed)?,
         })
     }
@@ -357,7 +378,7 @@ impl LocalStore {
             }
         }
         if let Some(end) = end {
-            batch.insert(&self.keyspace, META, &meta(self.ids, end)[..]);
+            batch.insert(&self.keyspace, META, &meta(self.ids, end, self.epoch.get())[..]);
         }
         batch.commit().map_err(failed)?;
         self.pending.clear();
@@ -366,15 +387,16 @@ impl LocalStore {
     }
 }
 
-fn meta(ids: Ids, end: Offset) -> Bytes {
+fn meta(ids: Ids, end: Offset, epoch: Option<LeaderEpoch>) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_slice(ids.changelog.as_bytes());
     bytes.put_slice(ids.input.as_bytes());
     bytes.put_i64(end.get());
+    bytes.put_i32(epoch.map_or(-1, LeaderEpoch::get));
     bytes.freeze()
 }
 
-fn read_meta(mut bytes: &[u8]) -> Option<(Ids, Offset)> {
+fn read_meta(mut bytes: &[u8]) -> Option<(Ids, Offset, Option<LeaderEpoch>)> {
     let mut id = || {
         let mut id = [0; 16];
         bytes.try_copy_to_slice(&mut id).ok()?;
@@ -385,7 +407,9 @@ fn read_meta(mut bytes: &[u8]) -> Option<(Ids, Offset)> {
         input: id()?,
     };
     let end = Offset::from_wire(bytes.try_get_i64().ok()?)?;
-    bytes.is_empty().then_some((ids, end))
+    // Releases before 0.3.0 wrote no epoch.
+    let epoch = bytes.try_get_i32().ok().and_then(LeaderEpoch::from_wire);
+    bytes.is_empty().then_some((ids, end, epoch))
 }
 
 #[cfg(test)]

@@ -69,6 +69,7 @@ impl Job {
         self.changelog_topic().await?;
         let options = self.options()?;
         let (store, from, end) = self.store().await?;
+        self.changelog_epoch = store.epoch.clone();
         let replay = self.replay(options.clone(), store, from, end).await?;
         let Replay {
             mut restoration, begun, ..
@@ -214,7 +215,9 @@ impl Job {
     async fn store(&self) -> Result<(LocalStore, Offset, Offset), Halt> {
         let ids = self.ids;
         let start = self.bound(&self.changelog, Start::Earliest).await?;
-        let end = self.bound(&self.changelog, Start::Latest).await?;
+        let (client, context) = (&self.parts.client, &self.parts.context);
+        let located = client.locate(context, &self.changelog, Start::Latest, Isolation::ReadUncommitted);
+        let (end, epoch) = located.await.map_err(|error| Halt::Again(describe(&error)))?;
         let (stores, name, partition) = (self.parts.stores.clone(), self.name.clone(), self.partition());
         let opened = self.on_pool(move || {
             match stores.open(&name, partition, ids) {
@@ -244,6 +247,19 @@ impl Job {
                 self.changelog
             )));
         }
+        if let Some(stored) = store.epoch.get().filter(|stored| Some(*stored) < epoch) {
+            match client.check_position(context, &self.changelog, from, stored).await {
+                Ok(()) => {}
+                Err(client::Error::OutOfRange { .. }) => {
+                    return Err(Halt::Store(format!(
+                        "{} may have lost commits that the local store has",
+                        self.changelog
+                    )));
+                }
+                Err(error) => return Err(Halt::Again(describe(&error))),
+            }
+        }
+        store.epoch.raise(epoch);
         Ok((store, from, end))
     }
 

@@ -23,6 +23,7 @@ use super::back_off::BackOff;
 use super::board::TaskEntry;
 use super::changelog::{Epochs, Ids};
 use super::inputs::{Inputs, Read};
+use super::local_store::ChangelogEpoch;
 use super::rows::Step;
 use super::step_size::StepSize;
 use super::supervisor::TaskParts;
@@ -83,6 +84,7 @@ pub(super) struct Job {
     pub(super) changelog: TopicPartition,
     /// The offset up to which the task has read or written its changelog.
     pub(super) changelog_end: Offset,
+    pub(super) changelog_epoch: ChangelogEpoch,
     pub(super) input_epochs: Epochs,
     pub(super) ids: Ids,
     pub(super) assignment: TaskAssignment,

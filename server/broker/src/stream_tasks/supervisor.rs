@@ -16,7 +16,7 @@ use tracing::{error, warn};
 
 use super::board::{TaskBoard, TaskEntry};
 use super::changelog::{Ids, input_id};
-use super::local_store::Stores;
+use super::local_store::{ChangelogEpoch, Stores};
 use super::run::{Command, Job, panic_text};
 use crate::errors::describe;
 use crate::node::Broker;
@@ -284,6 +284,7 @@ impl Supervision {
             redrive_targets: [input, right.unwrap_or_default()].map(|input| RedriveTarget { input, changelog }),
             changelog: of(name.changelog_topic()),
             changelog_end: Offset::ZERO,
+            changelog_epoch: ChangelogEpoch::new(None),
             input_epochs: [None; 2],
             assignment: wanted.assignment(),
             deployment: deployed.deployment,

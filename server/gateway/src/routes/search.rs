@@ -143,7 +143,10 @@ pub(crate) async fn search(
     let page = search.page(&reader, &mut remaining, limit, wait).await?;
     Ok(Json(SearchPage {
         records: formats.show(&gateway, &topic, &page.records).await,
-        next: page.next.as_ref().map(|cursor| cursor.text(false)),
+        next: page
+            .next
+            .as_ref()
+            .map(|cursor| cursor.text(gateway.monitor.all_read_epochs())),
         offline_partitions: remaining.offline.iter().map(|index| index.get()).collect(),
         progress: SearchProgress {
             records_read: page.tally.records,

@@ -1,6 +1,6 @@
 //! The inputs of a replica that follows.
 
-use model::{BrokerId, LeaderEpoch, Timestamp};
+use model::{BrokerId, Timestamp};
 use storage::Disk;
 
 use super::{Effect, Replica, Role};
@@ -41,13 +41,14 @@ impl<D: Disk> Replica<D> {
         effects: &mut Vec<Effect>,
     ) -> Result<Option<WaiterId>, FollowError> {
         // The high watermark of a replica lags, after a crash by seconds. So any record may have been committed if an election
-        // since then can have discarded such records.
-        let may_have_lost_election = asked.last_epoch < self.state.unclean_epoch.max(self.missed_comparison());
+        // since then can have discarded such records. A comparison of logs can, if one of them was a snapshot.
+        let may_have_lost_election = asked.last_epoch < self.state.unclean_epoch.max(self.state.compared_epoch);
         let (Role::Follower(follower), false) = (&mut self.role, self.offline) else {
             return Ok(None);
         };
         follower.has_heard_leader |=
             asked.leader_epoch == Some(self.state.leader_epoch) && !matches!(fetched, Fetched::Refused(_));
+        follower.copies_from_start &= !self.state.in_sync.contains(&self.broker);
         let committed = if may_have_lost_election {
             asked.offset
         } else {
@@ -60,15 +61,6 @@ impl<D: Disk> Replica<D> {
         self.want_sync(effects);
         applied?;
         Ok((self.durable_end() < log_end).then(|| self.fetchers.add(log_end, &mut self.numbers)))
-    }
-
-    /// The epoch of the last election that compared logs, unless this replica's was among them. The others may have been
-    /// snapshots.
-    fn missed_comparison(&self) -> Option<LeaderEpoch> {
-        let reported_for = self.leaderless_epoch.map(|epoch| epoch.get().saturating_add(1));
-        self.state
-            .compared_epoch
-            .filter(|epoch| reported_for < Some(epoch.get()))
     }
 
     /// Returns how many committed records a follower lacked at the leader's last answer.

@@ -90,15 +90,15 @@ impl<D: Disk> Replica<D> {
     /// Returns what this replica knows about the earlier batches of a producer.
     #[must_use]
     pub fn producer_history(&self, producer: ProducerId, now: Monotonic) -> ProducerHistory {
-        let is_established = |leader: &Leader| {
-            self.state.leader_epoch == LeaderEpoch::ZERO || now.since(leader.elected_at()) >= IN_FLIGHT_MAX
-        };
         if self.log.producers().contains(producer) {
-            ProducerHistory::Known
-        } else if self.log.log_end_offset() > Offset::ZERO && self.leader().is_ok_and(is_established) {
-            ProducerHistory::Unknown
-        } else {
-            ProducerHistory::Doubtful
+            return ProducerHistory::Known;
+        }
+        let is_new = |at| self.state.leader_epoch > LeaderEpoch::ZERO && now.since(at) < IN_FLIGHT_MAX;
+        match self.leader().map(Leader::elected_at) {
+            _ if self.log.log_end_offset() == Offset::ZERO => ProducerHistory::Doubtful,
+            Ok(elected_at) if is_new(elected_at) => ProducerHistory::NewLeader(elected_at),
+            Ok(_) => ProducerHistory::Unknown,
+            Err(_) => ProducerHistory::Doubtful,
         }
     }
 

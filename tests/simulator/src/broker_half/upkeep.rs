@@ -62,9 +62,14 @@ impl BrokerHalf {
                 };
                 match repair.run(&mut copies, &mut |_| ControlFlow::Continue(())) {
                     Err(CleanError::Damaged(_)) => {}
-                    repaired => drop(replica.log_mut().complete_repair(repaired?)?),
+                    repaired => {
+                        self.directory.set_cleaned_to(&name_of(*index), Offset::ZERO);
+                        self.directory.write_cleaned_to()?;
+                        replica.log_mut().complete_repair(repaired?)?;
+                    }
                 }
             }
+            let mut lower = |end| self.directory.lower_checkpoints(&name_of(*index), end);
             replica.settle_torn_tail(now.wall, now.monotonic, &mut lower, effects)?;
         }
         if is_due { self.write_checkpoints() } else { Ok(()) }

@@ -69,6 +69,11 @@ impl CommittedRecords {
         }
     }
 
+    /// The epoch in which the last committed batch was written.
+    pub(crate) fn last_epoch(&self) -> Option<LeaderEpoch> {
+        self.batches.values().next_back()?.leader_epoch()
+    }
+
     /// Whether a log has all committed records, except those that were deleted.
     pub(crate) fn are_in(&self, log: Option<&LogReader<SimDisk>>) -> bool {
         let Some(log) = log else {

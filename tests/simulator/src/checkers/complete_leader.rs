@@ -2,15 +2,19 @@
 //!
 //! If none is up, an election may lose records only at an operator's command, or after a disk was lost and most replicas lack
 //! them. Where logs are not synced, one replica that has them is enough.
+//!
+//! The exception is the case that no election can decide (docs/decisions/0026): a snapshot has erased the only trace of the epoch
+//! that committed records of an earlier one, and the winner has records of an epoch in between.
 
 use std::collections::BTreeMap;
 
 use metadata::image::LeaderRecoveryState;
 use metadata::{Delta, Image};
-use model::{BrokerId, PartitionIndex};
+use model::{BrokerId, Offset, PartitionIndex};
 use storage::{LogReader, SimDisk};
 
 use super::committed_records::CommittedRecords;
+use super::fresh_reports::FreshReports;
 use crate::scenario::TOPIC;
 
 pub(crate) type Logs = BTreeMap<(PartitionIndex, BrokerId), LogReader<SimDisk>>;
@@ -32,6 +36,7 @@ impl CompleteLeader {
         (before, delta, after): (&Image, &Delta, &Image),
         committed: &BTreeMap<PartitionIndex, CommittedRecords>,
         running: &Logs,
+        reports: &FreshReports,
     ) {
         for (&index, records) in committed {
             let Some(partition) = after.topics.partition(TOPIC, index) else {
@@ -48,6 +53,15 @@ impl CompleteLeader {
             else {
                 continue;
             };
+            let log = self.last_logs.get(&(index, leader));
+            let winning_epoch = log.and_then(|log| log.epoch_of(Offset::from_wire(log.log_end_offset().get() - 1)?));
+            if self.has_lost_disk
+                && (records.last_epoch() < winning_epoch && winning_epoch < Some(records.epoch))
+                && reports.have_forgotten(index, partition.leader_epoch, records.epoch)
+            {
+                self.has_lost_records = true;
+                continue;
+            }
             for &id in &partition.replicas {
                 // A broker that was fenced and unfenced between the images may have been down at the election.
                 let is_up = before.cluster.is_active(id)

@@ -31,6 +31,14 @@ impl FreshReports {
         self.0.insert((index, partition.leader_epoch, broker), report);
     }
 
+    /// Whether replicas have reported for the election of `elected`, and none knows that it was in sync in `epoch` or later.
+    pub(crate) fn have_forgotten(&self, index: PartitionIndex, elected: LeaderEpoch, epoch: LeaderEpoch) -> bool {
+        let reports = self.0.iter();
+        let reports = reports.filter(|((of, leaderless, _), _)| *of == index && leaderless.next() == Some(elected));
+        let latest = reports.filter_map(|(_, it)| Some(it.log.as_ref()?.in_sync_epoch)).max();
+        latest.is_some_and(|latest| latest < Some(epoch))
+    }
+
     /// Checks the elections between two images.
     pub(crate) fn check(&self, (before, delta, after): (&Image, &Delta, &Image)) {
         for (&index, new) in after.topics.iter().flat_map(|topic| &topic.partitions) {

@@ -29,9 +29,10 @@ impl ProducerOrder {
 
     /// Records the outcome of a batch.
     pub(super) fn note(&self, batch: BatchSequence, refusal: Option<&Refusal>, now: Monotonic) {
-        match refusal.is_some_and(|refusal| refusal.code.is_retriable()) {
-            true => self.lock().on_refused(batch, now),
-            false => self.lock().on_settled(batch),
+        match refusal {
+            None => self.lock().on_appended(batch),
+            Some(refusal) if refusal.code.is_retriable() => self.lock().on_refused(batch, now),
+            Some(_) => self.lock().on_rejected(batch),
         }
     }
 

@@ -44,7 +44,7 @@ pub(super) async fn run(Session { client, context }: &Session, args: ElectArgs) 
     ));
     if args.unclean && elected.len() > failures.len() {
         tell(
-            "warning: a group whose offset is beyond a partition's new end skips new records; check with \
+            "warning: a group whose offset is beyond a partition's new end may skip new records; check with \
              `millstream group describe`, and run `millstream group seek` before producers resume",
         );
     }
