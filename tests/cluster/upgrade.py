@@ -89,6 +89,14 @@ def wait_until_healthy(cluster):
         until_equal([], lambda: node.api("GET", "cluster/health")["faults"], f"the list of faults on {node}")
 
 
+def pass_cursor_around(nodes, topic):
+    """As behind a load balancer. The statistics make a node look at the others first."""
+    position = "from=earliest"
+    for node in nodes * 2:
+        node.api("GET", "stats/topics")
+        position = f"cursor={node.api('GET', f'topics/{topic.name}/records?limit=1&{position}')['next']}"
+
+
 def rolling_upgrade_loses_and_repeats_nothing(cluster, admin):
     nodes = cluster.define(combined=3, settings=SETTINGS)
     for node in nodes:
@@ -104,6 +112,7 @@ def rolling_upgrade_loses_and_repeats_nothing(cluster, admin):
             del node.command
             node.start()
             wait_until_healthy(cluster)
+            pass_cursor_around(nodes, windows.input)
             # The new node now leads partitions, coordinates groups and runs a task beside the old nodes.
             for each in all_topics(cluster):
                 each.wait_in_sync()

@@ -3,9 +3,11 @@
 //! - A fetch acknowledges everything below its offset. With `fsync` durability, a follower therefore fetches only when
 //!   its log is synced.
 //! - A follower truncates only where the leader's epochs differ from its own, never to its high watermark, which may be
-//!   behind the leader's (KIP-101, KIP-279).
+//!   behind the leader's (KIP-101, KIP-279). The next two rules concern only followers that lack committed records.
 //! - It copies the log again from the start if the leader has removed tombstones that it lacks. If the leader does not tell,
 //!   any record that compaction has removed beyond the follower's end may have been a tombstone.
+//! - Epochs do not confirm the end of a compacted log that the leader's commits have passed. A leader that has copied a gap does
+//!   not know where in it an epoch began. Such a follower drops the records that it does not know to be committed.
 //! - It takes the leader's high watermark only from an answer that confirms its log.
 
 use std::io;
@@ -70,11 +72,12 @@ impl Follower {
         })
     }
 
-    /// Applies the answer to a fetch from `asked`. An answer for another epoch or offset is ignored.
+    /// Applies the answer to a fetch from `asked`. An answer for another epoch or offset is ignored. Records below
+    /// `high_watermark` are committed, and those below `committed` may be.
     pub(crate) fn on_fetched<D: Disk>(
         &mut self,
         log: &mut PartitionLog<D>,
-        committed: Offset,
+        (high_watermark, committed): (Offset, Offset),
         asked: FetchPosition,
         fetched: &Fetched,
         now: Timestamp,
@@ -92,6 +95,13 @@ impl Follower {
                 self.copies_from_start |= is_empty(log);
                 if !records.is_empty() && self.has_missed_tombstones(log, records, *tombstones_removed_to)? {
                     return Ok(restart(log, ends.log_start_offset, now, lower)?);
+                }
+                let next_epoch = BatchHeader::parse(records).ok().and_then(|first| first.leader_epoch());
+                let is_unconfirmed = log.options().compact && next_epoch > asked.last_epoch;
+                if is_unconfirmed && high_watermark < asked.offset && asked.offset < ends.high_watermark {
+                    lower(high_watermark)?;
+                    log.truncate_to(high_watermark, now, lower)?;
+                    return Ok(());
                 }
                 self.append(log, records, ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;

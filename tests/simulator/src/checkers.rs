@@ -93,6 +93,10 @@ impl Checkers {
         self.complete_leader
             .last_logs
             .insert((index, replica.broker()), replica.log().reader());
+        self.complete_leader.check_late_commit(index, replica, &self.image);
+        if self.complete_leader.has_lost_records {
+            return Ok(());
+        }
         let records = self.records.entry(index).or_default();
         let before = std::mem::replace(checked, replica.high_watermark());
         let read = records.check(replica, before);

@@ -27,7 +27,9 @@ impl Surroundings {
     /// A leader tells a producer that its batch is committed at `offset`.
     pub(crate) fn acknowledge(&mut self, write: Write, offset: Offset) {
         self.world.note(format_args!("  acknowledged at {offset}: {write:?}"));
-        self.checkers.records(write.partition).on_acknowledged(write, offset);
+        if !self.checkers.complete_leader.has_lost_records {
+            self.checkers.records(write.partition).on_acknowledged(write, offset);
+        }
         self.workload.on_acknowledged(write, offset);
     }
 }

@@ -54,7 +54,14 @@ impl<D: Disk> Replica<D> {
         } else {
             self.high_watermark
         };
-        let applied = follower.on_fetched(&mut self.log, committed, asked, fetched, now, lower_checkpoints);
+        let applied = follower.on_fetched(
+            &mut self.log,
+            (self.high_watermark, committed),
+            asked,
+            fetched,
+            now,
+            lower_checkpoints,
+        );
         let log_end = self.log.log_end_offset();
         self.high_watermark = self.high_watermark.min(log_end).max(self.log.log_start_offset());
         self.advance(effects);

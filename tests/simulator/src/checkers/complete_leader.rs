@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use metadata::image::LeaderRecoveryState;
 use metadata::{Delta, Image};
 use model::{BrokerId, Offset, PartitionIndex};
+use replication::Replica;
 use storage::{LogReader, SimDisk};
 
 use super::committed_records::CommittedRecords;
@@ -30,6 +31,27 @@ pub(crate) struct CompleteLeader {
 }
 
 impl CompleteLeader {
+    /// A deposed leader can still commit what its followers had confirmed. If one of them has lost its disk and a comparison has
+    /// gone without these records, that is the loss which the election was allowed, seen late.
+    pub(crate) fn check_late_commit(&mut self, index: PartitionIndex, replica: &Replica<SimDisk>, image: &Image) {
+        let Some(partition) = image.topics.partition(TOPIC, index) else {
+            return;
+        };
+        if self.has_lost_disk
+            && replica.is_leader()
+            && Some(replica.state().leader_epoch) < partition.last_comparison.0
+            && let Some(last) = Offset::from_wire(replica.high_watermark().get() - 1)
+        {
+            let epoch = replica.log().reader().epoch_of(last);
+            let others = partition.replicas.iter().filter(|id| **id != replica.broker());
+            let mut logs = others.filter_map(|id| self.last_logs.get(&(index, *id)));
+            let has_it = |log: &LogReader<SimDisk>| {
+                last < log.log_start_offset() || (last < log.log_end_offset() && log.epoch_of(last) == epoch)
+            };
+            self.has_lost_records |= !logs.any(has_it);
+        }
+    }
+
     /// Checks the elections between two images. `running` has the logs that are open now.
     pub(crate) fn check(
         &mut self,

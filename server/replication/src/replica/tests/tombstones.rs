@@ -125,3 +125,36 @@ fn a_follower_copies_the_log_again_if_a_leader_that_does_not_tell_has_compacted_
         );
     }
 }
+
+#[test]
+fn an_uncommitted_record_does_not_survive_in_a_gap_that_the_leader_has_copied() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
+    for replica in [&mut a, &mut b, &mut c] {
+        let compacted = LogOptions {
+            compact: true,
+            ..options(Durability::Replicated)
+        };
+        replica.set_options(compacted, &mut Vec::new());
+    }
+    write(&mut a, "committed", Some("value"));
+    catch_up(&mut b, &mut a);
+    write(&mut a, "uncommitted", Some("value"));
+    let alone = |leader, epoch| PartitionState {
+        in_sync_min: 1,
+        ..state(leader, epoch, epoch, &[leader])
+    };
+    for replica in [&mut b, &mut c] {
+        tell(replica, alone(2, 1));
+    }
+    for key in ["replaced", "replaced", "last"] {
+        write(&mut b, key, Some("value"));
+    }
+    compact(&mut b);
+    catch_up(&mut c, &mut b);
+    assert_eq!(c.log().reader().epoch_of(Offset::new(1)), Some(LeaderEpoch::ZERO));
+    for replica in [&mut a, &mut c] {
+        tell(replica, alone(3, 2));
+    }
+    catch_up(&mut a, &mut c);
+    assert_eq!(a.log().size_bytes(), c.log().size_bytes());
+}
