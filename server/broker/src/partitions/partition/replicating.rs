@@ -141,7 +141,7 @@ impl Partition {
         self.carry_out(state);
         let (topic, partition) = (&self.topic, self.index);
         if offset < old_end && matches!(fetched, Fetched::Records { .. }) {
-            info!(%topic, %partition, %offset, %old_end, "the leader may have compacted records that this replica needs to compare; copying the log again from this offset");
+            info!(%topic, %partition, %offset, %old_end, "the leader's compacted log cannot confirm this replica's records; copying the log again from this offset");
         } else if offset < committed {
             warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks; a copy is in the partition's *.truncated files");
         } else if offset < old_end {
