@@ -99,7 +99,7 @@ pub enum Fetched {
         records: Bytes,
         ends: LogEnds,
         /// The offset below which the leader may lack tombstones. It is 0 unless the follower's log ends below it. Apache
-        /// Kafka and releases before 0.3.0 do not tell, and neither does a leader that has no compaction to tell of.
+        /// Kafka and releases before 0.3.0 do not tell, and neither does a leader that has no gaps, or has copied them.
         tombstones_removed_to: Option<Offset>,
     },
     /// The logs differ after this point at the latest (KIP-595).

@@ -14,7 +14,7 @@ use std::io;
 
 use model::record_batch::{BatchError, BatchHeader, Batches};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
-use storage::{AppendAs, AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog};
+use storage::{AppendAs, AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog, ReadRequest, Wait};
 
 use crate::fetch::{FetchPosition, Fetched};
 use crate::high_watermark::counted;
@@ -99,9 +99,14 @@ impl Follower {
                 let next_epoch = BatchHeader::parse(records).ok().and_then(|first| first.leader_epoch());
                 let is_unconfirmed = log.options().compact && next_epoch > asked.last_epoch;
                 if is_unconfirmed && high_watermark < asked.offset && asked.offset < ends.high_watermark {
-                    lower(high_watermark)?;
-                    log.truncate_to(high_watermark, now, lower)?;
-                    return Ok(());
+                    match committed_end(log, high_watermark) {
+                        None => return Ok(restart(log, ends.log_start_offset, now, lower)?),
+                        Some(end) if end < asked.offset => {
+                            lower(end)?;
+                            return Ok(log.truncate_to(end, now, lower).map(drop)?);
+                        }
+                        Some(_) => {}
+                    }
                 }
                 self.append(log, records, ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;
@@ -147,7 +152,7 @@ impl Follower {
             return Ok(true);
         }
         // Beyond its end, the log may have noted more for an earlier leader than holds for this one.
-        let next = removed_to.min(end).max(leader_removed_to);
+        let next = removed_to.min(end).max(reported.unwrap_or_default());
         if next != removed_to {
             log.set_tombstones_removed_to(next)?;
         }
@@ -196,6 +201,18 @@ fn common_end<D: Disk>(log: &PartitionLog<D>, leader_end: EpochEnd) -> Offset {
     let own = log.reader().end_of_epoch(leader_end.epoch);
     let own_end = own.map_or(log.log_end_offset(), |own| own.end_offset);
     own_end.min(leader_end.end_offset)
+}
+
+/// The end of the batch that reaches the high watermark, which can lie in a gap. `None` if no such batch can be read.
+fn committed_end<D: Disk>(log: &PartitionLog<D>, high_watermark: Offset) -> Option<Offset> {
+    let request = ReadRequest {
+        from: Offset::from_wire(high_watermark.get() - 1)?,
+        max_bytes: 1,
+        up_to: Offset::MAX,
+        min_one: true,
+        wait: Wait::Allowed,
+    };
+    Some(log.reader().read(request).ok()?.next_offset.max(high_watermark))
 }
 
 /// The offset after the last record that these batches lack from `from` on, or 0 if they lack none.

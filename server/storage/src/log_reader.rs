@@ -118,6 +118,8 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) offline: AtomicBool,
     /// The log is or was compacted, so its offsets may have gaps.
     pub(crate) has_gaps: AtomicBool,
+    /// See [`LogReader::foreign_gaps_to`].
+    pub(crate) foreign_gaps_to: AtomicI64,
     pub(crate) tombstones_removed_to: AtomicI64,
     /// Whether [`crate::PartitionLog::save_tail`] has left files that may still exist.
     pub(crate) has_saved_tails: AtomicBool,
@@ -282,6 +284,13 @@ impl<D: Disk> LogReader<D> {
     #[must_use]
     pub fn may_have_gaps(&self) -> bool {
         self.shared.has_gaps.load(Ordering::Relaxed)
+    }
+
+    /// The offset below which another cleaner may have left gaps: that of a leader, of Apache Kafka or of an earlier release.
+    /// [`LogReader::tombstones_removed_to`] may not cover them.
+    #[must_use]
+    pub fn foreign_gaps_to(&self) -> Offset {
+        Offset::new(self.shared.foreign_gaps_to.load(Ordering::Acquire))
     }
 
     /// Returns the end of `epoch`, or of the largest known epoch below it. Returns `None` if `epoch` is above all known

@@ -299,10 +299,17 @@ impl<D: Disk> PartitionLog<D> {
     fn note_gap(&mut self, notes: &[Note], size_bytes: usize, now: Timestamp) -> io::Result<()> {
         self.note_compacted();
         self.roll_if_full(notes, size_bytes, now)?;
-        let base = Some(self.active.base_offset());
-        if self.last_with_gaps < base {
-            self.write_segment_list(base, self.active.base_offset())?;
-            self.last_with_gaps = base;
+        let end = notes.last().map_or(0, |(header, _)| header.next_offset().get());
+        self.shared.foreign_gaps_to.fetch_max(end, Ordering::AcqRel);
+        self.mark_gaps_in(self.active.base_offset())
+    }
+
+    /// Durably records that the segments up to `base` can have gaps which no `.bases` file lists.
+    pub(crate) fn mark_gaps_in(&mut self, base: Offset) -> io::Result<()> {
+        if self.last_with_gaps < Some(base) {
+            self.note_compacted();
+            self.write_segment_list(Some(base), self.active.base_offset())?;
+            self.last_with_gaps = Some(base);
         }
         Ok(())
     }

@@ -163,7 +163,12 @@ impl<D: Disk> PartitionLog<D> {
         // A crash can leave a cleaned segment as the last. Its `.bases` file would not list the new batches.
         let is_cleaned = segments.last().is_some_and(|last| last.bases().is_some());
         let appends_here = is_whole && !is_cleaned && opened.reached == opened.end;
+        let last_sealed = segments.iter().rev().nth(1).map(|it| it.base_offset);
+        let last_with_gaps = last_sealed.filter(|_| lacks_list).or(segment_list.last_with_gaps);
+        let after_gaps = segments.iter().find(|it| Some(it.base_offset) > last_with_gaps);
+        let foreign_gaps_to = after_gaps.map_or(opened.end, |it| it.base_offset);
         let shared = Shared {
+            foreign_gaps_to: AtomicI64::new(foreign_gaps_to.get()),
             segments: ArcSwap::from_pointee(segments),
             log_start: AtomicI64::new(log_start.get()),
             log_end: AtomicI64::new(opened.end.get()),
@@ -209,8 +214,8 @@ impl<D: Disk> PartitionLog<D> {
                 rolled => rolled?,
             }
         }
-        if lacks_list {
-            match log.keep_segment_list() {
+        if let Some(base) = last_with_gaps.filter(|_| lacks_list) {
+            match log.mark_gaps_in(base) {
                 Err(error) if is_full(&error) => {
                     warn!(directory = %directory.display(), %error, "cannot write the segment list")
                 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 1f2e3d4c       CRC-32C of the following lines         `segment-checkpoint`
-//! 120            the last segment into which a follower has copied a gap, or -1
+//! 120            the last segment with gaps that the cleaner has not listed, such as copied ones, or -1
 //! 0              the base offset of each sealed segment that had records at the last roll
 //! 120
 //! ```

@@ -254,6 +254,7 @@ fn a_compacted_replica_that_has_lost_its_segment_list_with_a_segment_asks_its_pe
         assert_eq!(damage(&open(&disk, had_list)), expected);
         disk.restart();
         let mut log = open(&disk, true);
+        assert_eq!(log.reader().foreign_gaps_to().get(), 16);
         assert_eq!(damage(&log), expected);
         if had_list {
             let peer = filled(0, 3);

@@ -39,7 +39,7 @@ pub(crate) fn run(seed: u64, trace: Trace) -> u64 {
     cluster.recover();
     if !cluster.has_lost_records() && cluster.faults.may_end_with_outage(&cluster.scenario, &cluster.around) {
         cluster.survive_outage();
-    } else if cluster.scenario.compacts {
+    } else if cluster.scenario.compacts && !cluster.scenario.hides_removed_tombstones {
         cluster.survive_bit_rot();
     }
     cluster.around.world.trace_hash()

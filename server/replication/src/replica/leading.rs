@@ -253,10 +253,11 @@ impl FollowerRead {
             Ok(found) => {
                 // It is read after the records, because the cleaner may have removed a tombstone meanwhile.
                 let removed_to = Some(reader.tombstones_removed_to()).filter(|it| *it > read.position.offset);
+                let knows_all_gaps = reader.may_have_gaps() && read.position.offset >= reader.foreign_gaps_to();
                 let fetched = Fetched::Records {
                     records: found.bytes,
                     ends: self.ends,
-                    tombstones_removed_to: removed_to.or(reader.may_have_gaps().then_some(Offset::ZERO)),
+                    tombstones_removed_to: removed_to.or(knows_all_gaps.then_some(Offset::ZERO)),
                 };
                 return Some((fetched, found.next_offset < self.log_end));
             }

@@ -223,6 +223,26 @@ fn the_last_of_each_key_stays_at_its_offset_and_the_active_segment_as_it_is() {
 }
 
 #[test]
+fn a_cleaned_segment_that_is_truncated_loses_its_list_of_batches_and_keeps_its_gaps() {
+    let mut bench = Bench::new(options());
+    bench.write("k1=v1 k1=v2 k2=v3");
+    bench.roll();
+    bench.write("k3=v4");
+    bench.roll();
+    bench.write("k3=v5");
+    bench.clean();
+    let (copied, now) = (bench.batches(), Timestamp::from_millis(NOW));
+    bench.log.truncate_to(Offset::new(2), now, |_| Ok(())).unwrap();
+    assert_eq!(bench.count(".bases"), 0);
+    bench.log.append(&copied[1], AppendAs::Follower, now).unwrap();
+    bench.log.append(&copied[3], AppendAs::Follower, now).unwrap();
+    bench.log.sync_now().unwrap();
+    bench.disk.restart();
+    bench.log = open(&bench.disk, options());
+    assert_eq!(bench.rows(), "1:k1=v2 2:k2=v3 4:k3=v5");
+}
+
+#[test]
 fn a_tombstone_stays_until_its_horizon_and_then_goes() {
     let mut bench = Bench::new(options());
     bench.write("k1=v1 k3=v2");

@@ -168,6 +168,11 @@ impl<D: Disk> PartitionLog<D> {
         for gone in segments[kept + 1..].iter().rev() {
             self.remove_segment_files(gone.base_offset)?;
         }
+        if segment.bases().is_some() {
+            // The list would fit again if the segment grew back to its size, and then vouch for an end that has changed.
+            self.mark_gaps_in(segment.base_offset)?;
+            remove_file_if_there(&self.disk, &Kind::Bases.path(&self.directory, segment.base_offset))?;
+        }
         // Removal of the later segments must be durable before this one is truncated. Otherwise a crash could leave
         // records after a gap, which looks like corruption.
         self.disk.sync_directory(&self.directory)?;

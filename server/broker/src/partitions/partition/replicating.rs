@@ -147,7 +147,7 @@ impl Partition {
         } else if offset < old_end {
             info!(%topic, %partition, %offset, %old_end, "truncated the log to match the leader's epochs");
         }
-        if offset < committed {
+        if offset < old_end {
             self.cleaning_state().cleaned_to = None;
         }
         synced

@@ -32,6 +32,17 @@ fn catch_up(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDisk>) {
     (0..8).for_each(|_| drop(fetch(follower, leader)));
 }
 
+/// Catches up with a leader that does not say which tombstones it has removed.
+fn catch_up_untold(follower: &mut Replica<SimDisk>, leader: &mut Replica<SimDisk>) {
+    for _ in 0..8 {
+        fetch_changed(follower, leader, |answer| {
+            if let Fetched::Records { records, ends, .. } = answer {
+                *answer = Fetched::records(records.clone(), *ends);
+            }
+        });
+    }
+}
+
 /// Runs two rounds, far enough apart to remove the tombstones below offset 2.
 fn compact(replica: &mut Replica<SimDisk>) {
     for (cleaned_to, days) in [(None, 0), (Some(Offset::new(2)), 2)] {
@@ -104,25 +115,16 @@ fn a_follower_that_has_missed_a_tombstone_copies_the_log_again() {
 
 #[test]
 fn a_follower_copies_the_log_again_if_a_leader_that_does_not_tell_has_compacted_beyond_it() {
-    for (is_compacted, expected) in [(false, (0, 0)), (true, (2, 2))] {
+    for (is_compacted, expected) in [(false, 0), (true, 2)] {
         let [mut a, _, mut c] = with_missed_tombstone();
         c.set_options(a.log().options().clone(), &mut Vec::new());
         tell(&mut a, state(1, 0, 2, &[1, 2, 3]));
         if is_compacted {
             compact(&mut a);
         }
-        for _ in 0..8 {
-            fetch_changed(&mut c, &mut a, |answer| {
-                if let Fetched::Records { records, ends, .. } = answer {
-                    *answer = Fetched::records(records.clone(), *ends);
-                }
-            });
-        }
+        catch_up_untold(&mut c, &mut a);
         assert_eq!(c.log().log_end_offset().get(), 4);
-        assert_eq!(
-            (first_offset(&c), c.log().reader().tombstones_removed_to().get()),
-            expected
-        );
+        assert_eq!(first_offset(&c), expected);
     }
 }
 
@@ -157,4 +159,23 @@ fn an_uncommitted_record_does_not_survive_in_a_gap_that_the_leader_has_copied() 
     }
     catch_up(&mut a, &mut c);
     assert_eq!(a.log().size_bytes(), c.log().size_bytes());
+}
+
+#[test]
+fn a_leader_does_not_vouch_for_gaps_that_it_has_copied() {
+    let [mut a, _, mut c] = with_missed_tombstone();
+    tell(&mut a, state(1, 0, 2, &[1, 2, 3]));
+    compact(&mut a);
+    let [_, mut b, _] = replicas(Durability::Replicated, &[1]);
+    for replica in [&mut b, &mut c] {
+        replica.set_options(a.log().options().clone(), &mut Vec::new());
+    }
+    catch_up_untold(&mut b, &mut a);
+    let restarted = idle(2, b.log().disk(), Durability::Replicated);
+    assert!(restarted.log().reader().foreign_gaps_to() >= Offset::new(2));
+    for replica in [&mut b, &mut c] {
+        tell(replica, state(2, 1, 3, &[2]));
+    }
+    catch_up(&mut c, &mut b);
+    assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (2, 4));
 }
