@@ -267,6 +267,8 @@ impl Consumer {
             ..FetchLimits::default()
         };
         match self.client.fetch(&self.context, partition, start, &room).await {
+            // The fetch has only checked the epoch.
+            Ok(fetched) if matches!(start, Start::Resume(position, _) if position == fetched.next) => {}
             Ok(fetched) => page.add(partition, fetched, limits),
             Err(Error::OutOfRange {
                 log_start,
