@@ -58,5 +58,6 @@ it("a cursor names a partition only after a gap", () => {
     { partition: 5, start: 0, end: 9 },
   ];
   expect(cursorAt(ranges)).toBe("1:4,8,5:0");
+  expect(unreadRanges(ranges, "1:4@3,8@0,5:0")).toEqual(unreadRanges(ranges, "1:4,8,5:0"));
   expect(unreadRanges(ranges, "*0,6,9")).toEqual([{ partition: 1, start: 6, end: 9 }]);
 });
