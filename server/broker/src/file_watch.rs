@@ -178,6 +178,13 @@ mod tests {
 
     const SEGMENT: &str = "00000000000000000000.log";
 
+    /// A batch and its time.
+    fn one_record(broker: &Broker) -> (bytes::Bytes, model::Timestamp) {
+        let (mut builder, now) = (BatchBuilder::new(BatchOptions::default()), broker.clock().now());
+        builder.append(now, None, Some(b"v"), &[]).unwrap();
+        (builder.build().unwrap(), now)
+    }
+
     #[tokio::test]
     async fn a_checkpoint_of_epochs_that_cannot_be_written_is_a_fault_until_it_is_written() {
         let temporary = tempfile::tempdir().unwrap();
@@ -203,9 +210,7 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let broker = broker(temporary.path());
         let partition = lead(&broker, "a", LogOptions::default(), |_| {});
-        let (mut builder, now) = (BatchBuilder::new(BatchOptions::default()), broker.clock().now());
-        builder.append(now, None, Some(b"v"), &[]).unwrap();
-        let batch = builder.build().unwrap();
+        let (batch, now) = one_record(&broker);
         for _ in 0..11 {
             let (_, committed) = partition.append(&batch, Origin::Client, now, true).unwrap();
             committed.unwrap().await.unwrap().unwrap();
@@ -234,11 +239,8 @@ mod tests {
             let temporary = tempfile::tempdir().unwrap();
             let broker = broker(temporary.path());
             let partition = lead(&broker, topic, LogOptions::default(), |_| {});
-            let (mut builder, now) = (BatchBuilder::new(BatchOptions::default()), broker.clock().now());
-            builder.append(now, None, Some(b"v"), &[]).unwrap();
-            partition
-                .append(&builder.build().unwrap(), Origin::Client, now, false)
-                .unwrap();
+            let (batch, now) = one_record(&broker);
+            partition.append(&batch, Origin::Client, now, false).unwrap();
             let saved = partition.with_replica(|it| it.log().save_tail(model::Offset::ZERO, LeaderEpoch::ZERO));
             saved.unwrap();
             assert_eq!(truncated_records(&broker).is_some(), is_fault, "{topic}");
@@ -257,9 +259,7 @@ mod tests {
             let temporary = tempfile::tempdir().unwrap();
             let broker = broker(temporary.path());
             let partition = lead(&broker, "a", LogOptions::default(), |_| {});
-            let (mut builder, now) = (BatchBuilder::new(BatchOptions::default()), broker.clock().now());
-            builder.append(now, None, Some(b"v"), &[]).unwrap();
-            let batch = builder.build().unwrap();
+            let (batch, now) = one_record(&broker);
             let append = || partition.append(&batch, Origin::Client, now, true);
             check_replicas(&broker);
             append().unwrap().1.unwrap().await.unwrap().unwrap();

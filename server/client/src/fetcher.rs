@@ -232,7 +232,7 @@ impl Client {
         isolation: Isolation,
     ) -> Result<(Offset, Option<LeaderEpoch>), Error> {
         let list = async |spec| {
-            let listed = self.list_one(context, partition, spec, isolation).await?;
+            let listed = self.list_offset(context, partition, spec, isolation).await?;
             Ok::<_, Error>(listed.map(|it| (it.offset, it.leader_epoch)))
         };
         let end = async || Ok(list(OffsetSpec::Latest).await?.unwrap_or_default());

@@ -215,9 +215,7 @@ impl Job {
     async fn store(&self) -> Result<(LocalStore, Offset, Offset), Halt> {
         let ids = self.ids;
         let start = self.bound(&self.changelog, Start::Earliest).await?;
-        let (client, context) = (&self.parts.client, &self.parts.context);
-        let located = client.locate(context, &self.changelog, Start::Latest, Isolation::ReadUncommitted);
-        let (end, epoch) = located.await.map_err(|error| Halt::Again(describe(&error)))?;
+        let (end, epoch) = self.locate(&self.changelog, Start::Latest).await?;
         let (stores, name, partition) = (self.parts.stores.clone(), self.name.clone(), self.partition());
         let opened = self.on_pool(move || {
             match stores.open(&name, partition, ids) {
@@ -248,6 +246,7 @@ impl Job {
             )));
         }
         if let Some(stored) = store.epoch.get().filter(|stored| Some(*stored) < epoch) {
+            let (client, context) = (&self.parts.client, &self.parts.context);
             match client.check_position(context, &self.changelog, from, stored).await {
                 Ok(()) => {}
                 Err(client::Error::OutOfRange { .. }) => {
@@ -264,10 +263,14 @@ impl Job {
     }
 
     async fn bound(&self, partition: &TopicPartition, bound: Start) -> Result<Offset, Halt> {
+        Ok(self.locate(partition, bound).await?.0)
+    }
+
+    async fn locate(&self, partition: &TopicPartition, start: Start) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
         let parts = &self.parts;
         let found = parts
             .client
-            .position(&parts.context, partition, bound, Isolation::ReadUncommitted)
+            .locate(&parts.context, partition, start, Isolation::ReadUncommitted)
             .await;
         found.map_err(|error| Halt::Again(describe(&error)))
     }
@@ -429,11 +432,7 @@ impl Job {
                 Start::Offset(offset.max(earliest))
             }
         };
-        let parts = &self.parts;
-        let found = parts
-            .client
-            .locate(&parts.context, input, start, Isolation::ReadUncommitted);
-        found.await.map_err(|error| Halt::Again(describe(&error)))
+        self.locate(input, start).await
     }
 }
 

@@ -142,7 +142,7 @@ impl Client {
                 continue;
             }
             if Instant::now() < deadline
-                && let Ok(found) = timeout_at(deadline, self.list_one(context, partition, *spec, isolation)).await
+                && let Ok(found) = timeout_at(deadline, self.list_offset(context, partition, *spec, isolation)).await
             {
                 listed.insert(partition.clone(), found);
             }
@@ -196,7 +196,11 @@ impl Client {
         listed
     }
 
-    pub(crate) async fn list_one(
+    /// Resolves `spec` for one partition. Returns `None` if no record matches.
+    ///
+    /// # Errors
+    /// A broker error such as UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
+    pub async fn list_offset(
         &self,
         context: &CallContext,
         partition: &TopicPartition,
@@ -235,23 +239,6 @@ impl Client {
             found(row, partition)
         })
         .await
-    }
-
-    /// Resolves `spec` for one partition. Returns `None` if no record matches.
-    ///
-    /// # Errors
-    /// A broker error such as UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
-    pub async fn list_offset(
-        &self,
-        context: &CallContext,
-        partition: &TopicPartition,
-        spec: OffsetSpec,
-        isolation: Isolation,
-    ) -> Result<Option<Offset>, Error> {
-        Ok(self
-            .list_one(context, partition, spec, isolation)
-            .await?
-            .map(|listed| listed.offset))
     }
 
     /// Deletes a partition's records below `before`, or all records, and returns the new log start offset.

@@ -149,7 +149,7 @@ async fn a_partition_whose_log_directory_is_offline_is_not_waited_for() {
     let found = client
         .list_offset(&context(), &place, OffsetSpec::Earliest, Isolation::ReadUncommitted)
         .await;
-    assert_eq!(found.unwrap(), Some(Offset::ZERO));
+    assert_eq!(found.unwrap().map(|it| it.offset), Some(Offset::ZERO));
 }
 
 #[tokio::test(start_paused = true)]
