@@ -111,6 +111,33 @@ def group_members_continue_at_the_first_new_record(cluster, admin):
 
 
 @scenario
+def group_that_would_skip_new_records_is_a_fault_also_after_they_have_passed_its_offset(cluster, admin):
+    first, second, reader, _ = cluster.form(controllers=1, brokers=3)
+    topic = admin.create("orders", [1, 2])
+    topic.write("kept")
+    Group(cluster, "behind").commit(topic, 1)
+    Topic(cluster, OFFSETS_TOPIC).expect(isr={1, 2, 3})
+    second.stop()
+    topic.write("lost-1", "lost-2")
+    Group(cluster, "ahead").commit(topic, 3)
+    first.kill()
+    second.start()
+    topic.expect(leader=NO_LEADER)
+
+    def titles():
+        return [it["title"] for it in reader.api("GET", "stats/overview")["faults"] if it["code"] == "group_beyond_end"]
+
+    until(lambda: reader.request("GET", "stats/groups/ahead")[0], "the group is sampled", lambda it: it == 200)
+    equal([], titles(), "the faults before the election")
+    admin.elect(topic, "unclean")
+    topic.expect(leader=second.id)
+    topic.write(*NEW)
+    until_equal(["Group ahead may skip new records"], titles, "the faults")
+    Group(cluster, "ahead").commit(topic, 1)
+    until_equal([], titles, "the faults after the group was moved")
+
+
+@scenario
 def processor_stays_stopped_until_it_is_replayed(cluster, admin):
     first, second, third, _ = cluster.form(controllers=1, brokers=3)
     lists = Lists(cluster, admin, [1, 2])

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::http::StatusCode;
+use client::admin::LeaderEpochs;
 use client::{CallContext, Client};
 use model::Monotonic;
 use plugin::RunningPlugins;
@@ -125,11 +126,11 @@ impl Monitor {
         let mut tickets = self.tickets.subscribe();
         let _ = timeout(FIRST_PAUSE, tickets.wait_for(|count| *count > 0)).await;
         file.load().await;
-        let mut is_watched = false;
+        let (mut is_watched, mut epochs) = (false, Arc::default());
         loop {
             let (start, ticket) = (Instant::now(), *tickets.borrow_and_update());
             is_watched |= ticket > self.outcome.borrow().ticket;
-            let size = self.sample().await;
+            let size = self.sample(&mut epochs).await;
             if size.is_ok() {
                 // These read logs, which an unwatched node should leave alone.
                 if is_watched {
@@ -155,8 +156,9 @@ impl Monitor {
         }
     }
 
-    async fn sample(&self) -> Result<usize, Problem> {
-        let sample = self.client.sample_cluster(&CallContext::anonymous()).await?;
+    async fn sample(&self, epochs: &mut Arc<LeaderEpochs>) -> Result<usize, Problem> {
+        let mut sample = self.client.sample_cluster(&CallContext::anonymous(), epochs).await?;
+        *epochs = Arc::new(std::mem::take(&mut sample.epochs));
         if !sample.reports.is_empty() {
             self.all_read_epochs.store(!sample.has_older_release, Ordering::Relaxed);
         }

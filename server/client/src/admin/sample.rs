@@ -4,9 +4,10 @@
 //! what a broker does not answer is left out, and the next sample asks again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use model::{BrokerId, GroupId, Offset, TopicName, TopicPartition};
+use model::{BrokerId, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use protocol::Response;
 use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
@@ -14,6 +15,9 @@ use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use protocol::messages::list_groups_request::ListGroupsRequest;
 use protocol::messages::list_groups_response::ListedGroup;
 use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use tokio::task::JoinSet;
 
 use super::ClusterFault;
@@ -30,6 +34,9 @@ const NAMES_PER_REQUEST_MAX: usize = 2000;
 const RETENTION_KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
+/// The leader epoch of each partition whose leader has answered, and `None` for each partition without a leader.
+pub type LeaderEpochs = BTreeMap<TopicPartition, Option<LeaderEpoch>>;
+
 /// What [`Client::sample_cluster`] found.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterSample {
@@ -37,6 +44,9 @@ pub struct ClusterSample {
     pub retention: BTreeMap<TopicName, Retention>,
     pub starts: BTreeMap<TopicPartition, Offset>,
     pub ends: BTreeMap<TopicPartition, Offset>,
+    pub epochs: LeaderEpochs,
+    /// Where the records of each leader begin that was elected since the previous sample.
+    pub new_epoch_starts: BTreeMap<TopicPartition, Offset>,
     pub groups: BTreeMap<GroupId, GroupSample>,
     /// Whether every coordinator answered. Only then is a missing group a deleted one.
     pub has_all_groups: bool,
@@ -61,24 +71,35 @@ pub struct GroupSample {
 }
 
 impl Client {
-    /// Samples all topics and groups. Works while brokers are down.
+    /// Samples all topics and groups. Works while brokers are down. `previous` is from the previous sample.
     ///
     /// # Errors
     /// If no broker answers.
-    pub async fn sample_cluster(&self, context: &CallContext) -> Result<ClusterSample, Error> {
+    pub async fn sample_cluster(
+        &self,
+        context: &CallContext,
+        previous: &Arc<LeaderEpochs>,
+    ) -> Result<ClusterSample, Error> {
         let state = self.cluster_state(context).await?;
         let mut asked = JoinSet::new();
         for (&id, broker) in state.brokers.iter().filter(|(id, _)| state.is_running(**id)) {
             let led = state.partitions.iter().filter(|(_, it)| it.leader == Some(id));
             let session = Session::new(self, context, self.route_to(&broker.node));
-            asked.spawn(sample_broker(session, id, led.map(|(name, _)| name.clone()).collect()));
+            asked.spawn(sample_broker(
+                session,
+                id,
+                led.map(|(name, _)| name.clone()).collect(),
+                previous.clone(),
+            ));
         }
         let mut coordinators = state
             .partitions
             .iter()
             .filter(|(name, _)| name.topic.as_str() == OFFSETS_TOPIC);
         let entry = Session::new(self, context, self.any_broker(None).await?);
+        let leaderless = state.partitions.iter().filter(|(_, it)| it.leader.is_none());
         let mut sample = ClusterSample {
+            epochs: leaderless.map(|(name, _)| (name.clone(), None)).collect(),
             has_all_groups: coordinators.all(|(_, it)| it.leader.is_some_and(|id| state.is_running(id))),
             retention: retention(entry, state.topic_ids.keys().cloned().collect()).await,
             state,
@@ -90,6 +111,8 @@ impl Client {
             sample.has_older_release |= part.has_older_release;
             sample.starts.append(&mut part.starts);
             sample.ends.append(&mut part.ends);
+            sample.epochs.append(&mut part.epochs);
+            sample.new_epoch_starts.append(&mut part.new_epoch_starts);
             sample.groups.append(&mut part.groups);
             sample.reports.append(&mut part.reports);
         }
@@ -98,13 +121,22 @@ impl Client {
 }
 
 /// The groups come last, because a coordinator's answer may wait for replication.
-async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartition>) -> ClusterSample {
+async fn sample_broker(
+    mut session: Session,
+    id: BrokerId,
+    led: Vec<TopicPartition>,
+    previous: Arc<LeaderEpochs>,
+) -> ClusterSample {
     let report = report(&mut session).await;
+    let (starts, _) = bounds(&mut session, &led, OffsetSpec::Earliest).await;
+    let (ends, epochs) = bounds(&mut session, &led, OffsetSpec::Latest).await;
     let mut part = ClusterSample {
         has_older_release: report.as_ref().is_some_and(|(_, has_faults)| !has_faults),
         reports: report.map(|(it, _)| (id, it)).into_iter().collect(),
-        starts: bounds(&mut session, &led, OffsetSpec::Earliest).await,
-        ends: bounds(&mut session, &led, OffsetSpec::Latest).await,
+        new_epoch_starts: new_epoch_starts(&mut session, &previous, &epochs).await,
+        starts,
+        ends,
+        epochs,
         ..ClusterSample::default()
     };
     if let Some(Response::ListGroups(mut listed)) = session.ask(ListGroupsRequest::default().into()).await {
@@ -136,16 +168,66 @@ async fn report(session: &mut Session) -> Option<(NodeReport, bool)> {
     Some((report, fields.get(ClusterFault::TAG).is_some()))
 }
 
-async fn bounds(session: &mut Session, led: &[TopicPartition], spec: OffsetSpec) -> BTreeMap<TopicPartition, Offset> {
+async fn bounds(
+    session: &mut Session,
+    led: &[TopicPartition],
+    spec: OffsetSpec,
+) -> (BTreeMap<TopicPartition, Offset>, LeaderEpochs) {
     let specs: Vec<_> = led.iter().map(|name| (name.clone(), spec)).collect();
     let Some(Response::ListOffsets(response)) =
         session.ask(offsets::request(&specs, Isolation::default()).into()).await
     else {
+        return Default::default();
+    };
+    let found = response.topics.iter().flat_map(|topic| {
+        let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
+        rows.filter_map(|row| {
+            let name = partition_from(&topic.name, row.partition_index)?;
+            let epoch = LeaderEpoch::from_wire(row.leader_epoch);
+            Some(((name.clone(), Offset::from_wire(row.offset)?), (name, epoch)))
+        })
+    });
+    let (offsets, mut epochs): (_, LeaderEpochs) = found.unzip();
+    epochs.retain(|_, epoch| epoch.is_some());
+    (offsets, epochs)
+}
+
+/// Sends no request unless there has been an election.
+async fn new_epoch_starts(
+    session: &mut Session,
+    previous: &LeaderEpochs,
+    epochs: &LeaderEpochs,
+) -> BTreeMap<TopicPartition, Offset> {
+    let mut topics = BTreeMap::<_, Vec<_>>::new();
+    for (name, epoch) in epochs {
+        if let Some(epoch) = epoch.filter(|_| previous.get(name).is_some_and(|before| before < epoch)) {
+            topics.entry(&name.topic).or_default().push(OffsetForLeaderPartition {
+                partition: name.partition.get(),
+                current_leader_epoch: epoch.get(),
+                leader_epoch: epoch.get() - 1,
+                ..Default::default()
+            });
+        }
+    }
+    if topics.is_empty() {
+        return BTreeMap::new();
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| OffsetForLeaderTopic {
+        topic: name.as_str().into(),
+        partitions,
+        ..Default::default()
+    });
+    let request = OffsetForLeaderEpochRequest {
+        replica_id: -1,
+        topics: topics.collect(),
+        ..Default::default()
+    };
+    let Some(Response::OffsetForLeaderEpoch(response)) = session.ask(request.into()).await else {
         return BTreeMap::new();
     };
     let found = response.topics.iter().flat_map(|topic| {
         let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
-        rows.filter_map(|row| partition_from(&topic.name, row.partition_index).zip(Offset::from_wire(row.offset)))
+        rows.filter_map(|row| partition_from(&topic.topic, row.partition).zip(Offset::from_wire(row.end_offset)))
     });
     found.collect()
 }

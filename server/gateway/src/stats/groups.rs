@@ -261,8 +261,13 @@ impl GroupFigures {
                     (written, read) = (known_sum([written, log.written]), known_sum([read, count]));
                 }
                 if let Some((start, end)) = log.start.zip(log.end) {
-                    // A sample reads the ends first, so only an offset from the previous one proves this.
-                    position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end);
+                    // A sample reads the ends first, so only an offset from the previous one proves this. New records may
+                    // have passed it since an election.
+                    let unchanged = position.previous.filter(|it| *it == position.committed);
+                    position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end)
+                        || unchanged
+                            .zip(log.new_epoch_start)
+                            .is_some_and(|(offset, start)| offset > start);
                     position.lag = Some((end - position.committed).max(0)).filter(|_| !position.is_beyond_end);
                     position.waiting.observe(position.committed.max(start), end, tick.now);
                 }
