@@ -28,6 +28,7 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
         let broker = broker.clone();
         let _ = tokio::task::spawn_blocking(move || {
             let faults = broker.faults();
+            remove_truncated_reports(&broker);
             faults.set(FaultKind::CorruptRecords, Vec::from_iter(corrupt_records(&broker)));
             faults.set(FaultKind::TruncatedRecords, Vec::from_iter(truncated_records(&broker)));
             if check == 0 {
@@ -66,6 +67,17 @@ fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
     })
 }
 
+/// The topic of the tasks' reports allows unclean elections, because brokers write their reports again.
+fn remove_truncated_reports(broker: &Broker) {
+    for partition in broker.partitions().all() {
+        if partition.topic().as_str() == TASKS_TOPIC && partition.reader().may_have_saved_tails() {
+            let saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
+            // A file that stays is reported.
+            saved.iter().for_each(|path| drop(std::fs::remove_file(path)));
+        }
+    }
+}
+
 fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
     let (mut partitions, mut files) = (Vec::new(), Vec::new());
     for partition in broker.partitions().all() {
@@ -73,11 +85,7 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
             continue;
         }
         // A directory that cannot be listed is a fault of its own.
-        let mut saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
-        if partition.topic().as_str() == TASKS_TOPIC {
-            // This topic allows unclean elections, because brokers write their reports again.
-            saved.retain(|path| std::fs::remove_file(path).is_err());
-        }
+        let saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
         partitions.extend((!saved.is_empty()).then(|| partition.place()));
         files.extend(saved);
     }
@@ -243,6 +251,7 @@ mod tests {
             partition.append(&batch, Origin::Client, now, false).unwrap();
             let saved = partition.with_replica(|it| it.log().save_tail(model::Offset::ZERO, LeaderEpoch::ZERO));
             saved.unwrap();
+            remove_truncated_reports(&broker);
             assert_eq!(truncated_records(&broker).is_some(), is_fault, "{topic}");
         }
     }
