@@ -182,21 +182,22 @@ impl Cleaner {
     fn take(&self) -> Option<Job> {
         let broker = &self.broker;
         let now = broker.clock().for_ages();
-        let mut best: Option<Job> = None;
+        let (mut best, mut best_cleaned_to) = (None::<Job>, None);
         let mut dirty_ratio_max = 0f64;
         for partition in broker.partitions().all() {
             if !partition.is_writable() || !partition.cleaning_state().is_free(Instant::now()) {
                 continue;
             }
             let Some(view) = view(&partition) else { continue };
-            match view.backlog(cleaned_to(broker, &partition), now) {
+            let cleaned_to = cleaned_to(broker, &partition);
+            match view.backlog(cleaned_to, now) {
                 Ok(backlog) => {
                     dirty_ratio_max = dirty_ratio_max.max(backlog.dirty_ratio());
                     let is_dirtiest = best
                         .as_ref()
                         .is_none_or(|best| backlog.dirty_ratio() > best.backlog.dirty_ratio());
                     if backlog.is_due(view.options()) && is_dirtiest {
-                        best = Some(Job { partition, backlog });
+                        (best, best_cleaned_to) = (Some(Job { partition, backlog }), cleaned_to);
                     }
                 }
                 Err(error) => self.give_up(&partition, &error),
@@ -208,8 +209,9 @@ impl Cleaner {
         drop(state);
         best.filter(|best| {
             let mut cleaning_state = best.partition.cleaning_state();
-            // Another thread may have claimed the partition in the meantime.
-            let taken = !stopping && cleaning_state.is_free(Instant::now());
+            // Another thread may have claimed, cleaned or repaired the partition in the meantime.
+            let is_current = cleaning_state.cleaned_to == Some(best_cleaned_to);
+            let taken = !stopping && is_current && cleaning_state.is_free(Instant::now());
             cleaning_state.busy |= taken;
             taken
         })

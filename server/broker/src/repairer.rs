@@ -12,7 +12,7 @@ use std::time::Duration;
 use model::{BrokerId, Offset};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
 use protocol::messages::fetch_response::PartitionData;
-use replication::{PartitionKey, tombstones_removed_to};
+use replication::{PartitionKey, peer_compacted};
 use storage::compaction::{CleanError, Repair, SwapError};
 use tokio::runtime::Handle;
 use tracing::{info, warn};
@@ -35,7 +35,7 @@ enum RepairError {
     #[error("no reachable replica has a valid copy of offset {0}")]
     NoCopy(Offset),
     #[error(
-        "the other replicas have not removed the same tombstones as this one, so their copy of offset {0} could bring deleted \
+        "compaction has not got equally far here and on the other replicas, so their copy of offset {0} could bring deleted \
          keys back"
     )]
     OtherTombstones(Offset),
@@ -149,7 +149,8 @@ impl Repairer {
         partition: &Arc<Partition>,
         repair: &Repair<LogDisk>,
     ) -> Result<Offset, RepairError> {
-        let mut refused = None;
+        let (directories, place, reader) = (self.broker.directories(), partition.place(), partition.reader());
+        let (mut refused, cleaned_to) = (None, directories.cleaned_to(&place));
         let mut copies = |from| {
             let (view, assignment) = (self.broker.view(), partition.assignment());
             let others = assignment.replicas.iter().filter(|id| **id != self.broker.id());
@@ -157,9 +158,7 @@ impl Repairer {
             let (fitting, others): (Vec<_>, Vec<_>) = live
                 .filter_map(|id| runtime.block_on(self.fetch(*id, partition, from)))
                 .partition(|copy| {
-                    partition
-                        .reader()
-                        .can_repair_from(from, tombstones_removed_to(copy).unwrap_or_default())
+                    reader.can_repair_from(from, reader.compacted(cleaned_to), peer_compacted(copy, from))
                 });
             refused = (!others.is_empty()).then_some(from);
             fitting.into_iter().filter_map(|copy| copy.records).collect()
@@ -175,8 +174,7 @@ impl Repairer {
         })?;
         let end = repaired.end();
         // The copy can have values that the cleaner had removed here. It must find them again before it removes their tombstones.
-        let (directories, place) = (self.broker.directories(), partition.place());
-        if directories.cleaned_to(&place).is_some() {
+        if cleaned_to.is_some() {
             directories.write_cleaned_to(&place, Offset::ZERO)?;
             partition.cleaning_state().cleaned_to = Some(None);
         }

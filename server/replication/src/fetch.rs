@@ -7,20 +7,7 @@ use protocol::messages::fetch_request::{FetchPartition, FetchRequest};
 use protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use storage::EpochEnd;
 
-/// The tagged field of a partition in a response that holds `tombstones_removed_to`. Kafka ignores it.
-const TOMBSTONES_TAG: u32 = 0x4d54;
-
-/// The offset below which the sender's log may lack tombstones, if it says so.
-#[must_use]
-pub fn tombstones_removed_to(data: &PartitionData) -> Option<Offset> {
-    let field = data.unknown_tagged_fields.get(TOMBSTONES_TAG)?;
-    Offset::from_wire(i64::from_be_bytes(*field.first_chunk()?))
-}
-
-pub fn set_tombstones_removed_to(data: &mut PartitionData, offset: Offset) {
-    let field = Bytes::copy_from_slice(&offset.get().to_be_bytes());
-    data.unknown_tagged_fields.push(TOMBSTONES_TAG, field);
-}
+use crate::tombstones::RemovedTombstones;
 
 /// The sender of a follower fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -98,9 +85,7 @@ pub enum Fetched {
     Records {
         records: Bytes,
         ends: LogEnds,
-        /// The offset below which the leader may lack tombstones. It is 0 unless the follower's log ends below it. Apache
-        /// Kafka and releases before 0.3.0 do not tell, and neither does a leader that has no gaps, or has copied them.
-        tombstones_removed_to: Option<Offset>,
+        tombstones: RemovedTombstones,
     },
     /// The logs differ after this point at the latest (KIP-595).
     Diverged(EpochEnd),
@@ -118,7 +103,7 @@ impl Fetched {
         Fetched::Records {
             records,
             ends,
-            tombstones_removed_to: None,
+            tombstones: RemovedTombstones::Untold,
         }
     }
 
@@ -141,7 +126,7 @@ impl Fetched {
         match LeaderEpoch::from_wire(diverging.epoch).zip(Offset::from_wire(diverging.end_offset)) {
             Some((epoch, end_offset)) => Fetched::Diverged(EpochEnd { epoch, end_offset }),
             None => Fetched::Records {
-                tombstones_removed_to: tombstones_removed_to(&data),
+                tombstones: RemovedTombstones::from_wire(&data),
                 records: data.records.unwrap_or_default(),
                 ends: LogEnds {
                     log_start_offset: log_start_offset.unwrap_or_default(),
@@ -163,11 +148,9 @@ impl Fetched {
             Fetched::Records {
                 records,
                 ends,
-                tombstones_removed_to,
+                tombstones,
             } => {
-                if let Some(offset) = tombstones_removed_to {
-                    set_tombstones_removed_to(&mut data, offset);
-                }
+                tombstones.add_to(&mut data);
                 data.records = Some(records);
                 data.high_watermark = ends.high_watermark.get();
                 data.last_stable_offset = ends.high_watermark.get();

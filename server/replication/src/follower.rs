@@ -6,8 +6,9 @@
 //!   behind the leader's (KIP-101, KIP-279). The next two rules concern only followers that lack committed records.
 //! - It copies the log again from the start if the leader has removed tombstones that it lacks. If the leader does not tell,
 //!   any record that compaction has removed beyond the follower's end may have been a tombstone.
-//! - Epochs do not confirm the end of a compacted log that the leader's commits have passed. A leader that has copied a gap does
-//!   not know where in it an epoch began. Such a follower drops the records that it does not know to be committed.
+//! - A leader that has copied a gap does not know where in it an epoch began, so its epochs may not confirm the end of a
+//!   compacted log. The follower then drops the records that it does not know to be committed.
+//! - It saves the records that it drops if they may have been committed.
 //! - It takes the leader's high watermark only from an answer that confirms its log.
 
 use std::io;
@@ -18,6 +19,10 @@ use storage::{AppendAs, AppendError, DeleteRecordsError, Disk, EpochEnd, Partiti
 
 use crate::fetch::{FetchPosition, Fetched};
 use crate::high_watermark::counted;
+use crate::tombstones::{RemovedTombstones, compacted_to};
+
+/// The time between two attempts at a copy that takes too long.
+const COPY_PAUSE_MS: u64 = 5000;
 
 /// Durably lowers the log's checkpoints to an offset. It is called before records are removed from there on.
 pub(crate) type LowerCheckpoints<'a> = dyn FnMut(Offset) -> io::Result<()> + 'a;
@@ -29,6 +34,11 @@ pub enum FollowError {
     Refused(ErrorCode),
     #[error("the log directory is full")]
     DiskFull,
+    #[error(
+        "the copy of this compacted log starts over, because it took longer than delete.retention.ms and the leader may have \
+         removed tombstones meanwhile; raise delete.retention.ms of the topic until the replica is in sync"
+    )]
+    CopyTooSlow,
     #[error("cannot append the leader's records")]
     Append(#[from] AppendError),
     #[error("cannot advance the log start offset")]
@@ -43,8 +53,9 @@ pub(crate) struct Follower {
     /// The leader's high watermark in its last answer that confirmed this log.
     leader_high_watermark: Offset,
     pub(crate) has_heard_leader: bool,
-    /// The whole log is from this leader, and the replica is not in sync yet. Gaps are expected then.
-    pub(crate) copies_from_start: bool,
+    /// When the replica began to copy the whole log from this leader, if it is not in sync yet. Gaps are expected then.
+    pub(crate) copy_began: Option<Timestamp>,
+    copy_failed: Option<Timestamp>,
 }
 
 impl Follower {
@@ -53,7 +64,8 @@ impl Follower {
             leader_epoch,
             leader_high_watermark: Offset::ZERO,
             has_heard_leader: false,
-            copies_from_start: false,
+            copy_began: None,
+            copy_failed: None,
         }
     }
 
@@ -73,11 +85,11 @@ impl Follower {
     }
 
     /// Applies the answer to a fetch from `asked`. An answer for another epoch or offset is ignored. Records below
-    /// `high_watermark` are committed, and those below `committed` may be.
+    /// `high_watermark` are committed. All may have been, if an election may have lost committed records since they were written.
     pub(crate) fn on_fetched<D: Disk>(
         &mut self,
         log: &mut PartitionLog<D>,
-        (high_watermark, committed): (Offset, Offset),
+        (high_watermark, may_have_lost_election): (Offset, bool),
         asked: FetchPosition,
         fetched: &Fetched,
         now: Timestamp,
@@ -86,27 +98,44 @@ impl Follower {
         if asked.leader_epoch != Some(self.leader_epoch) || asked.offset != log.log_end_offset() {
             return Ok(());
         }
+        let committed = if may_have_lost_election {
+            asked.offset
+        } else {
+            high_watermark
+        };
         match fetched {
             Fetched::Records {
                 records,
                 ends,
-                tombstones_removed_to,
+                tombstones,
             } => {
-                self.copies_from_start |= is_empty(log);
-                if !records.is_empty() && self.has_missed_tombstones(log, records, *tombstones_removed_to)? {
-                    return Ok(restart(log, ends.log_start_offset, now, lower)?);
+                if self
+                    .copy_failed
+                    .is_some_and(|at| now.millis().abs_diff(at.millis()) < COPY_PAUSE_MS)
+                {
+                    return Err(FollowError::CopyTooSlow);
                 }
                 let next_epoch = BatchHeader::parse(records).ok().and_then(|first| first.leader_epoch());
-                let is_unconfirmed = log.options().compact && next_epoch > asked.last_epoch;
+                let is_unconfirmed =
+                    log.options().compact && next_epoch > asked.last_epoch && *tombstones != RemovedTombstones::None;
                 if is_unconfirmed && high_watermark < asked.offset && asked.offset < ends.high_watermark {
                     match committed_end(log, high_watermark) {
-                        None => return Ok(restart(log, ends.log_start_offset, now, lower)?),
-                        Some(end) if end < asked.offset => {
-                            lower(end)?;
-                            return Ok(log.truncate_to(end, now, lower).map(drop)?);
+                        None => {
+                            self.save_if_committed(log, high_watermark, committed)?;
+                            return Ok(restart(log, ends.log_start_offset, now, lower)?);
                         }
+                        Some(end) if end < asked.offset => return self.truncate(log, end, committed, now, lower),
                         Some(_) => {}
                     }
+                }
+                if is_empty(log) {
+                    self.copy_began = Some(now);
+                }
+                if !records.is_empty() && self.has_missed_tombstones(log, records, *tombstones, now)? {
+                    let was_too_slow = self.copy_began.is_some() && *tombstones == RemovedTombstones::Untold;
+                    restart(log, ends.log_start_offset, now, lower)?;
+                    self.copy_failed = was_too_slow.then_some(now);
+                    return Ok(());
                 }
                 self.append(log, records, ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;
@@ -116,13 +145,14 @@ impl Follower {
             }
             Fetched::Diverged(leader_end) => {
                 let target = common_end(log, *leader_end);
-                // After an unclean election, this may be the last copy of acknowledged records.
-                if target < committed {
-                    log.save_tail(target, self.leader_epoch)?;
+                // The leader has never heard of an epoch if it has copied a gap in place of all its records.
+                if log.options().compact && target < high_watermark && high_watermark <= leader_end.end_offset {
+                    if may_have_lost_election {
+                        log.save_tail(target, self.leader_epoch)?;
+                    }
+                    return Ok(restart(log, log.log_start_offset(), now, lower)?);
                 }
-                lower(target)?;
-                log.truncate_to(target, now, lower)?;
-                Ok(())
+                self.truncate(log, target, committed, now, lower)
             }
             // The leader has deleted all that this log holds.
             Fetched::OutOfRange {
@@ -134,25 +164,54 @@ impl Follower {
         }
     }
 
+    fn truncate<D: Disk>(
+        &self,
+        log: &mut PartitionLog<D>,
+        target: Offset,
+        committed: Offset,
+        now: Timestamp,
+        lower: &mut LowerCheckpoints<'_>,
+    ) -> Result<(), FollowError> {
+        self.save_if_committed(log, target, committed)?;
+        lower(target)?;
+        Ok(log.truncate_to(target, now, lower).map(drop)?)
+    }
+
+    /// After an unclean election, the records from `from` on may be the last copy of acknowledged ones.
+    fn save_if_committed<D: Disk>(&self, log: &PartitionLog<D>, from: Offset, committed: Offset) -> io::Result<()> {
+        match from < committed {
+            true => log.save_tail(from, self.leader_epoch),
+            false => Ok(()),
+        }
+    }
+
     /// Whether the log may have records whose tombstones the leader no longer has. Otherwise the log is about to lack the same
     /// tombstones as the leader's, and notes that.
     fn has_missed_tombstones<D: Disk>(
         &self,
         log: &mut PartitionLog<D>,
         records: &[u8],
-        reported: Option<Offset>,
+        tombstones: RemovedTombstones,
+        now: Timestamp,
     ) -> io::Result<bool> {
         let (removed_to, end) = (log.reader().tombstones_removed_to(), log.log_end_offset());
-        let (leader_removed_to, is_new_copy) = match reported {
-            Some(reported) => (reported, is_empty(log)),
-            None if log.options().compact => (compacted_to(records, end), self.copies_from_start),
-            None => (Offset::ZERO, false),
+        let reported = match tombstones {
+            RemovedTombstones::Below(offset) => offset,
+            _ => Offset::ZERO,
+        };
+        // A value that is copied now keeps its tombstone for at least this long.
+        let retention_ms = log.options().compaction.delete_retention_ms;
+        let is_recent = |began: Timestamp| now.millis().saturating_sub(began.millis()) <= retention_ms;
+        let (leader_removed_to, is_new_copy) = match (tombstones, log.options().compact) {
+            (RemovedTombstones::InOldGaps, true) => (compacted_to(records, end), self.copy_began.is_some()),
+            (RemovedTombstones::Untold, true) => (compacted_to(records, end), self.copy_began.is_some_and(is_recent)),
+            _ => (reported, is_empty(log)),
         };
         if leader_removed_to > end.max(removed_to) && !is_new_copy {
             return Ok(true);
         }
         // Beyond its end, the log may have noted more for an earlier leader than holds for this one.
-        let next = removed_to.min(end).max(reported.unwrap_or_default());
+        let next = removed_to.min(end).max(reported);
         if next != removed_to {
             log.set_tombstones_removed_to(next)?;
         }
@@ -213,20 +272,6 @@ fn committed_end<D: Disk>(log: &PartitionLog<D>, high_watermark: Offset) -> Opti
         wait: Wait::Allowed,
     };
     Some(log.reader().read(request).ok()?.next_offset.max(high_watermark))
-}
-
-/// The offset after the last record that these batches lack from `from` on, or 0 if they lack none.
-fn compacted_to(records: &[u8], from: Offset) -> Offset {
-    let (mut compacted_to, mut next) = (Offset::ZERO, from);
-    for header in Batches::new(records).map_while(Result::ok).map(|batch| batch.header) {
-        if i64::from(header.record_count) < header.next_offset().since(header.first_offset()) {
-            compacted_to = header.next_offset();
-        } else if header.first_offset() > next {
-            compacted_to = header.first_offset();
-        }
-        next = header.next_offset();
-    }
-    compacted_to
 }
 
 fn is_empty<D: Disk>(log: &PartitionLog<D>) -> bool {

@@ -17,9 +17,10 @@ mod refused_batches;
 mod replica;
 mod shared_reads;
 mod throttle;
+mod tombstones;
 mod waiters;
 
-pub use fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds, set_tombstones_removed_to, tombstones_removed_to};
+pub use fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds};
 pub use fetch_session::{FetchSession, SessionRead};
 pub use fetcher::{Fetcher, FetcherOptions};
 pub use follower::FollowError;
@@ -31,4 +32,5 @@ pub use refused_batches::{BatchSequence, ProducerHistory, RefusedBatches};
 pub use replica::{Effect, FollowerRead, Produced, Replica};
 pub use shared_reads::{ReadStart, SharedReads};
 pub use throttle::Throttle;
+pub use tombstones::{RemovedTombstones, add_compacted, peer_compacted};
 pub use waiters::WaiterId;

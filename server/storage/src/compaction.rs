@@ -40,7 +40,7 @@ use model::Offset;
 pub use cleaner::{CleanedSegment, Cleaning, Tally};
 pub use plan::{Backlog, View};
 pub(crate) use removed_tombstones::read_removed_tombstones;
-pub use repair::{PeerCopies, Repair, RepairedSegment};
+pub use repair::{Compacted, PeerCopies, Repair, RepairedSegment};
 pub use swap::SwapError;
 pub(crate) use swap::complete_swaps;
 

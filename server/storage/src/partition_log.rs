@@ -299,9 +299,14 @@ impl<D: Disk> PartitionLog<D> {
     fn note_gap(&mut self, notes: &[Note], size_bytes: usize, now: Timestamp) -> io::Result<()> {
         self.note_compacted();
         self.roll_if_full(notes, size_bytes, now)?;
-        let end = notes.last().map_or(0, |(header, _)| header.next_offset().get());
-        self.shared.foreign_gaps_to.fetch_max(end, Ordering::AcqRel);
-        self.mark_gaps_in(self.active.base_offset())
+        let end = notes.last().map_or(Offset::ZERO, |(header, _)| header.next_offset());
+        self.note_foreign_gaps(self.active.base_offset(), end)
+    }
+
+    /// Durably records that the segment at `base` has gaps below `end` which were copied from another replica.
+    pub(crate) fn note_foreign_gaps(&mut self, base: Offset, end: Offset) -> io::Result<()> {
+        self.shared.foreign_gaps_to.fetch_max(end.get(), Ordering::AcqRel);
+        self.mark_gaps_in(base)
     }
 
     /// Durably records that the segments up to `base` can have gaps which no `.bases` file lists.

@@ -7,6 +7,7 @@ use std::path::Path;
 use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchHeader, BatchOptions};
 use model::{LeaderEpoch, Offset, Timestamp};
+use storage::compaction::Compacted;
 use storage::disk::replace_file;
 use storage::{AppendAs, Disk, LogOptions, Origin, PartitionLog, Read, ReadRequest, SimDisk, Start, Wait};
 
@@ -359,9 +360,38 @@ fn a_peer_that_has_removed_other_tombstones_is_no_source() {
     let conflicting = [(0, 10), (10, 12), (12, 10), (20, 0), (20, 18)];
     for (own, peer) in fitting.into_iter().chain(conflicting) {
         log.set_tombstones_removed_to(Offset::new(own)).unwrap();
-        let fits = log.reader().can_repair_from(Offset::new(8), Offset::new(peer));
+        let compacted = Compacted {
+            tombstones_removed_to: Offset::new(peer),
+            ..Compacted::default()
+        };
+        let fits = log
+            .reader()
+            .can_repair_from(Offset::new(8), log.reader().compacted(None), compacted);
         assert_eq!(fits, fitting.contains(&(own, peer)), "{own} {peer}");
     }
+}
+
+#[test]
+fn gaps_of_another_cleaner_count_as_removed_tombstones_until_the_other_log_is_cleaned_as_far() {
+    let disk = fill(empty(1, compacted()), 3).disk().clone();
+    remove_segment(&disk, 8, "");
+    let mut log = open_with(&disk, END, compacted());
+    let fits = |log: &PartitionLog<SimDisk>, own_cleaned_to, peer_gaps_to, peer_cleaned_to| {
+        let peer = Compacted {
+            foreign_gaps_to: Offset::new(peer_gaps_to),
+            cleaned_to: Offset::new(peer_cleaned_to),
+            ..Compacted::default()
+        };
+        let own = log.reader().compacted(Some(Offset::new(own_cleaned_to)));
+        log.reader().can_repair_from(Offset::new(8), own, peer)
+    };
+    assert!(fits(&log, 0, 8, 0) && fits(&log, 12, 12, 0) && fits(&log, 16, 20, 0));
+    assert!(!fits(&log, 10, 12, 0) && !fits(&log, 14, 20, 0));
+
+    let mut later = batches(&filled(0, 3))[22].clone().unwrap().to_vec();
+    later[..8].copy_from_slice(&100i64.to_be_bytes());
+    log.append(&later, AppendAs::Follower, NOW).unwrap();
+    assert!(fits(&log, 0, 0, 102) && !fits(&log, 0, 0, 100));
 }
 
 #[test]

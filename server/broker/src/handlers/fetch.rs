@@ -200,9 +200,14 @@ impl Fetch {
                 ..FetchableTopicResponse::default()
             };
             for wanted in wanted {
+                let source = wanted.partition.as_ref().ok().filter(|_| self.reader.is_repairing());
+                let cleaned_to = || source?.cleaning_state().cleaned_to.flatten();
+                let cleaned_before = cleaned_to();
                 let mut data = self.read(wanted, wait, &mut found);
-                if let (true, Ok(partition)) = (self.reader.is_repairing(), &wanted.partition) {
-                    replication::set_tombstones_removed_to(&mut data, partition.reader().tombstones_removed_to());
+                if let Some(partition) = source {
+                    // The cleaner raises this offset during the read, and a repair lowers it.
+                    let compacted = partition.reader().compacted(cleaned_before.min(cleaned_to()));
+                    replication::add_compacted(&mut data, compacted);
                 }
                 answer.partitions.push(data);
             }

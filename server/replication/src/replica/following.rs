@@ -48,15 +48,12 @@ impl<D: Disk> Replica<D> {
         };
         follower.has_heard_leader |=
             asked.leader_epoch == Some(self.state.leader_epoch) && !matches!(fetched, Fetched::Refused(_));
-        follower.copies_from_start &= !self.state.in_sync.contains(&self.broker);
-        let committed = if may_have_lost_election {
-            asked.offset
-        } else {
-            self.high_watermark
-        };
+        follower
+            .copy_began
+            .take_if(|_| self.state.in_sync.contains(&self.broker));
         let applied = follower.on_fetched(
             &mut self.log,
-            (self.high_watermark, committed),
+            (self.high_watermark, may_have_lost_election),
             asked,
             fetched,
             now,

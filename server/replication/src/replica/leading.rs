@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::record_batch::Batches;
 use model::{ErrorCode, LeaderEpoch, Monotonic, Offset, ProducerId, Timestamp};
 use storage::{
@@ -14,6 +15,7 @@ use crate::fetch_session::SessionRead;
 use crate::in_sync_replicas::{Proposal, ProposalOutcome};
 use crate::leader::{FollowerStatus, Leader};
 use crate::refused_batches::{IN_FLIGHT_MAX, ProducerHistory};
+use crate::tombstones::RemovedTombstones;
 use crate::waiters::WaiterId;
 
 /// A batch to append.
@@ -251,14 +253,7 @@ impl FollowerRead {
         };
         let refusal = match reader.read(request) {
             Ok(found) => {
-                // It is read after the records, because the cleaner may have removed a tombstone meanwhile.
-                let removed_to = Some(reader.tombstones_removed_to()).filter(|it| *it > read.position.offset);
-                let knows_all_gaps = reader.may_have_gaps() && read.position.offset >= reader.foreign_gaps_to();
-                let fetched = Fetched::Records {
-                    records: found.bytes,
-                    ends: self.ends,
-                    tombstones_removed_to: removed_to.or(knows_all_gaps.then_some(Offset::ZERO)),
-                };
+                let fetched = self.answer(reader, read, found.bytes);
                 return Some((fetched, found.next_offset < self.log_end));
             }
             Err(ReadError::WouldBlock) => return None,
@@ -273,16 +268,31 @@ impl FollowerRead {
 
     /// Like [`FollowerRead::read`], with the records that were read for another follower at the same offset.
     #[must_use]
-    pub fn with_records(&self, records: bytes::Bytes) -> (Fetched, bool) {
+    pub fn with_records<D: Disk>(&self, reader: &LogReader<D>, read: &SessionRead, records: Bytes) -> (Fetched, bool) {
         let last = Batches::new(&records).flatten().last();
-        let (ends, has_more) = (self.ends, last.is_none_or(|it| it.header.next_offset() < self.log_end));
-        (Fetched::records(records, ends), has_more)
+        let has_more = last.is_none_or(|it| it.header.next_offset() < self.log_end);
+        (self.answer(reader, read, records), has_more)
+    }
+
+    /// The records must be read first, because the cleaner may remove a tombstone at any time.
+    fn answer<D: Disk>(&self, reader: &LogReader<D>, read: &SessionRead, records: Bytes) -> Fetched {
+        let tombstones = match reader.tombstones_removed_to() {
+            removed_to if removed_to > read.position.offset => RemovedTombstones::Below(removed_to),
+            _ if !reader.may_have_gaps() => RemovedTombstones::Untold,
+            _ if reader.foreign_gaps_to() > read.position.offset => RemovedTombstones::InOldGaps,
+            _ => RemovedTombstones::None,
+        };
+        Fetched::Records {
+            records,
+            ends: self.ends,
+            tombstones,
+        }
     }
 
     /// Like [`FollowerRead::read`], but leaves all records for later.
     #[must_use]
     pub fn without_records(&self, read: &SessionRead) -> (Fetched, bool) {
-        let (records, ends) = (bytes::Bytes::new(), self.ends);
+        let (records, ends) = (Bytes::new(), self.ends);
         (Fetched::records(records, ends), self.has_records(read))
     }
 

@@ -60,16 +60,43 @@ impl<D: Disk> RepairedSegment<D> {
     }
 }
 
+/// How far compaction has got in one replica.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Compacted {
+    /// See [`LogReader::tombstones_removed_to`].
+    pub tombstones_removed_to: Offset,
+    /// See [`LogReader::foreign_gaps_to`].
+    pub foreign_gaps_to: Offset,
+    /// The values that the tombstones below this offset have deleted are gone.
+    pub cleaned_to: Offset,
+}
+
 impl<D: Disk> LogReader<D> {
-    /// Whether a peer's copy of the corrupt range at `from` agrees with the rest of this log about the deleted keys. It does
-    /// not if one of the logs has removed a tombstone, and the other may still have the value that it deleted.
+    /// `cleaned_to` is the cleaner's checkpoint for this log.
     #[must_use]
-    pub fn can_repair_from(&self, from: Offset, peer_tombstones_removed_to: Offset) -> bool {
-        let (own, peer) = (self.tombstones_removed_to(), peer_tombstones_removed_to);
+    pub fn compacted(&self, cleaned_to: Option<Offset>) -> Compacted {
+        let tombstones_removed_to = self.tombstones_removed_to();
+        Compacted {
+            tombstones_removed_to,
+            foreign_gaps_to: self.foreign_gaps_to(),
+            cleaned_to: cleaned_to.unwrap_or_default().max(tombstones_removed_to),
+        }
+    }
+
+    /// Whether a peer's copy of the corrupt range at `from` agrees with the rest of this log about the deleted keys. It does
+    /// not if one of the logs may have removed a tombstone, and the other may still have the value that it deleted.
+    #[must_use]
+    pub fn can_repair_from(&self, from: Offset, own: Compacted, peer: Compacted) -> bool {
         let to = self.damage().iter().map(|range| range.to).find(|to| *to > from);
-        let lacks_tombstones = peer > from && own < peer.min(to.unwrap_or(peer));
-        let has_deleted_values = own > from && peer < own;
-        !lacks_tombstones && !has_deleted_values
+        let to = to.unwrap_or(Offset::MAX);
+        let (own_removed, peer_removed) = (own.tombstones_removed_to, peer.tombstones_removed_to);
+        let lacks_tombstones = peer_removed > from && own_removed < peer_removed.min(to);
+        let has_deleted_values = own_removed > from && peer_removed < own_removed;
+        // Any of the records that another cleaner has removed may have been a tombstone.
+        let has_gaps_too_early = peer.foreign_gaps_to > from && own.cleaned_to < peer.foreign_gaps_to.min(to);
+        let is_cleaned_too_little = own.foreign_gaps_to > to && peer.cleaned_to < own.foreign_gaps_to;
+        let may_differ = (has_gaps_too_early && from > self.log_start_offset()) || is_cleaned_too_little;
+        !lacks_tombstones && !has_deleted_values && !may_differ
     }
 }
 
@@ -130,6 +157,9 @@ impl<D: Disk> PartitionLog<D> {
                 self.shared().forget_lost(repaired.end, repaired.end);
                 self.shared().note_lost(repaired.end, limit);
                 self.insert_empty_segment(repaired.end)?;
+            }
+            if segment.bases().is_some() {
+                self.note_foreign_gaps(segment.base_offset, repaired.end)?;
             }
         }
         let removed = self.swap_in(repaired.cleaned)?;

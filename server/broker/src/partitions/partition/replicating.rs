@@ -65,7 +65,7 @@ impl Partition {
         // All partitions share this lock, so an empty read does not take it.
         let take_shared = || self.queues.shared_reads().take(start, read.bytes_max, fetch.now);
         if let Some(records) = accepted.has_records(read).then(take_shared).flatten() {
-            return Some(accepted.with_records(records));
+            return Some(accepted.with_records(&self.current_log.load().reader, read, records));
         }
         let answer = accepted.read(&self.current_log.load().reader, read, fetch.wait)?;
         // The read took no lock. In a later epoch, this replica may have replaced the records.
@@ -73,11 +73,7 @@ impl Partition {
         if let Err(code) = assignment.check_leader_epoch(Some(leader_epoch)) {
             return Some((Fetched::Refused(code), false));
         }
-        if let Fetched::Records {
-            records,
-            tombstones_removed_to: None | Some(Offset::ZERO),
-            ..
-        } = &answer.0
+        if let Fetched::Records { records, .. } = &answer.0
             && !records.is_empty()
             && assignment.in_sync.contains(&fetch.follower.id)
         {
@@ -140,8 +136,9 @@ impl Partition {
             .fetch_add(fetched.size_bytes() as u64, Ordering::AcqRel);
         self.carry_out(state);
         let (topic, partition) = (&self.topic, self.index);
-        if offset < old_end && matches!(fetched, Fetched::Records { .. }) {
-            info!(%topic, %partition, %offset, %old_end, "the leader's compacted log cannot confirm this replica's records; copying the log again from this offset");
+        let is_unsaved = offset < committed && !self.reader().may_have_saved_tails();
+        if offset < old_end && (is_unsaved || matches!(fetched, Fetched::Records { .. })) {
+            warn!(%topic, %partition, %offset, %old_end, "the leader's compacted log cannot confirm this replica's records; copying the log again from this offset");
         } else if offset < committed {
             warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks; a copy is in the partition's *.truncated files");
         } else if offset < old_end {

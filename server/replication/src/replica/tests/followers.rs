@@ -7,7 +7,7 @@ use storage::Wait;
 
 use super::*;
 use crate::Fetched;
-use crate::{FollowerIdentity, ProducerHistory, ProposalOutcome, SessionRead};
+use crate::{FollowError, FollowerIdentity, ProducerHistory, ProposalOutcome, SessionRead};
 
 const LAG_MAX: Duration = Duration::from_secs(30);
 
@@ -49,6 +49,15 @@ pub(super) fn fetch_changed(
     leader: &mut Replica<SimDisk>,
     change: impl FnOnce(&mut Fetched),
 ) -> Vec<Effect> {
+    fetch_at(follower, leader, NOW, change).unwrap()
+}
+
+pub(super) fn fetch_at(
+    follower: &mut Replica<SimDisk>,
+    leader: &mut Replica<SimDisk>,
+    now: Timestamp,
+    change: impl FnOnce(&mut Fetched),
+) -> Result<Vec<Effect>, FollowError> {
     let read = SessionRead {
         key: (Uuid::ZERO, PartitionIndex::new(0)),
         position: follower.fetch_position(leader.broker).unwrap(),
@@ -67,10 +76,8 @@ pub(super) fn fetch_changed(
         Err(answer) => answer,
     };
     change(&mut fetched);
-    follower
-        .on_fetched(read.position, &fetched, NOW, &mut |_| Ok(()), &mut Vec::new())
-        .unwrap();
-    effects
+    follower.on_fetched(read.position, &fetched, now, &mut |_| Ok(()), &mut Vec::new())?;
+    Ok(effects)
 }
 
 fn members(replica: &mut Replica<SimDisk>) -> Vec<i32> {

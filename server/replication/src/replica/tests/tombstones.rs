@@ -6,9 +6,9 @@ use model::record_batch::BatchHeader;
 use storage::compaction::CleaningLimits;
 use storage::{ReadRequest, Wait};
 
-use super::followers::{fetch, fetch_changed, replicas, state, tell};
+use super::followers::{fetch, fetch_at, fetch_changed, replicas, state, tell};
 use super::*;
-use crate::Fetched;
+use crate::{Fetched, FollowError, RemovedTombstones};
 
 const DAY_MS: i64 = 24 * 3_600_000;
 
@@ -129,7 +129,37 @@ fn a_follower_copies_the_log_again_if_a_leader_that_does_not_tell_has_compacted_
 }
 
 #[test]
-fn an_uncommitted_record_does_not_survive_in_a_gap_that_the_leader_has_copied() {
+fn a_copy_from_a_leader_that_does_not_tell_must_not_outlast_the_tombstones() {
+    for (told, days, is_kept) in [
+        (RemovedTombstones::Untold, 1, true),
+        (RemovedTombstones::Untold, 2, false),
+        (RemovedTombstones::InOldGaps, 2, true),
+    ] {
+        let [mut a, _, _] = with_missed_tombstone();
+        let [_, mut b, _] = replicas(Durability::Replicated, &[1]);
+        b.set_options(a.log().options().clone(), &mut Vec::new());
+        let mut copy = |a: &mut Replica<SimDisk>, after_ms| {
+            let now = Timestamp::from_millis(NOW.millis() + after_ms);
+            let fetched = fetch_at(&mut b, a, now, |answer| {
+                if let Fetched::Records { tombstones, .. } = answer {
+                    *tombstones = told;
+                }
+            });
+            fetched.map(|_| b.log().log_end_offset().get())
+        };
+        assert_eq!(copy(&mut a, 0).unwrap(), 1);
+        tell(&mut a, state(1, 0, 2, &[1, 2, 3]));
+        compact(&mut a);
+        assert_eq!(copy(&mut a, days * DAY_MS).unwrap() > 0, is_kept, "{told:?} {days}");
+        if !is_kept {
+            assert!(matches!(copy(&mut a, days * DAY_MS), Err(FollowError::CopyTooSlow)));
+            assert!(copy(&mut a, days * DAY_MS + 5000).unwrap() > 1);
+        }
+    }
+}
+
+/// Replica 1 has a record at offset 1 that the others lack. Replica 3 has copied a gap there, in which epoch 1 began.
+fn with_copied_gap() -> [Replica<SimDisk>; 3] {
     let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
     for replica in [&mut a, &mut b, &mut c] {
         let compacted = LogOptions {
@@ -141,10 +171,6 @@ fn an_uncommitted_record_does_not_survive_in_a_gap_that_the_leader_has_copied() 
     write(&mut a, "committed", Some("value"));
     catch_up(&mut b, &mut a);
     write(&mut a, "uncommitted", Some("value"));
-    let alone = |leader, epoch| PartitionState {
-        in_sync_min: 1,
-        ..state(leader, epoch, epoch, &[leader])
-    };
     for replica in [&mut b, &mut c] {
         tell(replica, alone(2, 1));
     }
@@ -154,11 +180,95 @@ fn an_uncommitted_record_does_not_survive_in_a_gap_that_the_leader_has_copied() 
     compact(&mut b);
     catch_up(&mut c, &mut b);
     assert_eq!(c.log().reader().epoch_of(Offset::new(1)), Some(LeaderEpoch::ZERO));
+    [a, b, c]
+}
+
+fn alone(leader: i32, epoch: i32) -> PartitionState {
+    PartitionState {
+        in_sync_min: 1,
+        ..state(leader, epoch, epoch, &[leader])
+    }
+}
+
+#[test]
+fn a_record_does_not_survive_in_a_gap_that_the_leader_has_copied_and_is_saved_if_it_may_have_been_committed() {
+    for unclean_epoch in [None, Some(LeaderEpoch::new(1))] {
+        let [mut a, _, mut c] = with_copied_gap();
+        for replica in [&mut a, &mut c] {
+            tell(
+                replica,
+                PartitionState {
+                    unclean_epoch,
+                    ..alone(3, 2)
+                },
+            );
+        }
+        catch_up(&mut a, &mut c);
+        assert_eq!(a.log().size_bytes(), c.log().size_bytes());
+        assert_eq!(a.log().saved_tails().unwrap().is_empty(), unclean_epoch.is_none());
+    }
+}
+
+#[test]
+fn committed_records_of_an_epoch_that_compaction_has_erased_are_not_reported_as_lost() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
+    let compacted = LogOptions {
+        compact: true,
+        ..options(Durability::Replicated)
+    };
+    for replica in [&mut a, &mut b, &mut c] {
+        replica.set_options(compacted.clone(), &mut Vec::new());
+    }
+    write(&mut a, "first", Some("value"));
+    for replica in [&mut a, &mut b] {
+        tell(replica, alone(1, 1));
+    }
+    write(&mut a, "replaced", Some("value"));
+    catch_up(&mut b, &mut a);
+    for replica in [&mut b, &mut c] {
+        tell(replica, alone(2, 2));
+    }
+    for key in ["replaced", "last"] {
+        write(&mut b, key, Some("value"));
+    }
+    compact(&mut b);
+    catch_up(&mut c, &mut b);
+    assert_eq!(c.log().reader().epoch_of(Offset::new(1)), Some(LeaderEpoch::ZERO));
     for replica in [&mut a, &mut c] {
-        tell(replica, alone(3, 2));
+        tell(replica, alone(3, 3));
     }
     catch_up(&mut a, &mut c);
     assert_eq!(a.log().size_bytes(), c.log().size_bytes());
+    assert!(a.log().saved_tails().unwrap().is_empty());
+}
+
+#[test]
+fn a_leader_without_copied_gaps_confirms_records_above_the_followers_high_watermark() {
+    let [mut a, mut b, _] = replicas(Durability::Replicated, &[1, 2]);
+    let compacted = LogOptions {
+        compact: true,
+        ..options(Durability::Replicated)
+    };
+    for replica in [&mut a, &mut b] {
+        replica.set_options(compacted.clone(), &mut Vec::new());
+    }
+    write(&mut a, "first", Some("value"));
+    fetch(&mut b, &mut a);
+    assert_eq!(b.high_watermark(), Offset::ZERO);
+    for replica in [&mut a, &mut b] {
+        let compared_epoch = Some(LeaderEpoch::new(1));
+        tell(
+            replica,
+            PartitionState {
+                compared_epoch,
+                ..alone(1, 1)
+            },
+        );
+    }
+    write(&mut a, "second", Some("value"));
+    fetch(&mut b, &mut a);
+    assert_eq!(b.log().log_end_offset().get(), 2);
+    assert!(b.log().saved_tails().unwrap().is_empty());
 }
 
 #[test]
