@@ -63,6 +63,7 @@ pub(crate) struct BrokerHalf {
     pub(crate) ready_at: Monotonic,
     /// No repair starts before this time.
     repairs_from: Monotonic,
+    pub(crate) has_cleaner: bool,
 }
 
 impl BrokerHalf {
@@ -88,6 +89,7 @@ impl BrokerHalf {
             coordinator: None,
             ready_at: Monotonic::default(),
             repairs_from: Monotonic::default(),
+            has_cleaner: true,
         })
     }
 

@@ -1,5 +1,7 @@
 //! One run: builds the cluster and routes events to its parts.
 
+mod endings;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -20,7 +22,6 @@ use crate::world::{Trace, World};
 const FAULT_PERIOD: Duration = Duration::from_secs(30);
 /// The time in which the cluster must recover. It includes the end of pauses and of delayed messages.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
-const REPAIR_PERIOD: Duration = Duration::from_secs(3);
 const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 struct Cluster {
@@ -37,11 +38,7 @@ pub(crate) fn run(seed: u64, trace: Trace) -> u64 {
     cluster.run_for(FAULT_PERIOD);
     cluster.heal();
     cluster.recover();
-    if !cluster.has_lost_records() && cluster.faults.may_end_with_outage(&cluster.scenario, &cluster.around) {
-        cluster.survive_outage();
-    } else if cluster.scenario.compacts && !cluster.scenario.hides_removed_tombstones {
-        cluster.survive_bit_rot();
-    }
+    cluster.end();
     cluster.around.world.trace_hash()
 }
 
@@ -71,6 +68,9 @@ impl Cluster {
             checkers: Checkers::new(scenario.durability),
             workload: Workload::default(),
             readers: BTreeMap::new(),
+            cleaned_to: BTreeMap::new(),
+            is_quiet: false,
+            unheard: Vec::new(),
             dead: None,
             doomed_leaders: 0,
             has_operator: true,
@@ -147,36 +147,6 @@ impl Cluster {
         for node in self.nodes.values_mut() {
             node.disk.crash_at_call(u64::MAX);
             node.start(&self.scenario, &mut self.around);
-        }
-    }
-
-    /// A healthy cluster loses power, and one node never returns. No operator helps.
-    fn survive_outage(&mut self) {
-        self.around.has_operator = false;
-        self.run_for(RECOVERY_CHECK_INTERVAL);
-        let image = self.around.checkers.image.clone();
-        let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
-        if !partitions.all(|it| it.in_sync_replicas.len() == 3 && !it.is_reassigning()) {
-            return;
-        }
-        let dead = self.around.world.random.pick(&self.scenario.ids());
-        self.around
-            .world
-            .note(format_args!("the power fails, and node {dead} never returns"));
-        self.around.dead = Some(dead);
-        for node in self.nodes.values_mut() {
-            node.lose_power(&mut self.around);
-        }
-        self.heal();
-        self.recover();
-    }
-
-    /// A segment becomes corrupt. Its repair may have to wait for an operator, but it must not change the values.
-    fn survive_bit_rot(&mut self) {
-        let id = self.around.world.random.pick(&self.scenario.ids());
-        if let Some(process) = &mut node(&mut self.nodes, id).process {
-            process.broker.rot(&mut self.around.world).expect("the disk works");
-            self.run_for(REPAIR_PERIOD);
         }
     }
 

@@ -126,7 +126,7 @@ impl Faults {
                 node.replace_disk(scenario, around);
             }
             (Fault::KillLeaders, _) => around.doomed_leaders = 3,
-            (Fault::Isolate, _) => cut(&ids, around, |from, to| (from == id) != (to == id)),
+            (Fault::Isolate, _) => isolate(id, &ids, around),
             (Fault::CutOneWay, _) => {
                 let (other, kind) = (world.random.pick(&ids), world.random.below(3));
                 cut(&ids, around, |from, to| {
@@ -141,15 +141,8 @@ impl Faults {
         }
     }
 
-    /// Whether a run that has recovered goes on with a last outage. With `min.insync.replicas=1`, only a cluster that was
-    /// healthy must survive the death of a node by itself. The random faults rarely meet one.
-    pub(crate) fn may_end_with_outage(&self, scenario: &Scenario, around: &Surroundings) -> bool {
-        let commits_to_one_disk = scenario.in_sync_min == 1 && scenario.durability == Durability::Fsync;
-        commits_to_one_disk && self.may_lose_voter(scenario) && !around.checkers.complete_leader.has_lost_disk
-    }
-
     /// A quorum survives the loss of a minority of its disks only.
-    fn may_lose_voter(&self, scenario: &Scenario) -> bool {
+    pub(crate) fn may_lose_voter(&self, scenario: &Scenario) -> bool {
         !self.has_lost_voter && scenario.membership == Membership::AutoJoin && scenario.founders >= 3
     }
 
@@ -168,6 +161,10 @@ fn restore(node: &mut Node, around: &mut Surroundings) {
     if !around.checkers.complete_leader.has_lost_disk {
         node.restore_snapshot(around);
     }
+}
+
+pub(crate) fn isolate(id: BrokerId, ids: &[BrokerId], around: &mut Surroundings) {
+    cut(ids, around, |from, to| (from == id) != (to == id));
 }
 
 /// Replaces the current partition for a while.

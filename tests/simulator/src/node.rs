@@ -46,6 +46,9 @@ impl Process {
             Input::Request(call, request) => match *request {
                 // Only a broker's fetch has a broker epoch.
                 Request::Fetch(fetch) if fetch.replica_state.replica_epoch >= 0 => {
+                    if around.unheard.contains(&BrokerId::new(fetch.replica_state.replica_id)) {
+                        return Ok(());
+                    }
                     return self.broker.on_fetch(call, &fetch, around);
                 }
                 request => self.quorum.on_request(call, request, around)?,

@@ -46,7 +46,7 @@ pub(crate) struct Scenario {
     pub(crate) durability: Durability,
     pub(crate) deletes_records: bool,
     pub(crate) compacts: bool,
-    /// Leaders do not say which tombstones they have removed, like Apache Kafka's.
+    /// Leaders do not say which tombstones they have removed, as if Apache Kafka's cleaner had done it.
     pub(crate) hides_removed_tombstones: bool,
     snapshot_after_bytes: u64,
     fetch_bytes_max: usize,

@@ -1,5 +1,7 @@
 //! Everything outside a node.
 
+use std::collections::BTreeMap;
+
 use model::{BrokerId, Offset};
 
 use crate::checkers::Checkers;
@@ -15,7 +17,13 @@ pub(crate) struct Surroundings {
     pub(crate) workload: Workload,
     /// The logs of running brokers. A repair blocks on its peers, so it reads them directly.
     pub(crate) readers: Logs,
-    /// The node that never returns.
+    /// How far each node has cleaned the compacted partition.
+    pub(crate) cleaned_to: BTreeMap<BrokerId, Option<Offset>>,
+    /// Whether the clients have stopped writing.
+    pub(crate) is_quiet: bool,
+    /// The brokers whose fetches from leaders get lost.
+    pub(crate) unheard: Vec<BrokerId>,
+    /// The node that does not start.
     pub(crate) dead: Option<BrokerId>,
     /// How many more leaders of the first partition are killed at a bad moment.
     pub(crate) doomed_leaders: u32,

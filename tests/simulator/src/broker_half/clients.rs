@@ -18,7 +18,7 @@ impl BrokerHalf {
         let delay = random.millis(range);
         self.later(delay, BrokerInput::Client, &mut around.world);
         for ((_, index), hosted) in &mut self.hosted {
-            if !hosted.replica.is_leader() || *index == GROUPS_PARTITION {
+            if !hosted.replica.is_leader() || *index == GROUPS_PARTITION || around.is_quiet {
                 continue;
             }
             let Hosted {

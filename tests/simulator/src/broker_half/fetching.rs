@@ -8,7 +8,7 @@ use protocol::Response;
 use protocol::messages::fetch_request::FetchRequest;
 use protocol::messages::fetch_response::FetchResponse;
 use raft::CallId;
-use replication::{FetchSession, Fetched, Fetcher, FollowError, FollowerIdentity, PartitionKey};
+use replication::{FetchSession, Fetched, Fetcher, FollowError, FollowerIdentity, PartitionKey, RemovedTombstones};
 use storage::Wait;
 
 use super::{BrokerHalf, Hosted, Step, name_of};
@@ -65,11 +65,9 @@ impl BrokerHalf {
             fetcher.reset();
         }
         for (key, asked, mut fetched) in answers.unwrap_or_default() {
-            if let Fetched::Records {
-                tombstones_removed_to, ..
-            } = &mut fetched
+            if let (Fetched::Records { tombstones, .. }, true) = (&mut fetched, self.scenario.hides_removed_tombstones)
             {
-                tombstones_removed_to.take_if(|_| self.scenario.hides_removed_tombstones);
+                *tombstones = RemovedTombstones::InOldGaps;
             }
             let Some(Hosted { replica, effects, .. }) = self.hosted.get_mut(&key) else {
                 continue;

@@ -2,10 +2,10 @@
 
 use std::ops::ControlFlow;
 
-use model::{Offset, Timestamp, TopicPartition};
+use model::{BrokerId, Offset, Timestamp, TopicPartition};
 use replication::Replica;
 use storage::compaction::{CleanError, CleaningLimits};
-use storage::{Disk, LogDirectory, SimDisk};
+use storage::{Disk, LogDirectory, LogReader, SimDisk};
 
 use super::{BrokerHalf, Hosted, Step, name_of};
 use crate::batches::read;
@@ -15,6 +15,8 @@ use crate::world::World;
 
 /// A byte of the first batch's checksum.
 const CHECKSUM_BYTE: usize = 17;
+/// Only these rot, because the older ones have no tombstones left.
+const RECENT_SEGMENTS: usize = 3;
 
 impl BrokerHalf {
     pub(super) fn keep_logs(&mut self, around: &mut Surroundings) -> Step {
@@ -36,15 +38,22 @@ impl BrokerHalf {
                 let high_watermark = replica.high_watermark();
                 replica.log_mut().enforce_retention(now.wall, high_watermark)?;
             }
-            if replica.log().options().compact && around.world.random.percent(40) && replica.log().damage().is_empty() {
+            let is_compacted = replica.log().options().compact;
+            if is_compacted && around.world.random.percent(40) && replica.log().damage().is_empty() {
                 // The checkers must see each committed record before compaction removes it.
                 around.checkers.after_replica_step(*index, replica, checked)?;
                 around.checkers.records(*index).check_values(replica)?;
                 let removed_to = replica.log().reader().tombstones_removed_to();
-                compact(replica, &mut self.directory, &name_of(*index), now.wall)?;
+                if self.has_cleaner {
+                    compact(replica, &mut self.directory, &name_of(*index), now.wall)?;
+                }
                 if replica.log().reader().tombstones_removed_to() > removed_to {
                     around.checkers.after_tombstone_removal(*index, replica);
                 }
+            }
+            if is_compacted {
+                let cleaned_to = self.directory.cleaned_to(&name_of(*index));
+                around.cleaned_to.insert(self.process.node, cleaned_to);
             }
             if replica.log().damage().is_empty() || now.monotonic < self.repairs_from {
                 continue;
@@ -53,10 +62,19 @@ impl BrokerHalf {
             replica.settle_torn_tail(now.wall, now.monotonic, &mut lower, effects)?;
             if let Some(repair) = replica.log_mut().begin_repair(Offset::ZERO, now.wall)? {
                 let own = replica.log().reader();
+                let compacted = |id: &BrokerId, log: &LogReader<SimDisk>| {
+                    let mut compacted = log.compacted(around.cleaned_to.get(id).copied().flatten());
+                    if self.scenario.hides_removed_tombstones {
+                        let removed_to = std::mem::take(&mut compacted.tombstones_removed_to);
+                        compacted.foreign_gaps_to = compacted.foreign_gaps_to.max(removed_to);
+                    }
+                    compacted
+                };
+                let own_compacted = compacted(&self.process.node, &own);
                 let mut copies = |from| {
                     let peers = around.readers.iter().filter(|((of, _), _)| of == index);
                     peers
-                        .filter(|(_, peer)| own.can_repair_from(from, peer.tombstones_removed_to()))
+                        .filter(|((_, id), peer)| own.can_repair_from(from, own_compacted, compacted(id, peer)))
                         .filter_map(|(_, reader)| Some(read(reader, from..Offset::MAX).ok()?.bytes))
                         .collect()
                 };
@@ -65,6 +83,7 @@ impl BrokerHalf {
                     repaired => {
                         self.directory.set_cleaned_to(&name_of(*index), Offset::ZERO);
                         self.directory.write_cleaned_to()?;
+                        around.cleaned_to.remove(&self.process.node);
                         replica.log_mut().complete_repair(repaired?)?;
                     }
                 }
@@ -92,7 +111,7 @@ impl BrokerHalf {
         bases.sort_unstable();
         bases.pop();
         if !bases.is_empty() {
-            let base = world.random.pick(&bases);
+            let base = world.random.pick(&bases[bases.len().saturating_sub(RECENT_SEGMENTS)..]);
             world.note(format_args!("segment {base} of node {} rots", self.process.node));
             disk.flip_bit(&directory.join(format!("{:020}.log", base.get())), CHECKSUM_BYTE, 0);
             replica.log().reader().scrub(base, |_| ControlFlow::Continue(()))?;

@@ -1,0 +1,164 @@
+//! The last part of a run that has recovered: a series of faults in an order that the random ones hardly ever have.
+
+use std::time::Duration;
+
+use model::{BrokerId, PartitionIndex};
+use storage::Durability;
+
+use super::{Cluster, RECOVERY_CHECK_INTERVAL, RECOVERY_MAX, node};
+use crate::faults;
+use crate::scenario::{COMPACTED_PARTITION, TOPIC};
+
+const STEP: Duration = Duration::from_millis(10);
+const REPAIR_PERIOD: Duration = Duration::from_secs(3);
+/// This is long enough to elect a controller and fence a broker.
+const ABSENCE: Duration = Duration::from_secs(8);
+
+impl Cluster {
+    pub(super) fn end(&mut self) {
+        if self.has_lost_records() {
+            return;
+        }
+        let (scenario, random) = (self.scenario, &mut self.around.world.random);
+        let is_intact = !self.around.checkers.complete_leader.has_lost_disk && self.around.dead.is_none();
+        let may_lose_node = scenario.durability == Durability::Fsync && self.faults.may_lose_voter(&scenario);
+        if is_intact && may_lose_node && (scenario.in_sync_min == 1 || random.percent(30)) {
+            self.survive_outage();
+        } else if is_intact && (scenario.durability == Durability::Replicated || !scenario.compacts) {
+            self.survive_restore();
+        } else if scenario.compacts && scenario.in_sync_min == 1 && self.around.dead.is_none() {
+            self.survive_copied_gap();
+        } else if scenario.compacts {
+            self.survive_bit_rot();
+        }
+    }
+
+    /// A healthy cluster loses power, and one node is gone for good. No operator helps. If records are committed to two disks,
+    /// that node comes back for just long enough to register.
+    fn survive_outage(&mut self) {
+        self.around.has_operator = false;
+        if !self.is_healthy() {
+            return;
+        }
+        let dead = self.around.world.random.pick(&self.scenario.ids());
+        self.note(&format!("the power fails, and node {dead} is lost"));
+        for node in self.nodes.values_mut() {
+            node.lose_power(&mut self.around);
+        }
+        if self.scenario.in_sync_min > 1 {
+            let epoch = |it: &Cluster| it.around.checkers.image.cluster.broker(dead).map(|it| it.epoch);
+            let before = epoch(self);
+            self.heal();
+            self.run_until(|it| epoch(it) != before);
+            node(&mut self.nodes, dead).lose_power(&mut self.around);
+        }
+        self.around.dead = Some(dead);
+        self.heal();
+        self.recover();
+    }
+
+    /// A leader's snapshot has records that it truncates later. Then a second replica leaves the in-sync replicas, all nodes crash,
+    /// and the snapshot is restored. The third replica, which is the only one to be trusted, returns late.
+    fn survive_restore(&mut self) {
+        let Some((restored, [left, late])) = self.replicas(PartitionIndex::new(0)) else {
+            return;
+        };
+        self.note(&format!("node {restored} is cut off for a snapshot"));
+        faults::isolate(restored, &self.scenario.ids(), &mut self.around);
+        self.run_for(RECOVERY_CHECK_INTERVAL);
+        node(&mut self.nodes, restored).take_snapshot(&mut self.around);
+        node(&mut self.nodes, restored).kill(&mut self.around);
+        self.heal();
+        self.recover();
+
+        // Synced logs may decide without the third replica, so they must lose nothing only if the second has all records.
+        self.around.is_quiet = self.scenario.durability == Durability::Fsync;
+        self.run_for(RECOVERY_CHECK_INTERVAL);
+        self.note(&format!("node {left} crashes"));
+        node(&mut self.nodes, left).kill(&mut self.around);
+        // The operator would take a node that stays down for dead, and force an election.
+        (self.around.dead, self.around.has_operator) = (Some(left), false);
+        self.run_for(ABSENCE / 2);
+
+        self.note(&format!("all nodes crash, and node {late} stays down"));
+        for node in self.nodes.values_mut() {
+            node.kill(&mut self.around);
+        }
+        node(&mut self.nodes, restored).restore_snapshot(&mut self.around);
+        self.around.dead = Some(late);
+        self.heal();
+        self.run_for(ABSENCE);
+        (self.around.dead, self.around.has_operator, self.around.is_quiet) = (None, true, false);
+        self.heal();
+        self.recover();
+    }
+
+    /// A leader crashes with uncommitted records. Its successor compacts the records at the same offsets, and the third replica
+    /// copies that gap and leads when the first one catches up.
+    fn survive_copied_gap(&mut self) {
+        let Some((first, followers)) = self.replicas(COMPACTED_PARTITION) else {
+            return;
+        };
+        self.note(&format!("node {first} writes records that nobody copies"));
+        self.around.unheard = self.scenario.ids();
+        self.run_for(2 * RECOVERY_CHECK_INTERVAL);
+        node(&mut self.nodes, first).kill(&mut self.around);
+        self.heal();
+        self.run_for(ABSENCE);
+        let Some((second, _)) = self.replicas(COMPACTED_PARTITION) else {
+            return;
+        };
+        self.around.unheard = vec![first];
+        self.run_for(ABSENCE / 2);
+        if followers.contains(&second) {
+            node(&mut self.nodes, second).kill(&mut self.around);
+            self.heal();
+            self.run_for(ABSENCE / 2);
+        }
+        self.around.unheard.clear();
+        self.recover();
+    }
+
+    /// A segment becomes corrupt, while the cleaner of this replica or another lags. The repair may have to wait for an operator,
+    /// but it must not change the values.
+    fn survive_bit_rot(&mut self) {
+        let partition = self.around.checkers.image.topics.partition(TOPIC, COMPACTED_PARTITION);
+        let replicas = partition.map(|it| it.replicas.clone()).unwrap_or_default();
+        let [id, lagging] = [(); 2].map(|()| self.around.world.random.pick(&replicas));
+        if let Some(process) = &mut node(&mut self.nodes, lagging).process {
+            process.broker.has_cleaner = false;
+            let lag = self.around.world.random.millis(0..3000);
+            self.run_for(lag);
+        }
+        if let Some(process) = &mut node(&mut self.nodes, id).process {
+            process.broker.rot(&mut self.around.world).expect("the disk works");
+            self.run_for(REPAIR_PERIOD);
+        }
+    }
+
+    /// Whether all partitions have three replicas in sync.
+    fn is_healthy(&mut self) -> bool {
+        self.run_for(RECOVERY_CHECK_INTERVAL);
+        let topics = self.around.checkers.image.topics.iter();
+        let mut partitions = topics.flat_map(|it| it.partitions.values());
+        partitions.all(|it| it.in_sync_replicas.len() == 3 && !it.is_reassigning())
+    }
+
+    /// The leader and the followers of a partition that has three replicas.
+    fn replicas(&self, index: PartitionIndex) -> Option<(BrokerId, [BrokerId; 2])> {
+        let partition = self.around.checkers.image.topics.partition(TOPIC, index)?;
+        let followers = partition.replicas.iter().filter(|id| Some(**id) != partition.leader);
+        Some((partition.leader?, Vec::from_iter(followers.copied()).try_into().ok()?))
+    }
+
+    fn run_until(&mut self, is_done: impl Fn(&Cluster) -> bool) {
+        let deadline = self.around.world.now.plus(RECOVERY_MAX);
+        while !is_done(self) && !self.has_lost_records() && self.around.world.now < deadline {
+            self.run_for(STEP);
+        }
+    }
+
+    fn note(&mut self, line: &str) {
+        self.around.world.note(format_args!("{line}"));
+    }
+}
