@@ -124,8 +124,8 @@ def group_that_would_skip_new_records_is_a_fault_also_after_they_have_passed_its
     second.start()
     topic.expect(leader=NO_LEADER)
 
-    def titles():
-        return [it["title"] for it in reader.api("GET", "stats/overview")["faults"] if it["code"] == "group_beyond_end"]
+    def titles(node=reader):
+        return [it["title"] for it in node.api("GET", "stats/overview")["faults"] if it["code"] == "group_beyond_end"]
 
     until(lambda: reader.request("GET", "stats/groups/ahead")[0], "the group is sampled", lambda it: it == 200)
     equal([], titles(), "the faults before the election")
@@ -133,8 +133,19 @@ def group_that_would_skip_new_records_is_a_fault_also_after_they_have_passed_its
     topic.expect(leader=second.id)
     topic.write(*NEW)
     until_equal(["Group ahead may skip new records"], titles, "the faults")
+    reader.stop()
+    reader.start()
+    until_equal(["Group ahead may skip new records"], titles, "the faults after a restart")
     Group(cluster, "ahead").commit(topic, 1)
     until_equal([], titles, "the faults after the group was moved")
+
+    # Every node can check a commit that has an epoch, also after further elections.
+    Group(cluster, "ahead").commit(topic, 3, epoch=0)
+    first.start()
+    topic.wait_in_sync()
+    admin.elect(topic, "preferred")
+    topic.expect(leader=first.id)
+    until_equal(["Group ahead may skip new records"], lambda: titles(first), "the faults of the node that was down")
 
 
 @scenario

@@ -40,7 +40,7 @@ pub use moves::MoveOptions;
 pub use node_report::{NodeReport, Warning};
 pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
 pub use plan::{Destination, Move};
-pub use sample::{ClusterSample, GroupSample, LeaderEpochs, Retention};
+pub use sample::{ClusterSample, Commit, GroupSample, Retention};
 pub use state::{
     BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,
     ReplicaLog, Selection,

@@ -6,15 +6,16 @@
 mod file;
 pub(crate) mod lookups;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::http::StatusCode;
-use client::admin::LeaderEpochs;
+use client::admin::GroupSample;
 use client::{CallContext, Client};
-use model::Monotonic;
+use model::{GroupId, Monotonic};
 use plugin::RunningPlugins;
 use plugin::running::ProcessorStatus;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard, watch};
@@ -126,11 +127,11 @@ impl Monitor {
         let mut tickets = self.tickets.subscribe();
         let _ = timeout(FIRST_PAUSE, tickets.wait_for(|count| *count > 0)).await;
         file.load().await;
-        let (mut is_watched, mut epochs) = (false, Arc::default());
+        let (mut is_watched, mut groups) = (false, BTreeMap::new());
         loop {
             let (start, ticket) = (Instant::now(), *tickets.borrow_and_update());
             is_watched |= ticket > self.outcome.borrow().ticket;
-            let size = self.sample(&mut epochs).await;
+            let size = self.sample(&mut groups).await;
             if size.is_ok() {
                 // These read logs, which an unwatched node should leave alone.
                 if is_watched {
@@ -156,9 +157,9 @@ impl Monitor {
         }
     }
 
-    async fn sample(&self, epochs: &mut Arc<LeaderEpochs>) -> Result<usize, Problem> {
-        let mut sample = self.client.sample_cluster(&CallContext::anonymous(), epochs).await?;
-        *epochs = Arc::new(std::mem::take(&mut sample.epochs));
+    /// Replaces `groups` with those of the new sample.
+    async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>) -> Result<usize, Problem> {
+        let sample = self.client.sample_cluster(&CallContext::anonymous(), groups).await?;
         if !sample.reports.is_empty() {
             self.all_read_epochs.store(!sample.has_older_release, Ordering::Relaxed);
         }
@@ -171,8 +172,9 @@ impl Monitor {
             stats
                 .blocking_write()
                 .observe(&sample, processors.as_deref(), now, clock);
+            sample.groups
         });
-        observed.await.map_err(|error| unavailable(&error.to_string()))?;
+        *groups = observed.await.map_err(|error| unavailable(&error.to_string()))?;
         Ok(size)
     }
 }

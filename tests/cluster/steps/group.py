@@ -21,13 +21,13 @@ class Group:
         )
         return running[node_id]
 
-    def commit_on(self, node, topic, offset):
+    def commit_on(self, node, topic, offset, epoch=-1):
         """Makes one attempt for partition 0 and returns its result."""
-        topics = [{"Name": topic.name, "Partitions": [{"CommittedOffset": offset}]}]
+        topics = [{"Name": topic.name, "Partitions": [{"CommittedOffset": offset, "CommittedLeaderEpoch": epoch}]}]
         return node.call("offset_commit", 8, GroupId=self.name, Topics=topics)["Topics"][0]["Partitions"][0]
 
-    def commit(self, topic, offset):
-        succeeds(lambda: self.commit_on(self.coordinator(), topic, offset), "OffsetCommit")
+    def commit(self, topic, offset, epoch=-1):
+        succeeds(lambda: self.commit_on(self.coordinator(), topic, offset, epoch), "OffsetCommit")
 
     def committed(self):
         """The sum of all committed offsets."""

@@ -3,8 +3,7 @@
 //! Each broker gets a few bulk requests, never one for each topic or group. None of them reads a log. Nothing is retried:
 //! what a broker does not answer is left out, and the next sample asks again.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use model::{BrokerId, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
@@ -31,11 +30,10 @@ use crate::{CallContext, Client, Error, Isolation};
 
 /// The most topics or groups in one request. It bounds the size of a response and the time that a broker spends on it.
 const NAMES_PER_REQUEST_MAX: usize = 2000;
+/// How many past leader epochs of a partition a sample looks up. Each costs a request.
+const EPOCHS_PER_PARTITION_MAX: usize = 32;
 const RETENTION_KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
-/// The leader epoch of each partition whose leader has answered, and `None` for each partition without a leader.
-pub type LeaderEpochs = BTreeMap<TopicPartition, Option<LeaderEpoch>>;
 
 /// What [`Client::sample_cluster`] found.
 #[derive(Clone, Debug, Default)]
@@ -44,10 +42,9 @@ pub struct ClusterSample {
     pub retention: BTreeMap<TopicName, Retention>,
     pub starts: BTreeMap<TopicPartition, Offset>,
     pub ends: BTreeMap<TopicPartition, Offset>,
-    pub epochs: LeaderEpochs,
-    /// Where the records of each leader begin that was elected since the previous sample.
-    pub new_epoch_starts: BTreeMap<TopicPartition, Offset>,
     pub groups: BTreeMap<GroupId, GroupSample>,
+    /// The end offsets of the past leader epochs that groups have committed in.
+    pub epoch_ends: BTreeMap<TopicPartition, BTreeMap<LeaderEpoch, Offset>>,
     /// Whether every coordinator answered. Only then is a missing group a deleted one.
     pub has_all_groups: bool,
     pub reports: BTreeMap<BrokerId, NodeReport>,
@@ -67,39 +64,39 @@ pub struct Retention {
 #[derive(Clone, Debug)]
 pub struct GroupSample {
     pub description: GroupDescription,
-    pub committed: Vec<(TopicPartition, Offset)>,
+    pub committed: Vec<(TopicPartition, Commit)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Commit {
+    pub offset: Offset,
+    /// The committed leader epoch. If the client commits none, the partition's epoch when a sample first had this offset.
+    pub epoch: Option<LeaderEpoch>,
 }
 
 impl Client {
-    /// Samples all topics and groups. Works while brokers are down. `previous` is from the previous sample.
+    /// Samples all topics and groups. Works while brokers are down. `previous` has the groups of the previous sample.
     ///
     /// # Errors
     /// If no broker answers.
     pub async fn sample_cluster(
         &self,
         context: &CallContext,
-        previous: &Arc<LeaderEpochs>,
+        previous: &BTreeMap<GroupId, GroupSample>,
     ) -> Result<ClusterSample, Error> {
         let state = self.cluster_state(context).await?;
         let mut asked = JoinSet::new();
         for (&id, broker) in state.brokers.iter().filter(|(id, _)| state.is_running(**id)) {
             let led = state.partitions.iter().filter(|(_, it)| it.leader == Some(id));
             let session = Session::new(self, context, self.route_to(&broker.node));
-            asked.spawn(sample_broker(
-                session,
-                id,
-                led.map(|(name, _)| name.clone()).collect(),
-                previous.clone(),
-            ));
+            asked.spawn(sample_broker(session, id, led.map(|(name, _)| name.clone()).collect()));
         }
         let mut coordinators = state
             .partitions
             .iter()
             .filter(|(name, _)| name.topic.as_str() == OFFSETS_TOPIC);
         let entry = Session::new(self, context, self.any_broker(None).await?);
-        let leaderless = state.partitions.iter().filter(|(_, it)| it.leader.is_none());
         let mut sample = ClusterSample {
-            epochs: leaderless.map(|(name, _)| (name.clone(), None)).collect(),
             has_all_groups: coordinators.all(|(_, it)| it.leader.is_some_and(|id| state.is_running(id))),
             retention: retention(entry, state.topic_ids.keys().cloned().collect()).await,
             state,
@@ -111,32 +108,109 @@ impl Client {
             sample.has_older_release |= part.has_older_release;
             sample.starts.append(&mut part.starts);
             sample.ends.append(&mut part.ends);
-            sample.epochs.append(&mut part.epochs);
-            sample.new_epoch_starts.append(&mut part.new_epoch_starts);
             sample.groups.append(&mut part.groups);
             sample.reports.append(&mut part.reports);
+        }
+        let mut asked = JoinSet::new();
+        for (id, epochs) in sample.date_commits(previous) {
+            if let Some(broker) = sample.state.brokers.get(&id).filter(|_| sample.state.is_running(id)) {
+                asked.spawn(epoch_ends(
+                    Session::new(self, context, self.route_to(&broker.node)),
+                    epochs,
+                ));
+            }
+        }
+        for (name, epoch, end) in asked.join_all().await.into_iter().flatten() {
+            sample.epoch_ends.entry(name).or_default().insert(epoch, end);
         }
         Ok(sample)
     }
 }
 
+type Epochs = BTreeSet<(TopicPartition, LeaderEpoch)>;
+
+impl ClusterSample {
+    /// Gives each commit an epoch, and returns those that have ended by leader.
+    fn date_commits(&mut self, previous: &BTreeMap<GroupId, GroupSample>) -> BTreeMap<BrokerId, Epochs> {
+        let mut ended = BTreeMap::<_, Epochs>::new();
+        for (id, group) in &mut self.groups {
+            let before = previous.get(id).map_or(&[][..], |it| &it.committed);
+            for (name, commit) in &mut group.committed {
+                let Some(partition) = self.state.partitions.get(name) else {
+                    continue;
+                };
+                let before = before.binary_search_by(|(of, _)| of.cmp(name)).map(|at| before[at].1);
+                let unchanged = before.ok().filter(|it| it.offset == commit.offset);
+                commit.epoch = commit.epoch.or(unchanged.map_or(partition.leader_epoch, |it| it.epoch));
+                if let Some((leader, epoch)) = partition.leader.zip(commit.epoch)
+                    && commit.epoch < partition.leader_epoch
+                {
+                    ended.entry(leader).or_default().insert((name.clone(), epoch));
+                }
+            }
+        }
+        ended
+    }
+}
+
+async fn epoch_ends(mut session: Session, epochs: Epochs) -> Vec<(TopicPartition, LeaderEpoch, Offset)> {
+    // A request names each partition once.
+    let mut rounds = Vec::<BTreeMap<TopicPartition, LeaderEpoch>>::new();
+    for (name, epoch) in epochs {
+        match rounds.iter().position(|round| !round.contains_key(&name)) {
+            Some(at) => drop(rounds[at].insert(name, epoch)),
+            None if rounds.len() < EPOCHS_PER_PARTITION_MAX => rounds.push(BTreeMap::from([(name, epoch)])),
+            None => {}
+        }
+    }
+    let mut found = Vec::new();
+    for round in rounds {
+        let mut topics = BTreeMap::<_, Vec<_>>::new();
+        for (name, epoch) in &round {
+            topics.entry(&name.topic).or_default().push(OffsetForLeaderPartition {
+                partition: name.partition.get(),
+                current_leader_epoch: -1,
+                leader_epoch: epoch.get(),
+                ..Default::default()
+            });
+        }
+        let topics = topics.into_iter().map(|(name, partitions)| OffsetForLeaderTopic {
+            topic: name.as_str().into(),
+            partitions,
+            ..Default::default()
+        });
+        let request = OffsetForLeaderEpochRequest {
+            replica_id: -1,
+            topics: topics.collect(),
+            ..Default::default()
+        };
+        let Some(Response::OffsetForLeaderEpoch(response)) = session.ask(request.into()).await else {
+            break;
+        };
+        for topic in &response.topics {
+            found.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .filter(|row| row.error_code == 0)
+                    .filter_map(|row| {
+                        let (name, epoch) = round.get_key_value(&partition_from(&topic.topic, row.partition)?)?;
+                        Some((name.clone(), *epoch, Offset::from_wire(row.end_offset)?))
+                    }),
+            );
+        }
+    }
+    found
+}
+
 /// The groups come last, because a coordinator's answer may wait for replication.
-async fn sample_broker(
-    mut session: Session,
-    id: BrokerId,
-    led: Vec<TopicPartition>,
-    previous: Arc<LeaderEpochs>,
-) -> ClusterSample {
+async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartition>) -> ClusterSample {
     let report = report(&mut session).await;
-    let (starts, _) = bounds(&mut session, &led, OffsetSpec::Earliest).await;
-    let (ends, epochs) = bounds(&mut session, &led, OffsetSpec::Latest).await;
     let mut part = ClusterSample {
         has_older_release: report.as_ref().is_some_and(|(_, has_faults)| !has_faults),
         reports: report.map(|(it, _)| (id, it)).into_iter().collect(),
-        new_epoch_starts: new_epoch_starts(&mut session, &previous, &epochs).await,
-        starts,
-        ends,
-        epochs,
+        starts: bounds(&mut session, &led, OffsetSpec::Earliest).await,
+        ends: bounds(&mut session, &led, OffsetSpec::Latest).await,
         ..ClusterSample::default()
     };
     if let Some(Response::ListGroups(mut listed)) = session.ask(ListGroupsRequest::default().into()).await {
@@ -168,66 +242,16 @@ async fn report(session: &mut Session) -> Option<(NodeReport, bool)> {
     Some((report, fields.get(ClusterFault::TAG).is_some()))
 }
 
-async fn bounds(
-    session: &mut Session,
-    led: &[TopicPartition],
-    spec: OffsetSpec,
-) -> (BTreeMap<TopicPartition, Offset>, LeaderEpochs) {
+async fn bounds(session: &mut Session, led: &[TopicPartition], spec: OffsetSpec) -> BTreeMap<TopicPartition, Offset> {
     let specs: Vec<_> = led.iter().map(|name| (name.clone(), spec)).collect();
     let Some(Response::ListOffsets(response)) =
         session.ask(offsets::request(&specs, Isolation::default()).into()).await
     else {
-        return Default::default();
-    };
-    let found = response.topics.iter().flat_map(|topic| {
-        let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
-        rows.filter_map(|row| {
-            let name = partition_from(&topic.name, row.partition_index)?;
-            let epoch = LeaderEpoch::from_wire(row.leader_epoch);
-            Some(((name.clone(), Offset::from_wire(row.offset)?), (name, epoch)))
-        })
-    });
-    let (offsets, mut epochs): (_, LeaderEpochs) = found.unzip();
-    epochs.retain(|_, epoch| epoch.is_some());
-    (offsets, epochs)
-}
-
-/// Sends no request unless there has been an election.
-async fn new_epoch_starts(
-    session: &mut Session,
-    previous: &LeaderEpochs,
-    epochs: &LeaderEpochs,
-) -> BTreeMap<TopicPartition, Offset> {
-    let mut topics = BTreeMap::<_, Vec<_>>::new();
-    for (name, epoch) in epochs {
-        if let Some(epoch) = epoch.filter(|_| previous.get(name).is_some_and(|before| before < epoch)) {
-            topics.entry(&name.topic).or_default().push(OffsetForLeaderPartition {
-                partition: name.partition.get(),
-                current_leader_epoch: epoch.get(),
-                leader_epoch: epoch.get() - 1,
-                ..Default::default()
-            });
-        }
-    }
-    if topics.is_empty() {
-        return BTreeMap::new();
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| OffsetForLeaderTopic {
-        topic: name.as_str().into(),
-        partitions,
-        ..Default::default()
-    });
-    let request = OffsetForLeaderEpochRequest {
-        replica_id: -1,
-        topics: topics.collect(),
-        ..Default::default()
-    };
-    let Some(Response::OffsetForLeaderEpoch(response)) = session.ask(request.into()).await else {
         return BTreeMap::new();
     };
     let found = response.topics.iter().flat_map(|topic| {
         let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
-        rows.filter_map(|row| partition_from(&topic.topic, row.partition).zip(Offset::from_wire(row.end_offset)))
+        rows.filter_map(|row| partition_from(&topic.name, row.partition_index).zip(Offset::from_wire(row.offset)))
     });
     found.collect()
 }
@@ -278,7 +302,15 @@ async fn groups(session: &mut Session, coordinator: BrokerId, listed: &[ListedGr
             let committed = committed(&id, row)
                 .ok()?
                 .into_iter()
-                .map(|(name, it)| (name, it.offset))
+                .map(|(name, it)| {
+                    (
+                        name,
+                        Commit {
+                            offset: it.offset,
+                            epoch: it.leader_epoch,
+                        },
+                    )
+                })
                 .collect();
             Some((id, GroupSample { description, committed }))
         });

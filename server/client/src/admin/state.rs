@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicId, TopicName, TopicPartition};
+use model::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::health::ClusterFault;
 use crate::{Error, Node};
@@ -84,6 +84,7 @@ pub struct QuorumMember {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PartitionState {
     pub leader: Option<BrokerId>,
+    pub leader_epoch: Option<LeaderEpoch>,
     /// The preferred leader comes first.
     pub replicas: Vec<BrokerId>,
     pub in_sync: Vec<BrokerId>,

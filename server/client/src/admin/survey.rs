@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
 use network::CallError;
 use protocol::Response;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -148,6 +148,7 @@ impl Client {
             state.partitions.extend(topic.partitions.iter().filter_map(|row| {
                 let partition = PartitionState {
                     leader: BrokerId::from_wire(row.leader_id),
+                    leader_epoch: LeaderEpoch::from_wire(row.leader_epoch),
                     replicas: ids_from(&row.replica_nodes),
                     in_sync: ids_from(&row.isr_nodes),
                     ..PartitionState::default()

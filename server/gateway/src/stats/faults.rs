@@ -232,10 +232,15 @@ fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
         (!partitions.is_empty()).then_some((name, partitions))
     });
     let (name, partitions) = skipping.next()?;
+    let others = Vec::from_iter(skipping.map(|(name, _)| name.as_str()));
+    let also = match &others[..others.len().min(PARTITIONS_NAMED_MAX)] {
+        [] => String::new(),
+        named => format!(" The same holds for {}.", named.join(", ")),
+    };
     Some(Fault {
         code: "group_beyond_end",
         severity: Severity::Warning,
-        title: match skipping.count() {
+        title: match others.len() {
             0 => format!("Group {name} may skip new records"),
             others => format!(
                 "Group {name} and {} may skip new records",
@@ -243,7 +248,7 @@ fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
             ),
         },
         detail: format!(
-            "Its committed offset was beyond the end of {}, as after an unclean election, and has not changed since.",
+            "Its committed offset was beyond the end of {}, as after an unclean election, and has not changed since.{also}",
             partitions[0]
         ),
         remedy: "Move it back with `millstream group seek`, for example to the time of the election.".to_owned(),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use client::admin::{ClusterSample, GroupDescription, GroupSample};
+use client::admin::{ClusterSample, Commit, GroupDescription, GroupSample};
 use model::{TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -45,6 +45,9 @@ pub(crate) struct Group {
     pub(crate) shrinkage: Option<Shrinkage>,
     /// When it last had members or read.
     pub(super) active_at: Option<i64>,
+    /// The commits that were beyond the end, by partition. The group would still skip records after the log has grown past them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    beyond_end: BTreeMap<String, i64>,
     #[serde(skip)]
     pub(crate) current: GroupFigures,
 }
@@ -125,7 +128,10 @@ impl Groups {
         for (id, found) in &sample.groups {
             let group = self.by_name.entry(id.to_string()).or_default();
             group.note_departures(&found.description, events, tick.now);
-            let (written, read) = group.current.observe(found, topics, tick);
+            group.beyond_end.extend(lost_commits(found, sample));
+            let (written, read) = group.current.observe(found, &group.beyond_end, topics, tick);
+            let beyond_end = group.current.positions.iter().filter(|it| it.is_beyond_end);
+            group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).collect();
             if group.current.members() > 0 || read > Some(0) {
                 group.active_at = Some(tick.now);
             }
@@ -139,6 +145,14 @@ impl Groups {
             }
         }
     }
+}
+
+/// The commits of a group that an election has left beyond the end of their leader epoch.
+fn lost_commits<'a>(group: &'a GroupSample, sample: &'a ClusterSample) -> impl Iterator<Item = (String, i64)> + 'a {
+    group.committed.iter().filter_map(|(partition, commit)| {
+        let end = sample.epoch_ends.get(partition)?.get(&commit.epoch?)?;
+        (commit.offset > *end).then(|| (partition.to_string(), commit.offset.get()))
+    })
 }
 
 impl Group {
@@ -236,8 +250,14 @@ impl GroupFigures {
     }
 
     /// Returns the records written and read since the previous sample.
-    fn observe(&mut self, found: &GroupSample, topics: &mut Topics, tick: Tick) -> (Option<i64>, Option<i64>) {
-        self.move_positions(found, tick);
+    fn observe(
+        &mut self,
+        found: &GroupSample,
+        beyond_end: &BTreeMap<String, i64>,
+        topics: &mut Topics,
+        tick: Tick,
+    ) -> (Option<i64>, Option<i64>) {
+        self.move_positions(found, beyond_end, tick);
         let is_reading = self.is_reading(found, tick.now);
         if self.description.as_ref() != Some(&found.description) {
             self.description = Some(found.description.clone());
@@ -261,13 +281,8 @@ impl GroupFigures {
                     (written, read) = (known_sum([written, log.written]), known_sum([read, count]));
                 }
                 if let Some((start, end)) = log.start.zip(log.end) {
-                    // A sample reads the ends first, so only an offset from the previous one proves this. New records may
-                    // have passed it since an election.
-                    let unchanged = position.previous.filter(|it| *it == position.committed);
-                    position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end)
-                        || unchanged
-                            .zip(log.new_epoch_start)
-                            .is_some_and(|(offset, start)| offset > start);
+                    // A sample reads the ends first, so only an offset from the previous one proves this.
+                    position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end);
                     position.lag = Some((end - position.committed).max(0)).filter(|_| !position.is_beyond_end);
                     position.waiting.observe(position.committed.max(start), end, tick.now);
                 }
@@ -283,15 +298,14 @@ impl GroupFigures {
         (written, read)
     }
 
-    fn move_positions(&mut self, found: &GroupSample, tick: Tick) {
+    fn move_positions(&mut self, found: &GroupSample, beyond_end: &BTreeMap<String, i64>, tick: Tick) {
         let mut earlier = std::mem::take(&mut self.positions).into_iter().peekable();
-        let positions = found.committed.iter().map(|(partition, offset)| {
+        let positions = found.committed.iter().map(|(partition, Commit { offset, .. })| {
             while earlier.next_if(|it| it.partition < *partition).is_some() {}
             let before = earlier.next_if(|it| it.partition == *partition);
             let previous = before.as_ref().map(|it| it.committed);
             let advance = tick.growth(previous, Some(offset.get()));
-            // The group would still skip records after the log has grown past its offset.
-            let is_beyond_end = previous == Some(offset.get()) && before.as_ref().is_some_and(|it| it.is_beyond_end);
+            let is_beyond_end = !beyond_end.is_empty() && beyond_end.get(&partition.to_string()) == Some(&offset.get());
             let (rate_read, waiting) = before.map(|it| (it.rate_read, it.waiting)).unwrap_or_default();
             Position {
                 partition: partition.clone(),

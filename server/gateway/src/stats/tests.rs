@@ -131,7 +131,13 @@ impl Script {
             id,
             GroupSample {
                 description,
-                committed: vec![(partition(), Offset::new(self.committed))],
+                committed: vec![(
+                    partition(),
+                    client::admin::Commit {
+                        offset: Offset::new(self.committed),
+                        epoch: None,
+                    },
+                )],
             },
         )
     }
@@ -259,6 +265,8 @@ fn a_group_beyond_the_end_is_a_fault_and_a_fast_reader_is_not() {
         ("Group g may skip new records", None)
     );
     script.run(2 * STEP_MS, 100, 0);
+    script.restart();
+    script.run(STEP_MS, 0, 0);
     assert!(script.end > script.committed && script.fault("group_beyond_end").is_some());
     script.committed = 0;
     script.run(STEP_MS, 0, 0);

@@ -61,8 +61,6 @@ pub(crate) struct Partition {
     /// The records written and read since the previous sample.
     pub(super) written: Option<i64>,
     pub(super) read: Option<i64>,
-    /// The first offset of a leader that was elected since the previous sample.
-    pub(super) new_epoch_start: Option<i64>,
 }
 
 impl Topics {
@@ -142,13 +140,10 @@ impl Topic {
             end: Some(0),
             ..Partition::default()
         });
-        let mut offsets =
-            [&sample.starts, &sample.ends, &sample.new_epoch_starts].map(|it| of_topic(it, name).peekable());
+        let [mut starts, mut ends] = [&sample.starts, &sample.ends].map(|it| of_topic(it, name).peekable());
         for (index, (partition, state)) in (0..).zip(self.partitions.iter_mut().zip(&states)) {
-            let [start, end, new_epoch_start] = offsets
-                .each_mut()
-                .map(|it| it.next_if(|(of, _)| *of == index).map(|(_, it)| Offset::get(*it)));
-            partition.new_epoch_start = new_epoch_start;
+            let [start, end] =
+                [&mut starts, &mut ends].map(|it| it.next_if(|(of, _)| *of == index).map(|(_, it)| Offset::get(*it)));
             partition.written = tick.growth(partition.end, end);
             partition.read = partition.written.map(|_| 0);
             partition.rate_in.add(tick, partition.written);
