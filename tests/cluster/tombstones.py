@@ -5,6 +5,7 @@ import shutil
 import wire
 from cluster import until
 from steps.scenario import contains, equal, scenario
+from steps.topic import NO_LEADER
 
 COMPACTED = {
     "cleanup.policy": "compact",
@@ -93,3 +94,35 @@ def value_that_a_repair_brings_back_is_removed_again(cluster, admin):
     topic.fetch(cleaned)
     until(lambda: "repaired corrupt records" in cleaned.log(), "the segment is repaired")
     until(is_removed, "the value is removed again")
+
+
+@scenario
+def value_that_lost_records_had_replaced_survives_an_unclean_election(cluster, admin):
+    topic, leader, stale = users(cluster, admin)
+    topic.append(wire.batch_of([(b"erased", b"lost")]))
+    until(lambda: churn(topic, leader), "the first value is removed")
+    leader.kill()
+    stale.start()
+    topic.expect(leader=NO_LEADER)
+    admin.elect(topic, "unclean")
+    topic.expect(leader=stale.id)
+    leader.start()
+    lead(topic, admin, leader)
+    equal(["personal data"], topic.read(), "the values")
+
+
+@scenario
+def corruption_that_the_cleaner_finds_is_repaired(cluster, admin):
+    leader, follower, _ = cluster.form(controllers=1, brokers=2, settings={"log.cleaner.backoff.ms": 20})
+    topic = admin.create("users", [1, 2], configs=COMPACTED)
+    topic.write("personal data", key="kept")
+    # The cleaner leaves the only segment alone, and nothing else reads a follower's records.
+    with topic.segments(follower)[0].open("r+b") as segment:
+        segment.seek(segment.read().index(b"personal data"))
+        segment.write(b"P")
+
+    def log():
+        churn(topic, leader)
+        return follower.log()
+
+    until(log, "the segment is repaired", lambda it: "repaired corrupt records" in it)

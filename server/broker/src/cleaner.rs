@@ -354,6 +354,10 @@ fn clean(cleaner: &Cleaner, job: &Job) {
             debug!(%topic, partition = %index, %error, "log not cleaned");
             cleaner.rest(partition, broker.settings().log.cleaner_backoff, &error);
         }
+        // The corruption is now known, so health reports it and the cleaner waits for its repair.
+        Err(RoundError::Clean(CleanError::Damaged(offset))) if is_corrupt_at(partition, offset) => {
+            cleaner.totals.failures.fetch_add(1, Ordering::Relaxed);
+        }
         Err(error) if is_retriable(&error) => {
             cleaner.totals.failures.fetch_add(1, Ordering::Relaxed);
             warn!(%topic, partition = %index, error = describe(&error), "cannot clean the log; will retry");
@@ -363,6 +367,11 @@ fn clean(cleaner: &Cleaner, job: &Job) {
         Err(_) if !partition.is_writable() => {}
         Err(error) => cleaner.give_up(partition, &error),
     }
+}
+
+fn is_corrupt_at(partition: &Arc<Partition>, offset: Offset) -> bool {
+    let scrubbed = partition.scrub(offset, |_| ControlFlow::Continue(()));
+    scrubbed.is_ok() && !partition.damage().is_empty()
 }
 
 /// Whether the error is retriable. A full disk may get free space, and a failed checkpoint only causes a range to be
@@ -379,6 +388,10 @@ fn round(cleaner: &Cleaner, job: &Job) -> Result<Tally, RoundError> {
     let (partition, broker) = (&job.partition, &cleaner.broker);
     let now = broker.clock().for_ages();
     let limits = limits(broker);
+    // After a crash and an unclean election, the high watermark tells whether lost records have replaced others here.
+    broker
+        .directories()
+        .write_checkpoints(std::slice::from_ref(partition))?;
     let mut cleaning = partition.with_replica(|replica| replica.begin_cleaning(&job.backlog, limits, now));
     let mut pending = 0;
     let mut pace = |bytes: usize| {

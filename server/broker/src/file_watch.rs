@@ -94,13 +94,13 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
         kind: FaultKind::TruncatedRecords,
         detail: format!(
             "Broker {} discarded records that may have been acknowledged, after an unclean election, a crash of all replicas or corruption. \
-             Consumers no longer see them. A copy is in {}.",
+             The leader lacks them, or has compacted its log too far to tell. A copy is in {}.",
             broker.id(),
             first_few(files.iter().map(|path| shown(path)), files.len())
         ),
         remedy: "Read the records with `millstream log dump --print-records FILE`, and produce those that you need \
-                 again. Skip internal topics, copies that another broker has saved too, and keys of compacted topics \
-                 that have been written since. Then delete the files."
+                 again. Skip internal topics and copies that another broker has saved too. In a compacted topic, skip \
+                 the keys that have been written or deleted since: their tombstones may be gone. Then delete the files."
             .to_owned(),
         nodes: vec![broker.id()],
         partitions,

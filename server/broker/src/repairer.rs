@@ -158,7 +158,8 @@ impl Repairer {
             let (fitting, others): (Vec<_>, Vec<_>) = live
                 .filter_map(|id| runtime.block_on(self.fetch(*id, partition, from)))
                 .partition(|copy| {
-                    reader.can_repair_from(from, reader.compacted(cleaned_to), peer_compacted(copy, from))
+                    let records = copy.records.as_deref().unwrap_or_default();
+                    repair.accepts(from, records, reader.compacted(cleaned_to), peer_compacted(copy, from))
                 });
             refused = (!others.is_empty()).then_some(from);
             fitting.into_iter().filter_map(|copy| copy.records).collect()

@@ -3,11 +3,13 @@
 //! - A fetch acknowledges everything below its offset. With `fsync` durability, a follower therefore fetches only when
 //!   its log is synced.
 //! - A follower truncates only where the leader's epochs differ from its own, never to its high watermark, which may be
-//!   behind the leader's (KIP-101, KIP-279). The next two rules concern only followers that lack committed records.
+//!   behind the leader's (KIP-101, KIP-279). The next three rules are the exceptions.
 //! - It copies the log again from the start if the leader has removed tombstones that it lacks. If the leader does not tell,
 //!   any record that compaction has removed beyond the follower's end may have been a tombstone.
 //! - A leader that has copied a gap does not know where in it an epoch began, so its epochs may not confirm the end of a
 //!   compacted log. The follower then drops the records that it does not know to be committed.
+//! - It copies a compacted log again after an election that has lost committed records. One of the two logs may lack values
+//!   that those records had replaced.
 //! - It saves the records that it drops if they may have been committed.
 //! - It takes the leader's high watermark only from an answer that confirms its log.
 
@@ -45,6 +47,15 @@ pub enum FollowError {
     LogStart(#[from] DeleteRecordsError),
     #[error("cannot truncate the log")]
     Truncate(#[from] io::Error),
+}
+
+/// The worst election since a follower's last record was written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MissedElection {
+    Clean,
+    /// It has lost committed records if one of the logs was a snapshot.
+    Comparison,
+    Unclean,
 }
 
 #[derive(Debug)]
@@ -85,11 +96,11 @@ impl Follower {
     }
 
     /// Applies the answer to a fetch from `asked`. An answer for another epoch or offset is ignored. Records below
-    /// `high_watermark` are committed. All may have been, if an election may have lost committed records since they were written.
+    /// `high_watermark` are committed. The high watermark lags, after a crash by seconds, so any record may be.
     pub(crate) fn on_fetched<D: Disk>(
         &mut self,
         log: &mut PartitionLog<D>,
-        (high_watermark, may_have_lost_election): (Offset, bool),
+        (high_watermark, missed): (Offset, MissedElection),
         asked: FetchPosition,
         fetched: &Fetched,
         now: Timestamp,
@@ -98,10 +109,9 @@ impl Follower {
         if asked.leader_epoch != Some(self.leader_epoch) || asked.offset != log.log_end_offset() {
             return Ok(());
         }
-        let committed = if may_have_lost_election {
-            asked.offset
-        } else {
-            high_watermark
+        let committed = match missed {
+            MissedElection::Clean => high_watermark,
+            MissedElection::Comparison | MissedElection::Unclean => asked.offset,
         };
         match fetched {
             Fetched::Records {
@@ -131,6 +141,10 @@ impl Follower {
                 if is_empty(log) {
                     self.copy_began = Some(now);
                 }
+                let is_behind = asked.offset < ends.high_watermark && self.copy_began.is_none();
+                if missed == MissedElection::Unclean && log.reader().may_have_gaps() && is_behind {
+                    return Ok(restart(log, ends.log_start_offset, now, lower)?);
+                }
                 if !records.is_empty() && self.has_missed_tombstones(log, records, *tombstones, now)? {
                     let was_too_slow = self.copy_began.is_some() && *tombstones == RemovedTombstones::Untold;
                     restart(log, ends.log_start_offset, now, lower)?;
@@ -145,9 +159,10 @@ impl Follower {
             }
             Fetched::Diverged(leader_end) => {
                 let target = common_end(log, *leader_end);
-                // The leader has never heard of an epoch if it has copied a gap in place of all its records.
-                if log.options().compact && target < high_watermark && high_watermark <= leader_end.end_offset {
-                    if may_have_lost_election {
+                if log.reader().may_have_gaps() && target < high_watermark {
+                    // The leader has never heard of an epoch if it has copied a gap in place of all its records.
+                    let is_erased_epoch = high_watermark <= leader_end.end_offset && missed == MissedElection::Clean;
+                    if !is_erased_epoch {
                         log.save_tail(target, self.leader_epoch)?;
                     }
                     return Ok(restart(log, log.log_start_offset(), now, lower)?);

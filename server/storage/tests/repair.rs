@@ -351,7 +351,7 @@ fn a_copied_gap_before_the_last_batch_is_not_corruption_after_a_crash() {
 }
 
 #[test]
-fn a_peer_that_has_removed_other_tombstones_is_no_source() {
+fn a_peer_that_has_removed_other_tombstones_is_no_source_until_both_have_removed_their_values() {
     let disk = fill(empty(1, compacted()), 3).disk().clone();
     remove_segment(&disk, 8, "");
     let mut log = open_with(&disk, END, compacted());
@@ -362,12 +362,47 @@ fn a_peer_that_has_removed_other_tombstones_is_no_source() {
         log.set_tombstones_removed_to(Offset::new(own)).unwrap();
         let compacted = Compacted {
             tombstones_removed_to: Offset::new(peer),
+            cleaned_to: Offset::new(peer),
             ..Compacted::default()
         };
         let fits = log
             .reader()
             .can_repair_from(Offset::new(8), log.reader().compacted(None), compacted);
         assert_eq!(fits, fitting.contains(&(own, peer)), "{own} {peer}");
+
+        let cleaned_to = END;
+        let own = log.reader().compacted(Some(cleaned_to));
+        let is_cleaned_enough = log.reader().can_repair_from(
+            Offset::new(8),
+            own,
+            Compacted {
+                cleaned_to,
+                ..compacted
+            },
+        );
+        assert!(is_cleaned_enough, "{own:?} {peer}");
+    }
+}
+
+#[test]
+fn a_copy_fits_despite_gaps_of_another_cleaner_if_it_has_the_same_size_or_no_tombstone_can_have_expired() {
+    let intact = fill(empty(1, compacted()), 3);
+    let copy = |offsets: &[usize]| Vec::from_iter(offsets.iter().flat_map(|it| batches(&intact)[*it].clone().unwrap()));
+    let peer = Compacted {
+        foreign_gaps_to: END,
+        ..Compacted::default()
+    };
+    for (days, is_young) in [(0, true), (2, false)] {
+        let mut log = fill(empty(1, compacted()), 3);
+        log.disk().flip_bit(Path::new(MIDDLE), copy(&[8, 10]).len() - 2, 0);
+        log.reader()
+            .scrub(Offset::new(8), |_| ControlFlow::Continue(()))
+            .unwrap();
+        let now = Timestamp::from_millis(NOW.millis() + days * 86_400_000);
+        let repair = log.begin_repair(Offset::ZERO, now).unwrap().unwrap();
+        let accepts = |offsets| repair.accepts(Offset::new(10), &copy(offsets), Compacted::default(), peer);
+        assert!(accepts(&[10, 12]));
+        assert_eq!(accepts(&[12]), is_young);
     }
 }
 

@@ -9,7 +9,7 @@ pub(crate) mod fresh_reports;
 mod group_offset;
 mod high_watermark;
 mod kept_tombstones;
-mod latest_values;
+pub(crate) mod latest_values;
 pub(crate) mod liveness;
 mod metadata_high_watermark;
 mod one_leader;
@@ -63,8 +63,10 @@ impl Checkers {
     ) {
         self.committed_prefix.on_image(node, image);
         if image.end_offset > self.image.end_offset {
-            self.complete_leader
-                .check((&self.image, delta, image), &self.records, running, &self.fresh_reports);
+            if !self.complete_leader.has_lost_records {
+                self.complete_leader
+                    .check((&self.image, delta, image), &self.records, running, &self.fresh_reports);
+            }
             self.fresh_reports.check((&self.image, delta, image));
             self.image = image.clone();
         }

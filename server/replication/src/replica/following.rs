@@ -5,7 +5,7 @@ use storage::Disk;
 
 use super::{Effect, Replica, Role};
 use crate::fetch::{FetchPosition, Fetched};
-use crate::follower::{FollowError, LowerCheckpoints};
+use crate::follower::{FollowError, LowerCheckpoints, MissedElection};
 use crate::waiters::WaiterId;
 
 impl<D: Disk> Replica<D> {
@@ -40,9 +40,11 @@ impl<D: Disk> Replica<D> {
         lower_checkpoints: &mut LowerCheckpoints<'_>,
         effects: &mut Vec<Effect>,
     ) -> Result<Option<WaiterId>, FollowError> {
-        // The high watermark of a replica lags, after a crash by seconds. So any record may have been committed if an election
-        // since then can have discarded such records. A comparison of logs can, if one of them was a snapshot.
-        let may_have_lost_election = asked.last_epoch < self.state.unclean_epoch.max(self.state.compared_epoch);
+        let missed = match asked.last_epoch {
+            last if last < self.state.unclean_epoch => MissedElection::Unclean,
+            last if last < self.state.compared_epoch => MissedElection::Comparison,
+            _ => MissedElection::Clean,
+        };
         let (Role::Follower(follower), false) = (&mut self.role, self.offline) else {
             return Ok(None);
         };
@@ -53,7 +55,7 @@ impl<D: Disk> Replica<D> {
             .take_if(|_| self.state.in_sync.contains(&self.broker));
         let applied = follower.on_fetched(
             &mut self.log,
-            (self.high_watermark, may_have_lost_election),
+            (self.high_watermark, missed),
             asked,
             fetched,
             now,

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::record_batch::{Batch, Batches};
+use model::record_batch::{Batch, BatchHeader, Batches};
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::cleaner::{CleanedSegment, Output, remove_cleaned};
@@ -50,6 +50,8 @@ pub struct RepairedSegment<D: Disk> {
     end: Offset,
     /// The epochs that begin earlier than the log lists them.
     earlier_starts: BTreeMap<LeaderEpoch, Offset>,
+    /// Whether it lacks records, which may be tombstones that only the peer has removed.
+    is_compacted: bool,
 }
 
 impl<D: Disk> RepairedSegment<D> {
@@ -89,14 +91,12 @@ impl<D: Disk> LogReader<D> {
     pub fn can_repair_from(&self, from: Offset, own: Compacted, peer: Compacted) -> bool {
         let to = self.damage().iter().map(|range| range.to).find(|to| *to > from);
         let to = to.unwrap_or(Offset::MAX);
-        let (own_removed, peer_removed) = (own.tombstones_removed_to, peer.tombstones_removed_to);
-        let lacks_tombstones = peer_removed > from && own_removed < peer_removed.min(to);
-        let has_deleted_values = own_removed > from && peer_removed < own_removed;
         // Any of the records that another cleaner has removed may have been a tombstone.
-        let has_gaps_too_early = peer.foreign_gaps_to > from && own.cleaned_to < peer.foreign_gaps_to.min(to);
-        let is_cleaned_too_little = own.foreign_gaps_to > to && peer.cleaned_to < own.foreign_gaps_to;
-        let may_differ = (has_gaps_too_early && from > self.log_start_offset()) || is_cleaned_too_little;
-        !lacks_tombstones && !has_deleted_values && !may_differ
+        let peer_may_lack_to = peer.tombstones_removed_to.max(peer.foreign_gaps_to).min(to);
+        let lacks_tombstones = from > self.log_start_offset() && peer_may_lack_to > from.max(own.cleaned_to);
+        let has_deleted_values = own.tombstones_removed_to > from.max(peer.cleaned_to);
+        let may_have_deleted_values = own.foreign_gaps_to > to.max(peer.cleaned_to);
+        !lacks_tombstones && !has_deleted_values && !may_have_deleted_values
     }
 }
 
@@ -158,7 +158,7 @@ impl<D: Disk> PartitionLog<D> {
                 self.shared().note_lost(repaired.end, limit);
                 self.insert_empty_segment(repaired.end)?;
             }
-            if segment.bases().is_some() {
+            if repaired.is_compacted {
                 self.note_foreign_gaps(segment.base_offset, repaired.end)?;
             }
         }
@@ -173,6 +173,40 @@ impl<D: Disk> Repair<D> {
     #[must_use]
     pub fn end(&self) -> Offset {
         self.end
+    }
+
+    /// Like [`LogReader::can_repair_from`], but also looks at the peer's `copy` of the batches from `from` on.
+    #[must_use]
+    pub fn accepts(&self, from: Offset, copy: &[u8], mut own: Compacted, mut peer: Compacted) -> bool {
+        // Compaction only ever removes records, so a copy of the same size has the same ones.
+        let holes = self.segment.holes();
+        let is_same_size = holes.iter().any(|hole| {
+            let batches = Batches::new(copy).map_while(Result::ok);
+            let sizes = batches.map(|it| (it.header.first_offset(), it.bytes().len() as u64));
+            let (inside, after): (Vec<_>, Vec<_>) = sizes.partition(|(first, _)| *first < hole.to);
+            let size = inside.iter().map(|(_, size)| size).sum::<u64>();
+            let is_whole = !after.is_empty() || hole.to >= self.end;
+            hole.from == from && is_whole && size == hole.bytes.end - hole.bytes.start && size > 0
+        });
+        if self.is_younger_than_tombstones() {
+            (own.foreign_gaps_to, peer.foreign_gaps_to) = (Offset::ZERO, Offset::ZERO);
+        }
+        is_same_size || self.reader.can_repair_from(from, own, peer)
+    }
+
+    /// Whether the batch before the corrupt range is so recent that no cleaner can have removed a later tombstone.
+    fn is_younger_than_tombstones(&self) -> bool {
+        let before = Offset::from_wire(self.damaged.get() - 1).map(|from| ReadRequest {
+            from,
+            max_bytes: 1,
+            up_to: self.damaged,
+            min_one: true,
+            wait: Wait::Allowed,
+        });
+        let read = before.and_then(|request| self.reader.read(request).ok());
+        let header = read.and_then(|read| BatchHeader::parse(&read.bytes).ok());
+        let age_ms = header.map(|it| self.now.millis().saturating_sub(it.max_timestamp));
+        age_ms.is_some_and(|age| (0..self.options.compaction.delete_retention_ms).contains(&age))
     }
 
     /// Writes the repaired segment.
@@ -193,7 +227,7 @@ impl<D: Disk> Repair<D> {
         let base = self.segment.base_offset;
         let mut output = Output::create(&self.disk, &self.directory, base, BUFFER_BYTES, self.now)?;
         let (mut next, mut written_end, mut has_gaps) = (base.max(self.reader.log_start_offset()), base, false);
-        let mut earlier_starts = BTreeMap::new();
+        let (mut earlier_starts, mut records) = (BTreeMap::new(), 0);
         while next < self.end && !(output.size >= self.options.segment_size_bytes.into() && self.is_rest_lost(next)) {
             let (batches, after) = self.batches(next, peers)?;
             for batch in Batches::new(&batches).map_while(Result::ok) {
@@ -203,6 +237,7 @@ impl<D: Disk> Repair<D> {
                 }
                 has_gaps |= batch.header.first_offset() != written_end;
                 written_end = batch.header.next_offset();
+                records += i64::from(batch.header.record_count);
                 output.append(&batch.header, batch.bytes(), &self.options, pace)?;
             }
             next = after;
@@ -217,6 +252,7 @@ impl<D: Disk> Repair<D> {
             },
             end,
             earlier_starts,
+            is_compacted: self.reader.may_have_gaps() && records < end.since(base),
         })
     }
 

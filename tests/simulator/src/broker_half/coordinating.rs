@@ -73,10 +73,12 @@ impl BrokerHalf {
             }
         } else if replica.latest_offset().is_ok() {
             let mut coordinator = Coordinator::load(replica, &around.world)?;
-            around
-                .checkers
-                .group_offset
-                .on_loaded(coordinator.offset(&around.world), replica.state().leader_epoch);
+            if !around.checkers.complete_leader.has_lost_records {
+                around
+                    .checkers
+                    .group_offset
+                    .on_loaded(coordinator.offset(&around.world), replica.state().leader_epoch);
+            }
             self.coordinator = Some(coordinator);
         }
         Ok(())

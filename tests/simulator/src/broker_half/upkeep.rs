@@ -9,6 +9,7 @@ use storage::{Disk, LogDirectory, LogReader, SimDisk};
 
 use super::{BrokerHalf, Hosted, Step, name_of};
 use crate::batches::read;
+use crate::checkers::latest_values::LatestValues;
 use crate::scenario::COMPACTED_PARTITION;
 use crate::surroundings::Surroundings;
 use crate::world::World;
@@ -42,12 +43,15 @@ impl BrokerHalf {
             if is_compacted && around.world.random.percent(40) && replica.log().damage().is_empty() {
                 // The checkers must see each committed record before compaction removes it.
                 around.checkers.after_replica_step(*index, replica, checked)?;
-                around.checkers.records(*index).check_values(replica)?;
+                let has_lost_records = around.checkers.complete_leader.has_lost_records;
+                if !has_lost_records {
+                    around.checkers.records(*index).check_values(replica)?;
+                }
                 let removed_to = replica.log().reader().tombstones_removed_to();
                 if self.has_cleaner {
                     compact(replica, &mut self.directory, &name_of(*index), now.wall)?;
                 }
-                if replica.log().reader().tombstones_removed_to() > removed_to {
+                if replica.log().reader().tombstones_removed_to() > removed_to && !has_lost_records {
                     around.checkers.after_tombstone_removal(*index, replica);
                 }
             }
@@ -74,8 +78,10 @@ impl BrokerHalf {
                 let mut copies = |from| {
                     let peers = around.readers.iter().filter(|((of, _), _)| of == index);
                     peers
-                        .filter(|((_, id), peer)| own.can_repair_from(from, own_compacted, compacted(id, peer)))
-                        .filter_map(|(_, reader)| Some(read(reader, from..Offset::MAX).ok()?.bytes))
+                        .filter_map(|((_, id), peer)| {
+                            Some((read(peer, from..Offset::MAX).ok()?.bytes, compacted(id, peer)))
+                        })
+                        .filter_map(|(copy, peer)| repair.accepts(from, &copy, own_compacted, peer).then_some(copy))
                         .collect()
                 };
                 match repair.run(&mut copies, &mut |_| ControlFlow::Continue(())) {
@@ -92,6 +98,14 @@ impl BrokerHalf {
             replica.settle_torn_tail(now.wall, now.monotonic, &mut lower, effects)?;
         }
         if is_due { self.write_checkpoints() } else { Ok(()) }
+    }
+
+    /// The values of the compacted partition, if this broker has a replica of it in sync.
+    pub(crate) fn values(&self) -> Option<(Offset, LatestValues)> {
+        let (_, Hosted { replica, .. }) = self.hosted.iter().find(|((_, it), _)| *it == COMPACTED_PARTITION)?;
+        let values = LatestValues::of(replica).expect("the disk works");
+        let is_in_sync = replica.state().in_sync.contains(&self.process.node);
+        is_in_sync.then(|| (replica.high_watermark(), values))
     }
 
     /// Flips a bit in a checked segment of the compacted partition. The scrubber finds it at once, but the repair starts later,
@@ -170,6 +184,8 @@ fn compact(
     if backlog.cleanable_bytes == 0 {
         return Ok(());
     }
+    directory.set_high_watermark(name, replica.high_watermark());
+    directory.write_high_watermarks()?;
     let limits = CleaningLimits {
         buffer_bytes: 1024,
         ..CleaningLimits::default()

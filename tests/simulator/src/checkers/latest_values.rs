@@ -27,12 +27,17 @@ impl LatestValues {
         Ok(())
     }
 
-    /// Compares the committed values with those of a replica.
-    pub(crate) fn check(&self, replica: &Replica<SimDisk>) -> anyhow::Result<()> {
+    pub(crate) fn of(replica: &Replica<SimDisk>) -> anyhow::Result<Self> {
         let mut found = LatestValues::default();
         for_each_batch(replica.log(), Offset::ZERO..replica.high_watermark(), |batch| {
             found.apply(batch)
         })?;
+        Ok(found)
+    }
+
+    /// Compares the committed values with those of a replica.
+    pub(crate) fn check(&self, replica: &Replica<SimDisk>) -> anyhow::Result<()> {
+        let found = LatestValues::of(replica)?;
         assert_eq!(found, *self, "broker {} has other values", replica.broker());
         Ok(())
     }

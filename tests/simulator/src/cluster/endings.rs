@@ -27,7 +27,10 @@ impl Cluster {
         } else if is_intact && (scenario.durability == Durability::Replicated || !scenario.compacts) {
             self.survive_restore();
         } else if scenario.compacts && scenario.in_sync_min == 1 && self.around.dead.is_none() {
-            self.survive_copied_gap();
+            match random.percent(50) {
+                true => self.survive_copied_gap(),
+                false => self.survive_unclean_election(),
+            }
         } else if scenario.compacts {
             self.survive_bit_rot();
         }
@@ -117,6 +120,44 @@ impl Cluster {
         }
         self.around.unheard.clear();
         self.recover();
+    }
+
+    /// A leader compacts records that only it has, and is away during an unclean election. Afterwards all replicas have the same
+    /// values.
+    fn survive_unclean_election(&mut self) {
+        let Some((leader, _)) = self.replicas(COMPACTED_PARTITION) else {
+            return;
+        };
+        self.note(&format!("node {leader} commits alone, and then stays away"));
+        self.around.unheard = self.scenario.ids();
+        self.run_for(ABSENCE / 2);
+        node(&mut self.nodes, leader).kill(&mut self.around);
+        (self.around.dead, self.around.is_quiet) = (Some(leader), self.around.world.random.percent(50));
+        self.around.unheard.clear();
+        self.run_despite_loss(ABSENCE);
+        self.around.dead = None;
+        self.heal();
+        self.run_despite_loss(ABSENCE / 2);
+        self.around.is_quiet = true;
+        self.run_despite_loss(ABSENCE / 4);
+        let replicas = Vec::from_iter(
+            self.nodes
+                .values()
+                .filter_map(|it| it.process.as_ref()?.broker.values()),
+        );
+        for ((end, values), (other_end, others)) in replicas.iter().zip(replicas.iter().skip(1)) {
+            assert!(
+                end != other_end || values == others,
+                "replicas have different values after an unclean election"
+            );
+        }
+    }
+
+    fn run_despite_loss(&mut self, duration: Duration) {
+        let end = self.around.world.now.plus(duration);
+        while let Some(event) = self.around.world.next_until(end) {
+            self.handle(event);
+        }
     }
 
     /// A segment becomes corrupt, while the cleaner of this replica or another lags. The repair may have to wait for an operator,

@@ -243,6 +243,53 @@ fn committed_records_of_an_epoch_that_compaction_has_erased_are_not_reported_as_
 }
 
 #[test]
+fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_election() {
+    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1]);
+    let compacted = LogOptions {
+        compact: true,
+        ..options(Durability::Replicated)
+    };
+    for replica in [&mut a, &mut b, &mut c] {
+        replica.set_options(compacted.clone(), &mut Vec::new());
+        tell(replica, alone(1, 1));
+    }
+    for key in ["replaced", "kept"] {
+        write(&mut a, key, Some("old"));
+    }
+    catch_up(&mut b, &mut a);
+    for key in ["replaced", "last"] {
+        write(&mut a, key, Some("lost"));
+    }
+    compact(&mut a);
+    // This replica is in the middle of its copy, so it has the gap but none of the lost records.
+    fetch_changed(&mut c, &mut a, |answer| {
+        if let Fetched::Records { records, .. } = answer {
+            records.truncate(BatchHeader::parse(records).unwrap().size_bytes());
+        }
+    });
+    assert_eq!(
+        (first_offset(&a), first_offset(&c), c.log().log_end_offset().get()),
+        (1, 1, 2)
+    );
+    for replica in [&mut a, &mut b, &mut c] {
+        let unclean_epoch = Some(LeaderEpoch::new(2));
+        tell(
+            replica,
+            PartitionState {
+                unclean_epoch,
+                ..alone(2, 2)
+            },
+        );
+    }
+    catch_up(&mut a, &mut b);
+    assert_eq!(first_offset(&a), 0);
+    assert!(!a.log().saved_tails().unwrap().is_empty());
+    write(&mut b, "next", Some("new"));
+    catch_up(&mut c, &mut b);
+    assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (0, 3));
+}
+
+#[test]
 fn a_leader_without_copied_gaps_confirms_records_above_the_followers_high_watermark() {
     let [mut a, mut b, _] = replicas(Durability::Replicated, &[1, 2]);
     let compacted = LogOptions {
