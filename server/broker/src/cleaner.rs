@@ -264,9 +264,7 @@ fn cleaned_to(broker: &Broker, partition: &Partition) -> Option<Offset> {
 
 /// Returns the compaction progress of a partition, or `None` if compaction is not enabled for it.
 fn progress(broker: &Broker, partition: &Arc<Partition>) -> Option<CompactionProgress> {
-    let (is_compacted, is_damaged) =
-        partition.with_replica(|replica| (replica.log().options().compact, !replica.log().damage().is_empty()));
-    if !is_compacted {
+    if !partition.with_replica(|replica| replica.log().options().compact) {
         return None;
     }
     let now = broker.clock().for_ages();
@@ -283,8 +281,10 @@ fn progress(broker: &Broker, partition: &Arc<Partition>) -> Option<CompactionPro
         _ if cleaning_state.busy => CompactionState::Cleaning,
         (Some(reason), ..) => CompactionState::Uncleanable(reason.clone()),
         (_, _, Some(Err(error))) => CompactionState::Uncleanable(describe(error)),
-        (_, _, None) if is_damaged => CompactionState::Uncleanable("records are damaged".to_owned()),
-        (_, _, None) => CompactionState::Uncleanable("the log is offline".to_owned()),
+        (_, _, None) => CompactionState::Uncleanable(match partition.damage().first() {
+            Some(range) => CleanError::Damaged(range.from).to_string(),
+            None => "the log is offline".to_owned(),
+        }),
         _ if !broker.settings().log.cleaner_enabled => CompactionState::Disabled,
         (_, Some((_, reason)), _) => CompactionState::Failed(reason.clone()),
         _ if is_due => CompactionState::Due,

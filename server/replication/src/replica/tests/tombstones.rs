@@ -257,10 +257,12 @@ fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_el
         write(&mut a, key, Some("old"));
     }
     catch_up(&mut b, &mut a);
+    tell(&mut a, alone(1, 2));
     for key in ["replaced", "last"] {
         write(&mut a, key, Some("lost"));
     }
     compact(&mut a);
+    tell(&mut c, alone(1, 2));
     // This replica is in the middle of its copy, so it has the gap but none of the lost records.
     fetch_changed(&mut c, &mut a, |answer| {
         if let Fetched::Records { records, .. } = answer {
@@ -272,12 +274,12 @@ fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_el
         (1, 1, 2)
     );
     for replica in [&mut a, &mut b, &mut c] {
-        let unclean_epoch = Some(LeaderEpoch::new(2));
+        let unclean_epoch = Some(LeaderEpoch::new(3));
         tell(
             replica,
             PartitionState {
                 unclean_epoch,
-                ..alone(2, 2)
+                ..alone(2, 3)
             },
         );
     }
@@ -285,6 +287,7 @@ fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_el
     assert_eq!(first_offset(&a), 0);
     assert!(!a.log().saved_tails().unwrap().is_empty());
     write(&mut b, "next", Some("new"));
+    catch_up(&mut a, &mut b);
     catch_up(&mut c, &mut b);
     assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (0, 3));
 }
