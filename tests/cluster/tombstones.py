@@ -113,7 +113,8 @@ def value_that_lost_records_had_replaced_survives_an_unclean_election(cluster, a
 
 @scenario
 def corruption_that_the_cleaner_finds_is_repaired(cluster, admin):
-    leader, follower, _ = cluster.form(controllers=1, brokers=2, settings={"log.cleaner.backoff.ms": 20})
+    settings = {"log.cleaner.backoff.ms": 20, "millstream.log.scrub.bytes.per.second": 0}
+    leader, follower, _ = cluster.form(controllers=1, brokers=2, settings=settings)
     topic = admin.create("users", [1, 2], configs=COMPACTED)
     topic.write("personal data", key="kept")
     # The cleaner leaves the only segment alone, and nothing else reads a follower's records.
