@@ -389,9 +389,7 @@ fn round(cleaner: &Cleaner, job: &Job) -> Result<Tally, RoundError> {
     let now = broker.clock().for_ages();
     let limits = limits(broker);
     // After a crash and an unclean election, the high watermark tells whether lost records have replaced others here.
-    broker
-        .directories()
-        .write_checkpoints(std::slice::from_ref(partition))?;
+    broker.directories().write_high_watermark(partition)?;
     let mut cleaning = partition.with_replica(|replica| replica.begin_cleaning(&job.backlog, limits, now));
     let mut pending = 0;
     let mut pace = |bytes: usize| {

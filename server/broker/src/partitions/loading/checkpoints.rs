@@ -75,6 +75,17 @@ impl LogDirectories {
         Ok(())
     }
 
+    /// Writes only the checkpoint of this partition's directory, so that a failure of another does not stop its cleaning.
+    pub(crate) fn write_high_watermark(&self, partition: &Partition) -> Result<(), LogDirectoriesError> {
+        let (mut state, place) = (self.lock(), partition.place());
+        if let Some(at) = state.places.get(&place).copied().filter(|_| !partition.is_deleted()) {
+            let directory = &mut state.directories[at].log_directory;
+            directory.set_high_watermark(&place, partition.ends().high_watermark);
+            directory.write_high_watermarks()?;
+        }
+        Ok(())
+    }
+
     /// Returns the checkpointed high watermark of an open log.
     pub(crate) fn high_watermark_of(&self, place: &TopicPartition) -> Offset {
         let state = self.lock();
