@@ -160,17 +160,19 @@ impl Cluster {
         }
     }
 
-    /// A segment becomes corrupt, while the cleaner of this replica or another lags. The repair may have to wait for an operator,
+    /// A segment becomes corrupt, while the cleaner of this replica or those of the others lag. The repair may have to wait for an operator,
     /// but it must not change the values.
     fn survive_bit_rot(&mut self) {
         let partition = self.around.checkers.image.topics.partition(TOPIC, COMPACTED_PARTITION);
         let replicas = partition.map(|it| it.replicas.clone()).unwrap_or_default();
-        let [id, lagging] = [(); 2].map(|()| self.around.world.random.pick(&replicas));
-        if let Some(process) = &mut node(&mut self.nodes, lagging).process {
-            process.broker.has_cleaner = false;
-            let lag = self.around.world.random.millis(0..3000);
-            self.run_for(lag);
+        let random = &mut self.around.world.random;
+        let (id, others_lag) = (random.pick(&replicas), random.percent(60));
+        let lag_max_ms = random.pick(&[1200, 3000]);
+        let lag = random.millis(300..lag_max_ms);
+        for process in self.nodes.values_mut().filter_map(|it| it.process.as_mut()) {
+            process.broker.has_cleaner = (process.id.node == id) == others_lag;
         }
+        self.run_for(lag);
         if let Some(process) = &mut node(&mut self.nodes, id).process {
             process.broker.rot(&mut self.around.world).expect("the disk works");
             self.run_for(REPAIR_PERIOD);
