@@ -32,6 +32,9 @@ impl Cluster {
                 false => self.survive_unclean_election(),
             }
         } else if scenario.compacts {
+            if random.percent(40) && self.is_healthy() {
+                self.survive_missed_tombstones();
+            }
             self.survive_bit_rot();
         }
     }
@@ -158,6 +161,18 @@ impl Cluster {
         while let Some(event) = self.around.world.next_until(end) {
             self.handle(event);
         }
+    }
+
+    /// A follower is restored from a snapshot that is older than tombstones which the leader has removed.
+    fn survive_missed_tombstones(&mut self) {
+        let Some((_, [follower, _])) = self.replicas(COMPACTED_PARTITION) else {
+            return;
+        };
+        node(&mut self.nodes, follower).take_snapshot(&mut self.around);
+        self.run_for(ABSENCE / 2);
+        node(&mut self.nodes, follower).restore_snapshot(&mut self.around);
+        self.heal();
+        self.recover();
     }
 
     /// A segment becomes corrupt, while the cleaner of this replica or those of the others lag. The repair may have to wait for an operator,
