@@ -70,6 +70,7 @@ impl Cluster {
             readers: BTreeMap::new(),
             cleaned_to: BTreeMap::new(),
             is_quiet: false,
+            has_one_key: false,
             unheard: Vec::new(),
             dead: None,
             doomed_leaders: 0,

@@ -21,6 +21,8 @@ pub(crate) struct Surroundings {
     pub(crate) cleaned_to: BTreeMap<BrokerId, Option<Offset>>,
     /// Whether the clients have stopped writing.
     pub(crate) is_quiet: bool,
+    /// Whether all records of the compacted partition have the same key and no producer id. Compaction leaves one gap then.
+    pub(crate) has_one_key: bool,
     /// The brokers whose fetches from leaders get lost.
     pub(crate) unheard: Vec<BrokerId>,
     /// The node that does not start.

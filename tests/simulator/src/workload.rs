@@ -11,7 +11,7 @@ use crate::random::Random;
 
 const PRODUCERS: usize = 3;
 /// The keys of a compacted partition. With this many, a deleted key stays deleted for some seconds.
-const KEYS: usize = 24;
+pub(crate) const KEYS: usize = 24;
 pub(crate) const RECORDS_PER_BATCH: i32 = 2;
 
 /// One batch of one producer.
@@ -58,8 +58,8 @@ impl Workload {
 }
 
 /// Builds a batch with unique values, for a write or for a producer that uses acks=1 and never retries.
-/// Records with keys may be tombstones.
-pub(crate) fn batch(write: Option<Write>, has_keys: bool, random: &mut Random, now: Timestamp) -> Bytes {
+/// The records have one of `keys` keys, or none. Those with keys may be tombstones.
+pub(crate) fn batch(write: Option<Write>, keys: Option<usize>, random: &mut Random, now: Timestamp) -> Bytes {
     let producer = write.map(|write| BatchProducer {
         id: ProducerId::new(write.producer),
         epoch: ProducerEpoch::ZERO,
@@ -71,8 +71,8 @@ pub(crate) fn batch(write: Option<Write>, has_keys: bool, random: &mut Random, n
     });
     for _ in 0..write.map_or(1, |_| RECORDS_PER_BATCH) {
         let value = random.next_u64().to_be_bytes();
-        let key = has_keys.then(|| [random.below(KEYS) as u8]);
-        let value = (!has_keys || random.percent(60)).then_some(&value[..]);
+        let key = keys.map(|keys| [random.below(keys) as u8]);
+        let value = (key.is_none() || random.percent(60)).then_some(&value[..]);
         batch
             .append(now, key.as_ref().map(|it| &it[..]), value, &[])
             .expect("the record is small");

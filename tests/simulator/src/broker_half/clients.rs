@@ -38,9 +38,10 @@ impl BrokerHalf {
                     .map_err(anyhow::Error::msg)?;
                 continue;
             }
-            let wait = random.percent(75) && replica.state().has_enough_in_sync();
+            let wait = random.percent(75) && replica.state().has_enough_in_sync() && !around.has_one_key;
             let write = wait.then(|| around.workload.next_write(*index, random));
-            let batch = workload::batch(write, is_compacted, random, now);
+            let keys = if around.has_one_key { 1 } else { workload::KEYS };
+            let batch = workload::batch(write, is_compacted.then_some(keys), random, now);
             let produced = Produced {
                 batch: batch[..].into(),
                 wait,

@@ -100,28 +100,37 @@ impl Cluster {
     }
 
     /// A leader crashes with uncommitted records. Its successor compacts the records at the same offsets, and the third replica
-    /// copies that gap and leads when the first one catches up.
+    /// copies that gap and leads when the first one catches up. No later gap may follow, or the first one copies the log again.
     fn survive_copied_gap(&mut self) {
         let Some((first, followers)) = self.replicas(COMPACTED_PARTITION) else {
             return;
         };
         self.note(&format!("node {first} writes records that nobody copies"));
         self.around.unheard = self.scenario.ids();
-        self.run_for(2 * RECOVERY_CHECK_INTERVAL);
+        self.run_for(3 * RECOVERY_CHECK_INTERVAL);
         node(&mut self.nodes, first).kill(&mut self.around);
+        self.around.is_quiet = true;
         self.heal();
-        self.run_for(ABSENCE);
-        let Some((second, _)) = self.replicas(COMPACTED_PARTITION) else {
-            return;
-        };
+        let leader = |it: &Cluster| Some(it.replicas(COMPACTED_PARTITION)?.0);
+        self.run_until(|it| leader(it).is_some_and(|it| it != first));
+        (self.around.is_quiet, self.around.has_one_key) = (false, true);
+        self.run_for(3 * RECOVERY_CHECK_INTERVAL);
+        (self.around.is_quiet, self.around.has_one_key) = (true, false);
+        self.run_for(ABSENCE / 2);
+
+        let second = leader(self);
+        self.set_cleaners(|_| false);
         self.around.unheard = vec![first];
         self.run_for(ABSENCE / 2);
-        if followers.contains(&second) {
+        if let Some(second) = second.filter(|it| followers.contains(it)) {
             node(&mut self.nodes, second).kill(&mut self.around);
             self.heal();
             self.run_for(ABSENCE / 2);
         }
         self.around.unheard.clear();
+        self.run_for(ABSENCE / 2);
+        self.set_cleaners(|_| true);
+        self.around.is_quiet = false;
         self.recover();
     }
 
@@ -184,13 +193,17 @@ impl Cluster {
         let (id, others_lag) = (random.pick(&replicas), random.percent(60));
         let lag_max_ms = random.pick(&[1200, 3000]);
         let lag = random.millis(300..lag_max_ms);
-        for process in self.nodes.values_mut().filter_map(|it| it.process.as_mut()) {
-            process.broker.has_cleaner = (process.id.node == id) == others_lag;
-        }
+        self.set_cleaners(|node| (node == id) == others_lag);
         self.run_for(lag);
         if let Some(process) = &mut node(&mut self.nodes, id).process {
             process.broker.rot(&mut self.around.world).expect("the disk works");
             self.run_for(REPAIR_PERIOD);
+        }
+    }
+
+    fn set_cleaners(&mut self, has_cleaner: impl Fn(BrokerId) -> bool) {
+        for process in self.nodes.values_mut().filter_map(|it| it.process.as_mut()) {
+            process.broker.has_cleaner = has_cleaner(process.id.node);
         }
     }
 
