@@ -1,5 +1,5 @@
-//! Reports to health what is wrong in the log directories: corrupt and truncated records, deleted files, strays and a
-//! checkpoint that cannot be written.
+//! Reports to health what is wrong in the log directories: corrupt and truncated records, deleted files, strays, logs that
+//! cannot be compacted and a checkpoint that cannot be written.
 //!
 //! A replica whose files another program has deleted takes no more records. It hands over and is refilled if it can
 //! ([`crate::withdrawal`]). Otherwise it serves reads from its open files, which may be the last copy.
@@ -34,6 +34,7 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
             if check == 0 {
                 check_replicas(&broker);
                 check_strays(&broker);
+                faults.set(FaultKind::Uncleanable, Vec::from_iter(uncleanable_logs(&broker)));
             }
         })
         .await;
@@ -104,6 +105,28 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
             .to_owned(),
         nodes: vec![broker.id()],
         partitions,
+    })
+}
+
+fn uncleanable_logs(broker: &Broker) -> Option<ClusterFault> {
+    let all = broker.partitions().all().into_iter();
+    let failed = Vec::from_iter(all.filter_map(|it| Some((it.place(), it.cleaning_state().uncleanable.clone()?))));
+    let (id, causes) = (
+        broker.id(),
+        failed.iter().map(|(place, cause)| format!("{place} ({cause})")),
+    );
+    (!failed.is_empty()).then(|| ClusterFault {
+        kind: FaultKind::Uncleanable,
+        detail: format!(
+            "Broker {id} has stopped compacting {}. These logs keep growing.",
+            first_few(causes, failed.len())
+        ),
+        remedy: format!(
+            "Remove the cause and restart broker {id}. If a batch cannot be read, `millstream log verify` finds it, and \
+             `millstream topic trim` deletes the log up to there."
+        ),
+        nodes: vec![id],
+        partitions: failed.iter().map(|(place, _)| place.clone()).collect(),
     })
 }
 
@@ -254,6 +277,20 @@ mod tests {
             remove_truncated_reports(&broker);
             assert_eq!(truncated_records(&broker).is_some(), is_fault, "{topic}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_log_that_the_cleaner_has_given_up_is_a_fault() {
+        let temporary = tempfile::tempdir().unwrap();
+        let broker = broker(temporary.path());
+        let partition = lead(&broker, "a", LogOptions::default(), |_| {});
+        assert_eq!(uncleanable_logs(&broker), None);
+        partition.cleaning_state().uncleanable = Some("the cause".to_owned());
+        let fault = uncleanable_logs(&broker).unwrap();
+        assert!(
+            fault.detail.contains("stopped compacting a-0 (the cause)."),
+            "{fault:?}"
+        );
     }
 
     #[tokio::test]

@@ -121,7 +121,8 @@ pub struct ClusterHealth {
 pub struct ClusterFault {
     /// `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
     /// `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
-    /// `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration` or `stray_partitions`.
+    /// `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
+    /// `uncleanable_partitions` or `stray_partitions`.
     pub code: &'static str,
     /// `critical` if requests fail now, otherwise `warning`.
     pub severity: &'static str,

@@ -1372,7 +1372,8 @@ export interface components {
             /**
              * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
-             *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration` or `stray_partitions`.
+             *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
+             *     `uncleanable_partitions` or `stray_partitions`.
              */
             code: string;
             /** @description What is wrong, and why. */

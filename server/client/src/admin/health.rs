@@ -28,6 +28,7 @@ pub enum FaultKind {
     ReplacedVoter,
     LaggingVoter,
     StandaloneConfiguration,
+    Uncleanable,
     StrayPartitions,
 }
 
@@ -50,6 +51,7 @@ impl FaultKind {
             FaultKind::ReplacedVoter => "replaced_voter",
             FaultKind::LaggingVoter => "lagging_voter",
             FaultKind::StandaloneConfiguration => "standalone_configuration",
+            FaultKind::Uncleanable => "uncleanable_partitions",
             FaultKind::StrayPartitions => "stray_partitions",
         }
     }

@@ -17,12 +17,13 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 5] = [
+const KINDS: [FaultKind; 6] = [
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,
     FaultKind::StrayPartitions,
     FaultKind::CorruptRecords,
+    FaultKind::Uncleanable,
 ];
 
 impl ClusterFault {

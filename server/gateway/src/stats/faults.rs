@@ -129,6 +129,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         FaultKind::CorruptRecords => format!("Broker {id} has corrupt records in {}", counted(count, "partition")),
         FaultKind::TruncatedRecords => format!("Broker {id} has set committed records aside"),
         FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
+        FaultKind::Uncleanable => format!("Broker {id} cannot compact {}", counted(count, "partition")),
         FaultKind::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
         FaultKind::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
         FaultKind::FullDisk => format!("A disk of broker {id} is full"),

@@ -303,8 +303,8 @@ impl Fault {
             | Fault::OffsetMoved
             | Fault::EpochGoesBack { .. }
             | Fault::EndBelowRecoveryPoint { .. } => {
-                "Replace the disk if it is faulty. Consumers can continue by seeking past these offsets. To recover \
-                 the records, stop the node and restore the file from a backup"
+                "Replace the disk if it is faulty. A running node copies these records from another replica. Without \
+                 one, seek past these offsets, or stop the node and restore the file from a backup"
             }
             Fault::OffsetGap { .. } => {
                 "If the topic was ever compacted, no action is needed. Otherwise stop the node and restore the files \
