@@ -560,8 +560,9 @@ def a_restore_fails_only_if_it_needs_deleted_changelog_records(node):
     module = node.upload("window-aggregates")
     node.deploy("a", topics=False, module=module)
     node.send("a-in", [("k", "1")])
-    node.await_count("a-changelog", 3)
-    node.trim("a-changelog", 3)
+    node.await_status("a", position=1)
+    end = len(node.read("a-changelog"))
+    node.trim("a-changelog", end)
     node.server.stop()
     node.server.start()
     node.send("a-in", [("m", "1")])
@@ -569,7 +570,7 @@ def a_restore_fails_only_if_it_needs_deleted_changelog_records(node):
     node.server.stop()
     shutil.rmtree(node.stores)
     node.server.start()
-    node.await_log("before offset 3 were deleted")
+    node.await_log(f"before offset {end} were deleted")
     status = node.await_status("a", state="stopped")
     assert status["state"] == "failed" and "a-changelog" in status["tasks"][0]["reason"], status
     # The remedy that the reason names.

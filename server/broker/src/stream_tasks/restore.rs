@@ -95,7 +95,11 @@ impl Job {
         let fetched = parts
             .client
             .fetch(&parts.context, &self.changelog, Start::Offset(last), &limits);
-        let fetched = fetched.await.map_err(|error| Halt::Again(describe(&error)))?;
+        let fetched = match fetched.await {
+            // That commit has been deleted, and only the local store has it.
+            Err(client::Error::OutOfRange { log_start, .. }) if last < log_start => return Ok([None; 2]),
+            fetched => fetched.map_err(|error| Halt::Again(describe(&error)))?,
+        };
         let last = fetched.records.first().filter(|record| record.offset == last);
         Ok(last.and_then(changelog::epochs).unwrap_or_default())
     }
