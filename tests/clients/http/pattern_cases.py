@@ -120,7 +120,8 @@ def tables_and_joins_keep_their_state():
         assert lookup.total("lag") == 0
 
         call("POST", f"/api/v1/topics/{changes}/partitions", {"count": 3}, ok=204)
-        server.wait_for(lambda: lookup.status()["state"] == "failed", "the join notices that its sides differ")
+        server.wait_for(lambda: {it["state"] for it in lookup.status()["tasks"]} == {"stopped"}, "the join notices that its sides differ")
+        assert lookup.status()["state"] == "failed"
         assert any("same number of partitions" in task.get("reason", "") for task in lookup.status()["tasks"])
         call("GET", f"{lookup.path}/state?key=a").problem(409, "task_failed")
         call("POST", f"/api/v1/topics/{events}/partitions", {"count": 3}, ok=204)

@@ -161,7 +161,18 @@ impl TaskBoard {
         async move {
             let task =
                 task.ok_or_else(|| QueryError::Unavailable("the task is moving to another broker".to_owned()))?;
-            task.queries.ask(task.status().phase, query).await
+            let mut changes = task.changes.subscribe();
+            let mut answer = std::pin::pin!(task.queries.ask(query));
+            // The task may stop while the query waits.
+            loop {
+                if let Some(error) = super::queries::refusal(task.status().phase) {
+                    return Err(error);
+                }
+                tokio::select! {
+                    answer = &mut answer => return answer,
+                    _ = changes.changed() => {}
+                }
+            }
         }
     }
 

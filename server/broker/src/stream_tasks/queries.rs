@@ -36,14 +36,7 @@ impl Default for Queries {
 }
 
 impl Queries {
-    pub(super) async fn ask(&self, phase: TaskPhase, query: StateQuery) -> Result<StatePage, QueryError> {
-        let unavailable = |why: &str| QueryError::Unavailable(format!("the task {why}"));
-        match phase {
-            TaskPhase::Running | TaskPhase::Paused => {}
-            TaskPhase::Restoring => return Err(unavailable("is restoring its state")),
-            TaskPhase::BackingOff { reason } => return Err(unavailable(&format!("is backing off: {reason}"))),
-            TaskPhase::Stopped { reason } => return Err(unavailable(&format!("has stopped: {reason}"))),
-        }
+    pub(super) async fn ask(&self, query: StateQuery) -> Result<StatePage, QueryError> {
         let (answer, answered) = oneshot::channel();
         let asked = async {
             self.sender.send(Query { query, answer }).await.ok()?;
@@ -62,6 +55,20 @@ impl Queries {
     pub(super) fn waiting(&self) -> Option<Query> {
         self.receiver.try_lock().ok()?.try_recv().ok()
     }
+}
+
+/// Why a task in this phase answers no query.
+pub(super) fn refusal(phase: TaskPhase) -> Option<QueryError> {
+    match phase {
+        TaskPhase::Running | TaskPhase::Paused => None,
+        TaskPhase::Restoring => Some(unavailable("is restoring its state")),
+        TaskPhase::BackingOff { reason } => Some(unavailable(&format!("is backing off: {reason}"))),
+        TaskPhase::Stopped { reason } => Some(unavailable(&format!("has stopped: {reason}"))),
+    }
+}
+
+fn unavailable(why: &str) -> QueryError {
+    QueryError::Unavailable(format!("the task {why}"))
 }
 
 impl Job {
