@@ -9,7 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use metadata::config_keys::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
 use metadata::image::{ConfigResource, ConfigResourceType};
-use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicName};
+use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
 use protocol::Text;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -208,6 +208,14 @@ impl Broker {
 
     pub(crate) fn view(&self) -> View {
         self.view.borrow().clone()
+    }
+
+    /// A topic's id and partition count in the metadata that this broker has applied.
+    #[must_use]
+    pub fn id_and_partitions(&self, topic: &TopicName) -> Option<(TopicId, usize)> {
+        let view = self.view.borrow();
+        let topic = view.image.topics.by_name(topic.as_str())?;
+        Some((topic.id, topic.partitions.len()))
     }
 
     pub(crate) fn set_view(&self, view: View) {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use model::{BrokerId, ErrorCode, GroupId, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -117,8 +117,12 @@ struct MetadataCache {
     coordinators: BTreeMap<GroupId, BrokerId>,
 }
 
+/// Returns the id and the partition count that a topic has now.
+type CurrentTopic = dyn Fn(&TopicName) -> Option<(TopicId, usize)> + Send + Sync;
+
 pub(crate) struct Routing {
     age_max: Duration,
+    current: OnceLock<Box<CurrentTopic>>,
     known: Mutex<MetadataCache>,
     /// Held during a metadata request, so that concurrent cache misses cause one request.
     asking: tokio::sync::Mutex<()>,
@@ -128,6 +132,7 @@ impl Routing {
     pub(crate) fn new(age_max: Duration) -> Self {
         Routing {
             age_max,
+            current: OnceLock::new(),
             known: Mutex::default(),
             asking: tokio::sync::Mutex::default(),
         }
@@ -150,11 +155,10 @@ impl Routing {
     }
 
     fn topic(&self, name: &TopicName) -> Option<Arc<Topic>> {
-        self.known()
-            .topics
-            .get(name)
-            .filter(|(_, since)| self.is_fresh(*since))
-            .map(|(topic, _)| topic.clone())
+        let (topic, since) = self.known().topics.get(name)?.clone();
+        let cached = Some((topic.id, topic.partitions.len()));
+        let is_current = self.current.get().is_none_or(|current| current(name) == cached);
+        (is_current && self.is_fresh(since)).then_some(topic)
     }
 
     fn learn_brokers(&self, brokers: Brokers) -> Arc<Brokers> {
@@ -212,6 +216,12 @@ impl Routing {
 }
 
 impl Client {
+    /// Lets a node's own client notice at once that a topic has more partitions, or was deleted or created again. `current`
+    /// returns a topic's id and partition count. Only the first call has an effect.
+    pub fn follow(&self, current: impl Fn(&TopicName) -> Option<(TopicId, usize)> + Send + Sync + 'static) {
+        self.routing().current.get_or_init(|| Box::new(current));
+    }
+
     /// Returns a topic's metadata, cached for at most [`crate::Options::metadata_age_max`].
     ///
     /// # Errors

@@ -130,6 +130,8 @@ impl BrokerRole {
                 ..client::Options::default()
             },
         );
+        let node = broker.broker().clone();
+        client.follow(move |topic| node.id_and_partitions(topic));
         let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER)));
         let history_file = Some(data_directory.join(HISTORY_FILE));
         let plugins = Plugins::start(
