@@ -188,3 +188,10 @@ def a_reset_applies_exactly_what_it_previewed():
     reset(group, 404, to="plan", plan=[plan[0] | {"partition": 2}]).problem(404, "unknown_topic_or_partition")
     reset(f"{group}-typo", 404, to="latest").problem(404, "group_id_not_found")
     assert committed(group) == [10, 1]
+
+
+@case
+def a_reset_without_a_topic_covers_the_partitions_that_have_no_commit():
+    group = new_group(topic(3), partitions=[2])
+    assert [it["partition"] for it in reset(group, to="shift", shift=0).json["partitions"]] == [2]
+    assert [(it["partition"], it["old"]) for it in reset(group, to="latest").json["partitions"]] == [(0, None), (1, None), (2, 0)]

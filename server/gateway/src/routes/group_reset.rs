@@ -2,7 +2,7 @@
 //!
 //! A preview can be sent back as a plan. The plan is applied unchanged or refused, and repeating it does no harm.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use axum::Json;
@@ -39,7 +39,7 @@ pub(crate) struct ResetOffsets {
     shift: Option<i64>,
     /// The `partitions` of a dry run.
     plan: Option<Vec<PlannedOffset>>,
-    /// Reset this topic, also if the group has no offsets in it. Defaults to all partitions with a committed offset.
+    /// Reset this topic, also if the group has no offsets in it. Defaults to all topics with a committed offset.
     topic: Option<String>,
     /// Reset only these partitions of `topic`.
     partitions: Option<Vec<i32>>,
@@ -266,7 +266,17 @@ async fn plan(
     named: Option<Vec<TopicPartition>>,
 ) -> Result<Changes, Problem> {
     let committed = client.group_offsets(context, id, None, false).await?;
-    let partitions = named.unwrap_or_else(|| committed.keys().cloned().collect());
+    let partitions = match (named, target) {
+        (Some(named), _) => named,
+        (None, Target::Shift(_)) => committed.keys().cloned().collect(),
+        (None, _) => {
+            let mut all = Vec::new();
+            for topic in BTreeSet::from_iter(committed.keys().map(|it| &it.topic)) {
+                all.extend(partitions_of(&client.describe_topic(context, topic).await?));
+            }
+            all
+        }
+    };
     if partitions.is_empty() {
         return Err(Problem::field(
             "topic",

@@ -321,11 +321,12 @@ async fn partitions_to_move(
     args: &SeekArgs,
     before: &BTreeMap<TopicPartition, CommittedOffset>,
 ) -> anyhow::Result<BTreeSet<TopicPartition>> {
-    if args.topics.is_empty() {
-        return Ok(before.keys().cloned().collect());
-    }
+    let topics = match args.topics.is_empty() {
+        true => BTreeSet::from_iter(before.keys().map(|it| &it.topic)),
+        false => BTreeSet::from_iter(&args.topics),
+    };
     let mut partitions = BTreeSet::new();
-    for name in &args.topics {
+    for name in topics {
         let topic = session.client.describe_topic(&session.context, name).await?;
         let of = |index| TopicPartition {
             topic: name.clone(),
