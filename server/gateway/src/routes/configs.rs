@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
-use super::parameters::{Caller, NamedTopic, Parameters};
+use super::parameters::{Caller, NamedTopic, Parameters, check_writable};
+use super::topics::is_own_topic;
 use crate::bodies::SmallBody;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -129,6 +130,9 @@ pub(crate) async fn alter(
     let wanted: AlterConfigs<'_> = body.parse()?;
     let mut changes = Vec::new();
     for (key, value) in wanted.configs {
+        if key == "cleanup.policy" && is_own_topic(&name) {
+            check_writable(&gateway, &name)?;
+        }
         changes.push(match config_text(&key, value)? {
             Some(text) => ConfigChange::Set(key, text),
             None => ConfigChange::Unset(key),

@@ -5,10 +5,12 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use client::CallContext;
 use model::{BrokerId, GroupId, TopicName};
+use plugin::deployment::CHANGELOG_SUFFIX;
 use plugin::{Digest, ProcessorName};
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
 
+use super::topics::is_own_topic;
 use crate::gateway::Gateway;
 use crate::guard::ConnectionAddresses;
 use crate::problem::Problem;
@@ -72,6 +74,31 @@ impl FromRequestParts<Gateway> for NamedTopic {
         let Named(name) = Named::from_request_parts(parts, gateway).await?;
         topic_name(&name).map(NamedTopic)
     }
+}
+
+/// Like [`NamedTopic`], for a route that changes the records or partitions. Refuses the node's own topics and changelogs.
+pub(crate) struct WritableTopic(pub(crate) TopicName);
+
+impl FromRequestParts<Gateway> for WritableTopic {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
+        let NamedTopic(topic) = NamedTopic::from_request_parts(parts, gateway).await?;
+        check_writable(gateway, &topic).map(|()| WritableTopic(topic))
+    }
+}
+
+pub(super) fn check_writable(gateway: &Gateway, topic: &TopicName) -> Result<(), Problem> {
+    let processor = topic.as_str().strip_suffix(CHANGELOG_SUFFIX);
+    let processor = processor.and_then(|name| ProcessorName::new(name.to_owned()).ok());
+    let detail = match processor.filter(|name| gateway.plugins.processor(name).is_some()) {
+        Some(name) => {
+            format!("topic {topic} holds the state of processor {name}; to reset that state, replay the processor")
+        }
+        None if is_own_topic(topic) => format!("topic {topic} is internal and cannot be changed through this API"),
+        None => return Ok(()),
+    };
+    Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail))
 }
 
 /// The processor that the path names.

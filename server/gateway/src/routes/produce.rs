@@ -15,7 +15,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use utoipa::{IntoParams, ToSchema};
 
 use super::outgoing::WriteFormats;
-use super::parameters::{Caller, NamedTopic, Parameters};
+use super::parameters::{Caller, Parameters, WritableTopic};
 use super::positions;
 use crate::bodies::{JSON, NDJSON, OCTET_STREAM, RawBytes, RecordsBody, at_most, essence, unsupported};
 use crate::format::Format;
@@ -108,7 +108,7 @@ pub(crate) struct Produced {
 pub(crate) async fn produce(
     State(gateway): State<Gateway>,
     Caller(context): Caller,
-    NamedTopic(topic): NamedTopic,
+    WritableTopic(topic): WritableTopic,
     Parameters(wanted): Parameters<ProduceParameters>,
     request: Request,
 ) -> Result<Response, Problem> {

@@ -113,6 +113,19 @@ impl TestServer {
         (status, body)
     }
 
+    /// Writes a record as another node would, which the HTTP API refuses for the node's own topics.
+    async fn write_as_node(&self, topic: &str, key: String, value: String) {
+        let client = Client::in_process(self.node.clone(), BrokerId::new(NODE_ID), Options::default());
+        let producer = client::Producer::new(client, client::CallContext::anonymous(), Default::default());
+        let record = client::ProduceRecord {
+            key: Some(key.into()),
+            value: Some(value.into()),
+            ..Default::default()
+        };
+        let topic = TopicName::new(topic).unwrap();
+        producer.send(&topic, vec![record]).await.unwrap().remove(0).unwrap();
+    }
+
     async fn read(&self, target: &str) -> (u16, String) {
         let (status, _, body) = self.call("GET", &format!("/api/v1/topics/{target}"), "", "").await;
         (status, body)

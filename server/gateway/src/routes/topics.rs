@@ -17,7 +17,7 @@ use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
 use super::configs::{Config, config_text, shown};
-use super::parameters::{Caller, NamedTopic, Parameters, checked_limit, topic_name};
+use super::parameters::{Caller, NamedTopic, Parameters, WritableTopic, checked_limit, topic_name};
 use crate::bodies::SmallBody;
 use crate::compaction::PartitionCompaction;
 use crate::gateway::Gateway;
@@ -352,7 +352,7 @@ pub(super) fn is_own_topic(name: &TopicName) -> bool {
 pub(crate) async fn add_partitions(
     State(gateway): State<Gateway>,
     Caller(context): Caller,
-    NamedTopic(name): NamedTopic,
+    WritableTopic(name): WritableTopic,
     Parameters(how): Parameters<ChangeParameters>,
     body: SmallBody,
 ) -> Result<StatusCode, Problem> {

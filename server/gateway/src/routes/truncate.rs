@@ -7,7 +7,7 @@ use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::parameters::{Caller, NamedTopic};
+use super::parameters::{Caller, WritableTopic};
 use crate::bodies::{SmallBody, at_most};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -65,7 +65,7 @@ pub(crate) struct TruncatedPartition {
 pub(crate) async fn truncate(
     State(gateway): State<Gateway>,
     Caller(context): Caller,
-    NamedTopic(topic): NamedTopic,
+    WritableTopic(topic): WritableTopic,
     body: SmallBody,
 ) -> Result<Json<Truncated>, Problem> {
     let wanted: Truncate = body.parse()?;

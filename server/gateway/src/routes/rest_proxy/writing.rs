@@ -96,6 +96,7 @@ pub(super) fn changeable(topic: TopicName) -> Result<TopicName, Problem> {
 /// Creates a missing topic if the broker would create it for a Kafka producer, which the REST Proxy is.
 pub(super) async fn destination(call: &Call) -> Result<TopicName, Problem> {
     let topic = changeable(call.topic_name()?)?;
+    crate::routes::parameters::check_writable(&call.gateway, &topic)?;
     let Err(error) = call.client().topic(&call.context, &topic).await else {
         return Ok(topic);
     };

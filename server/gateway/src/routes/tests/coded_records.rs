@@ -252,8 +252,10 @@ async fn a_serde_that_cannot_run_hides_nothing_and_writes_nothing() {
     server.write("one", r#"{"value":1}"#).await;
     // Simulate another node binding a plugin that this node cannot start.
     let digest = crate::fake_plugins::digest_of(SERDE.as_bytes());
-    let record = format!(r#"{{"key":"topic/one","value":{{"value_serde":"{digest}","config":{{"unwelcome":""}}}}}}"#);
-    server.write(plugin::deployment::DEPLOYMENTS_TOPIC, &record).await;
+    let value = format!(r#"{{"value_serde":"{digest}","config":{{"unwelcome":""}}}}"#);
+    server
+        .write_as_node(plugin::deployment::DEPLOYMENTS_TOPIC, "topic/one".into(), value)
+        .await;
     let (status, body) = server.write("one", r#"{"value":2}"#).await;
     assert!(
         status == 503 && body.contains("plugin_unavailable") && body.contains("`unwelcome` is set"),

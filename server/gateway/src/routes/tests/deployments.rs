@@ -150,14 +150,10 @@ async fn two_uploads_of_one_module_at_once_both_succeed() {
 async fn an_upload_that_broke_off_is_made_whole_by_the_next() {
     let server = TestServer::open(Limits::default()).await;
     server.module("\0asm aggregator other").await;
-    let piece = format!(
-        r#"{{"key":"{}/000000","value":"\u0000asm aggr"}}"#,
-        digest_of(AGGREGATOR.as_bytes())
-    );
-    let body = format!(r#"{{"records":[{piece}]}}"#);
-    let target = format!("/api/v1/topics/{PLUGINS_TOPIC}/records?value_format=text");
-    assert_eq!(server.call("POST", &target, JSON, &body).await.0, 200);
     let digest = digest_of(AGGREGATOR.as_bytes()).to_string();
+    server
+        .write_as_node(PLUGINS_TOPIC, format!("{digest}/000000"), "\0asm aggr".into())
+        .await;
     assert_eq!(server.json("GET", &format!("modules/{digest}"), "").await.0, 404);
     assert_eq!(server.module(AGGREGATOR).await, digest);
     assert_eq!(server.json("GET", &format!("modules/{digest}"), "").await.0, 200);
