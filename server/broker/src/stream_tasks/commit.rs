@@ -2,8 +2,10 @@
 //!
 //! A result that the output topic rejects permanently (too large or invalid) becomes a dead letter, so that it cannot
 //! block its partition. A permanently rejected dead letter is retried without its content, and finally dropped and
-//! logged. A changelog that is too small for a commit stops the task. After any other error, the task is restored and
-//! repeats the step.
+//! logged. A changelog that is too small for a commit stops the task. The task waits for a missing topic. After any
+//! other error, it is restored and repeats the step.
+
+use std::time::Duration;
 
 use client::conditional::{Append, ConditionalBatch};
 use client::{Outcome, ProduceRecord, RecordError};
@@ -12,8 +14,10 @@ use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::Window;
 use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use plugin::logs::Level;
+use plugin::running::TaskPhase;
 use streams::emit::window_headers;
 use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
+use tracing::warn;
 
 use super::changelog;
 use super::dead_letters::{self, own_headers};
@@ -27,6 +31,7 @@ const REFUSALS_LOGGED_MAX: usize = 10;
 const LETTER_ATTEMPTS_MAX: usize = 3;
 /// A larger commit is encoded on the blocking pool, so that it does not delay clients.
 const INLINE_RECORDS_MAX: usize = 10_000;
+const MISSING_TOPIC_PAUSE: Duration = Duration::from_millis(500);
 
 impl Job {
     /// Returns when all records are acknowledged. Counts the results that the output topic rejects.
@@ -207,11 +212,32 @@ impl Job {
         sent.map_err(|error| cannot_write(topic, error.code(), describe(&error)))
     }
 
+    /// Waits while the topic is missing. A restore would write the uncommitted results again at each retry.
     async fn partitions(&self, topic: &TopicName) -> Result<i32, Halt> {
-        let parts = &self.parts;
-        let found = parts.client.topic(&parts.context, topic).await;
-        let found = found.map_err(|error| cannot_write(topic, error.code(), describe(&error)))?;
-        Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX))
+        let (parts, mut commands, mut has_waited) = (&self.parts, self.commands.clone(), false);
+        loop {
+            commands.mark_unchanged();
+            let error = match parts.client.topic(&parts.context, topic).await {
+                Ok(found) => {
+                    if has_waited {
+                        self.place.set_phase(TaskPhase::Running);
+                    }
+                    return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
+                }
+                Err(error) => error,
+            };
+            let reason = write_failure(topic, error.code(), describe(&error));
+            if error.code() != ErrorCode::UnknownTopicOrPartition || !self.may_run() {
+                return Err(Halt::Again(reason));
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                warn!(plugin = %self.name, partition = %self.partition(), reason, "task waits for a topic");
+                self.log(Level::Warn, reason.clone(), Vec::new());
+                self.place.set_phase(TaskPhase::BackingOff { reason });
+            }
+            // The next round handles both the end of the pause and a command.
+            drop(tokio::time::timeout(MISSING_TOPIC_PAUSE, commands.changed()).await);
+        }
     }
 
     fn sender(&self) -> dead_letters::Sender<'_> {
@@ -278,12 +304,16 @@ impl ResultEncoder {
 }
 
 fn cannot_write(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> Halt {
-    Halt::Again(match code {
+    Halt::Again(write_failure(topic, code, error))
+}
+
+fn write_failure(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> String {
+    match code {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
             format!("cannot write to {topic}: the topic does not exist; create it, or deploy the processor again")
         }
         _ => format!("cannot write to {topic}: {error}"),
-    })
+    }
 }
 
 /// Whether the record itself caused the error, so that a retry would fail again.
