@@ -5,8 +5,8 @@ import "unsafe"
 // Transform filters, maps and routes rows one at a time.
 type Transform struct {
 	Descriptor
-	// Row writes any number of rows. An error rejects the row. Its output is dropped, but its changes to stores and
-	// timers are kept.
+	// Row writes any number of rows. An error rejects the row. Its output and its changes to stores and
+	// timers are dropped.
 	Row func(row Row, output *Output) error
 	// OnTimer is called when a timer from SetTimer is due. It can be nil.
 	OnTimer func(timer Timer, output *Output)

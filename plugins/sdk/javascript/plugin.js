@@ -19,8 +19,8 @@
 /**
  * @typedef {object} Transform
  * @property {string[]} [stores]
- * @property {(row: Row, output: Output) => void} transform Throw to reject the row. Its output is dropped, but its
- *   changes to stores and timers are kept.
+ * @property {(row: Row, output: Output) => void} transform Throw to reject the row. Its output and its
+ *   changes to stores and timers are dropped.
  * @property {(timer: Timer, output: Output) => void} [onTimer]
  */
 

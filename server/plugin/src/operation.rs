@@ -152,10 +152,11 @@ pub struct TableSpec {
     pub count_by: Option<String>,
 }
 
-/// Copies each record with a field of its value as the key.
+/// Copies each record with a field of its value as the key, or with its own key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RekeySpec {
+    /// Empty for the record's own key.
     pub field: String,
 }
 
@@ -273,7 +274,13 @@ impl Operation {
             "not allowed with processing time, which always follows the clock",
         )?;
         let names = [
-            ("rekey.field", self.rekey.as_ref().map(|rekey| &rekey.field)),
+            (
+                "rekey.field",
+                self.rekey
+                    .as_ref()
+                    .map(|rekey| &rekey.field)
+                    .filter(|it| !it.is_empty()),
+            ),
             (
                 "table.count_by",
                 self.table.as_ref().and_then(|table| table.count_by.as_ref()),
@@ -453,7 +460,11 @@ mod tests {
                 r#""time":"processing","idle_after_ms":5"#.to_owned(),
                 Some("idle_after_ms"),
             ),
-            (r#""rekey":{"field":""}"#.to_owned(), Some("rekey.field")),
+            (r#""rekey":{"field":""}"#.to_owned(), None),
+            (
+                format!(r#""rekey":{{"field":"{}"}}"#, "a".repeat(256)),
+                Some("rekey.field"),
+            ),
             (format!(r#""join":{{{lookup},"kind":"outer"}}"#), Some("join.kind")),
             (
                 format!(r#""join":{{{lookup},"kind":"left","grace_ms":5}}"#),

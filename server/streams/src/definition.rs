@@ -16,7 +16,10 @@ const DURATION_MS_MAX: i64 = TIME_MS_MAX / 4;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Definition {
     Transform,
-    Rekey { field: String },
+    /// Without a field, records keep their key.
+    Rekey {
+        field: Option<String>,
+    },
     Aligned(Aligned),
     Sliding(Sliding),
     Session(Session),
@@ -89,7 +92,7 @@ impl Definition {
                 count_by: table.count_by.clone(),
             }),
             Operation { rekey: Some(rekey), .. } => Definition::Rekey {
-                field: rekey.field.clone(),
+                field: Some(rekey.field.clone()).filter(|it| !it.is_empty()),
             },
             _ => Definition::Transform,
         })
@@ -123,6 +126,18 @@ impl Definition {
             | Definition::Sliding(Sliding { emit, .. })
             | Definition::Session(Session { emit, .. }) => Some(*emit),
             _ => None,
+        }
+    }
+
+    /// Whether a row from a fast clock could make other rows late, or fire their timers early.
+    pub(crate) fn closes_by_time(&self) -> bool {
+        match self {
+            Definition::Rekey { .. } | Definition::TableTable(_) => false,
+            Definition::Aligned(aligned) => aligned.windows != Windows::Global,
+            Definition::Table(Table { history_ms, .. }) | Definition::StreamTable(StreamTable { history_ms, .. }) => {
+                history_ms.is_some()
+            }
+            _ => true,
         }
     }
 
@@ -202,7 +217,7 @@ impl fmt::Display for Definition {
                         CalendarUnit::Week => "week",
                         CalendarUnit::Month => "month",
                     };
-                    write!(f, "calendar {unit} zone={} grace={grace_ms}", zone.name())
+                    write!(f, "calendar {unit} zone={} grace={grace_ms}", zone.name)
                 }
                 Windows::Global => write!(f, "global"),
             },

@@ -14,7 +14,7 @@
 //! - Stream time and positions never decrease, and every commit includes them.
 //! - A commit follows the output of the changes that it holds, so one transaction could cover both.
 //! - A closed window is deleted in the first commit after its final result and never reopens.
-//! - A failed plugin call has no effect.
+//! - A failed plugin call has no effect, nor has a row that a transform rejects.
 
 mod aligned;
 mod cache;
@@ -35,6 +35,7 @@ mod transform;
 mod work;
 
 pub use effect::{Commit, DeadLetter, DeadLetterSource, Delivery, Effect, Refusal, Refused, ResultRow};
+pub use merge::TOMBSTONE_RUN_MAX;
 pub use operator::Plugin;
 pub use options::{InvalidTimestamps, Limits, TaskOptions};
 pub use restore::{Restoration, RestoreError};

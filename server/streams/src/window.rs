@@ -107,7 +107,7 @@ impl Windows {
         let end = match self {
             Windows::Tumbling(tumbling) => after(tumbling.size_ms()),
             Windows::Hopping(hopping) => after(hopping.size_ms()),
-            Windows::Calendar(calendar) => calendar.of(start).end,
+            Windows::Calendar(calendar) => calendar.end(start),
             Windows::Global => GLOBAL.end,
         };
         Window { start, end }

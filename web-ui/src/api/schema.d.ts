@@ -2438,7 +2438,7 @@ export interface components {
         };
         /** @description Copies each record with a new key, so that the output is partitioned by that key. */
         ProcessorRekey: {
-            /** @description The JSON field that holds the key. */
+            /** @description The JSON field that holds the key, such as `order.customer`. If it is empty, each record keeps its own key. */
             field: string;
         };
         /**
@@ -2953,7 +2953,7 @@ export interface components {
              * @enum {string}
              */
             to: "earliest" | "latest" | "time" | "offset" | "shift" | "plan";
-            /** @description Reset this topic, also if the group has no offsets in it. Defaults to all partitions with a committed offset. */
+            /** @description Reset this topic, also if the group has no offsets in it. Defaults to all topics with a committed offset. */
             topic?: string | null;
         };
         /** @description A result that is changed, missing or extra. */

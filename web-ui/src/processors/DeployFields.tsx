@@ -207,7 +207,7 @@ function JoinFields({ form }: FormProps) {
 }
 
 function KeyField({ form }: FormProps) {
-  return <JsonField form={form} field="rekeyField" label="New key" hint="The JSON field that holds the key" />;
+  return <JsonField form={form} field="rekeyField" label="New key" hint="A JSON field, such as order.customer. Empty keeps each key." />;
 }
 
 function TimeFields({ form }: FormProps) {

@@ -22,7 +22,7 @@ export function NoResults({ processor }: { processor: Processor }) {
 
 /** The fields that the processor itself reads, with a value for each. */
 function fieldsOf({ rekey, table, time }: Processor): Record<string, number> {
-  const key = rekey?.field ?? table?.count_by;
+  const key = rekey?.field || table?.count_by;
   return {
     ...(key !== undefined && { [key]: 1 }),
     ...(time.startsWith("field:") && { [time.slice("field:".length)]: PAGE_LOADED_AT }),

@@ -17,7 +17,7 @@ export function operationText({ window, join, table, rekey }: Processor): string
     window && windowText(window),
     join && joinText(join),
     table && (table.count_by === undefined ? "the latest value of each key" : `changes in the number of keys by “${table.count_by}”`),
-    rekey && `the field “${rekey.field}” becomes the key`,
+    rekey && (rekey.field === "" ? "each record keeps its key" : `the field “${rekey.field}” becomes the key`),
     history !== undefined && `${formatDuration(history)} of history`,
     grace && `${formatDuration(grace)} grace`,
   ];

@@ -22,7 +22,6 @@ it.each<[Partial<Draft>, string]>([
   [{ kind: "join" }, "join.with"],
   [{ kind: "join", joinWith: "right", grace: "1" }, "join.grace_ms"],
   [{ kind: "table", history: "1" }, "table.history_ms"],
-  [{ kind: "rekey" }, "rekey.field"],
   [{ time: "field" }, "time"],
   [{ idleAfter: "0" }, "idle_after_ms"],
 ])("%j is an error at %s", (part, field) => {
@@ -49,6 +48,7 @@ it.each<[Processor["kind"], Partial<Spec>]>([
   ["join", { join: { type: "table-table", with: "r", kind: "outer" } }],
   ["table", { table: { history_ms: 0, count_by: "city" }, time: "append" }],
   ["rekey", { rekey: { field: " id" } }],
+  ["rekey", { rekey: { field: "" } }],
 ])("saving an unchanged %s changes nothing: %j", (kind, part) => {
   const spec = { input: "in", output: "out", from: "offset:5", time: "record", max_future_ms: 5, config: {}, ...part };
   const filled = draftOf(spec.module ? module : undefined, { ...spec, name: "p", kind } as Processor);

@@ -101,7 +101,7 @@ function operationOf(draft: Draft, read: Reader, grace: number | undefined): Par
     case "table":
       return { table: { history_ms: read.optionalDuration("history"), count_by: read.text("countBy") } };
     case "rekey":
-      return { rekey: { field: read.text("rekeyField", "Enter a field") ?? "" } };
+      return { rekey: { field: read.text("rekeyField") ?? "" } };
   }
 }
 

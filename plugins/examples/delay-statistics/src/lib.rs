@@ -1,7 +1,7 @@
 //! Count, minimum and average of a numeric field per window, such as a flight delay or stock price.
 //!
 //! Rows are grouped by their key, or by the field `key_field`. Event time is the record's timestamp, or the field
-//! `time_field`: milliseconds since 1970, or text such as `2001-01-14T21:55:00+01:00`.
+//! `time_field`: a Unix time, or text such as `2001-01-14T21:55:00+01:00`.
 
 use millstream_sdk::{
     Assigned, Descriptor, Firing, Key, Keying, Output, Plugin, Row, WindowAggregator, calendar, host, keyed_aggregator,
@@ -34,7 +34,7 @@ impl Plugin for DelayStatistics {
             )
             .optional(
                 "time_field",
-                "The field that holds the event time, as milliseconds since 1970 or a date and time. Defaults to the \
+                "The field that holds the event time, as a Unix time or a date and time. Defaults to the \
                  record timestamp.",
                 None,
             )
@@ -61,20 +61,21 @@ impl Keying for DelayStatistics {
                 timestamp: None,
             });
         }
-        let Value::Object(value) = parse(row)? else {
+        let value = parse(row)?;
+        if !value.is_object() {
             return Err("the value is not a JSON object".into());
-        };
+        }
         let key = match &self.key_field {
             None => Key::Kept,
-            Some(name) => match value.get(name) {
+            Some(name) => match field(&value, name) {
                 None | Some(Value::Null) => Key::Nothing,
                 Some(Value::String(text)) => Key::Is(text.clone().into_bytes()),
                 Some(other) => Key::Is(other.to_string().into_bytes()),
             },
         };
         let timestamp = self.time_field.as_ref().map(|name| {
-            let time = match value.get(name) {
-                Some(Value::Number(number)) => number.as_i64(),
+            let time = match field(&value, name) {
+                Some(Value::Number(number)) => calendar::unix_millis(&number.to_string(), None).or(number.as_i64()),
                 Some(Value::String(text)) => calendar::parse_millis(text),
                 Some(_) => None,
                 None => return Err(missing(name)),
@@ -94,8 +95,7 @@ impl WindowAggregator for DelayStatistics {
 
     fn read(&self, row: &Row<'_>) -> Result<f64, String> {
         let value = parse(row)?;
-        let number = value
-            .get(&self.value_field)
+        let number = field(&value, &self.value_field)
             .ok_or_else(|| missing(&self.value_field))?
             .as_f64();
         number.ok_or_else(|| format!("field {:?} is not a number", self.value_field))
@@ -147,6 +147,13 @@ impl WindowAggregator for DelayStatistics {
         });
         output.row(Some(firing.key), Some(result.to_string().as_bytes()));
     }
+}
+
+/// A top-level field of exactly this name, or else a nested one such as `order.amount`.
+fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
+    value
+        .get(path)
+        .or_else(|| path.split('.').try_fold(value, |value, name| value.get(name)))
 }
 
 fn missing(field: &str) -> String {

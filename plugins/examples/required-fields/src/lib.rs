@@ -10,7 +10,8 @@ struct RequiredFields {
 impl Plugin for RequiredFields {
     fn describe() -> Descriptor {
         let doc = "Rejects records whose value is not a JSON object with the required fields.";
-        Descriptor::new("required-fields", "0.1.0", doc).required("fields", "Comma-separated field names.")
+        Descriptor::new("required-fields", "0.1.0", doc)
+            .required("fields", "Comma-separated field names, such as id,order.amount.")
     }
 
     fn start() -> Result<Self, String> {
@@ -28,7 +29,13 @@ impl Validator for RequiredFields {
         let Some(value) = row.value() else { return Ok(()) };
         let value: Map<String, Value> =
             serde_json::from_slice(value).map_err(|error| format!("the value is not a JSON object: {error}"))?;
-        match self.fields.iter().find(|name| !value.contains_key(*name)) {
+        let value = Value::Object(value);
+        let nested = |path: &str| path.split('.').try_fold(&value, |value, name| value.get(name));
+        match self
+            .fields
+            .iter()
+            .find(|path| value.get(path).or_else(|| nested(path)).is_none())
+        {
             None => Ok(()),
             Some(name) => Err(format!("the field {name:?} is missing")),
         }

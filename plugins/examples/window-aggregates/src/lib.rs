@@ -67,14 +67,14 @@ impl Plugin for WindowAggregates {
 impl Keying for WindowAggregates {
     /// A row whose value is null, or lacks the field, has no key.
     fn assign(&mut self, row: &Row<'_>) -> Result<Assigned, String> {
-        let Some(field) = &self.rekey_field else {
+        let Some(path) = &self.rekey_field else {
             return Ok(Assigned::default());
         };
         let key = match row.value().map(parse).transpose()? {
             None => Key::Nothing,
-            Some(Value::Object(mut fields)) => match fields.remove(field) {
+            Some(value) if value.is_object() => match field(&value, path) {
                 None | Some(Value::Null) => Key::Nothing,
-                Some(Value::String(text)) => Key::Is(text.into_bytes()),
+                Some(Value::String(text)) => Key::Is(text.clone().into_bytes()),
                 Some(other) => Key::Is(other.to_string().into_bytes()),
             },
             Some(_) => return Err("the value is not a JSON object".into()),
@@ -93,9 +93,9 @@ impl WindowAggregator for WindowAggregates {
             return Ok(Value::Null);
         }
         let mut value = row.value().map_or(Ok(Value::Null), parse)?;
-        if let Some(field) = &self.value_field {
-            let found = value.get_mut(field).map(Value::take);
-            value = found.ok_or_else(|| format!("the value has no field {field:?}"))?;
+        if let Some(path) = &self.value_field {
+            let found = field(&value, path).cloned();
+            value = found.ok_or_else(|| format!("the value has no field {path:?}"))?;
         }
         match (self.aggregate, &value) {
             (Aggregate::List, _) | (_, Value::Number(_)) => Ok(value),
@@ -161,6 +161,13 @@ impl WindowAggregator for WindowAggregates {
     fn fire(&self, firing: &Firing<'_>, accumulator: &Value, output: &mut Output) {
         output.row(Some(firing.key), Some(accumulator.to_string().as_bytes()));
     }
+}
+
+/// A top-level field of exactly this name, or else a nested one such as `order.amount`.
+fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
+    value
+        .get(path)
+        .or_else(|| path.split('.').try_fold(value, |value, name| value.get(name)))
 }
 
 fn parse(value: &[u8]) -> Result<Value, String> {

@@ -68,7 +68,7 @@ class Transform(Plugin, ABC):
 
     @abstractmethod
     def transform(self, row: Row, output: Output) -> None:
-        """Raise an exception to reject the row. Its output is dropped, but changes to stores and timers are kept."""
+        """Raise an exception to reject the row. Its output and its changes to stores and timers are dropped."""
 
     def on_timer(self, timer: Timer, output: Output) -> None:
         """Called when a timer from set_timer is due."""

@@ -33,6 +33,39 @@ pub fn parse_millis(text: &str) -> Option<i64> {
     Some(date * DAY_MS + time_of_day(time)? - offset(zone.trim_start())?)
 }
 
+/// Reads a Unix time in the unit `s`, `ms`, `us` or `ns`, and returns milliseconds. The number may have a fraction and an
+/// exponent.
+///
+/// Without a unit, 10 digits are seconds, 16 are microseconds and 19 are nanoseconds: in each unit, that is 2001 to 2262.
+/// Other large numbers are milliseconds. A number with fewer digits could be anything, and gives `None`.
+#[must_use]
+pub fn unix_millis(number: &str, unit: Option<&str>) -> Option<i64> {
+    let (decimal, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let (whole, fraction) = decimal.split_once('.').unwrap_or((decimal, ""));
+    let mut digits = whole.chars().chain(fraction.chars());
+    let digits = digits.try_fold(0i128, |sum, digit| {
+        sum.checked_mul(10)?.checked_add(digit.to_digit(10)?.into())
+    })?;
+    let exponent = i32::from(exponent.parse::<i8>().ok()?) - i32::from(u8::try_from(fraction.len()).ok()?);
+    let shifted = |by: i32| {
+        let factor = 10i128.checked_pow(by.unsigned_abs())?;
+        if by < 0 {
+            Some(digits / factor)
+        } else {
+            digits.checked_mul(factor)
+        }
+    };
+    let places = match (unit, shifted(exponent)?.checked_ilog10().map_or(0, |log| log + 1)) {
+        _ if whole.is_empty() => return None,
+        (Some("s"), _) | (None, 10) => 3,
+        (Some("us"), _) | (None, 16) => -3,
+        (Some("ns"), _) | (None, 19) => -6,
+        (Some("ms"), _) | (None, 11..) => 0,
+        _ => return None,
+    };
+    shifted(exponent + places)?.try_into().ok()
+}
+
 /// `2001-01-14`, in days since 1970.
 fn separated_date(text: &str) -> Option<i64> {
     let mut parts = text.splitn(3, ['-', '/']).map(number);
@@ -164,6 +197,29 @@ mod tests {
             ("Jan 1 2026", -36_000_000),
         ] {
             assert_eq!(parse_millis(text), Some(TEN_O_CLOCK + later_ms), "{text}");
+        }
+    }
+
+    #[test]
+    fn unix_times_are_read_in_every_unit() {
+        for (number, unit, millis) in [
+            ("1767261600", None, Some(TEN_O_CLOCK)),
+            ("1767261600.123", None, Some(TEN_O_CLOCK + 123)),
+            ("1.7672616005E+9", None, Some(TEN_O_CLOCK + 500)),
+            ("1767261600123", None, Some(TEN_O_CLOCK + 123)),
+            ("1767261600123.9", None, Some(TEN_O_CLOCK + 123)),
+            ("1767261600123999", None, Some(TEN_O_CLOCK + 123)),
+            ("1767261600123999999", None, Some(TEN_O_CLOCK + 123)),
+            ("1767261600", Some("ms"), Some(1_767_261_600)),
+            ("12.5", Some("s"), Some(12_500)),
+            ("2500", Some("us"), Some(2)),
+            ("999999999", None, None),
+            ("1767261600", Some("h"), None),
+            ("-1767261600", None, None),
+            ("1e99", None, None),
+            ("", Some("s"), None),
+        ] {
+            assert_eq!(unix_millis(number, unit), millis, "{number}");
         }
     }
 

@@ -11,8 +11,8 @@ pub trait Transform: Plugin {
     /// Writes any number of rows. They inherit the headers and the timestamp of `row`.
     ///
     /// # Errors
-    /// The reason for rejecting the row. It is sent to the dead-letter topic with the row. The row's output is
-    /// dropped, but its changes to stores and timers are kept.
+    /// The reason for rejecting the row. It is sent to the dead-letter topic with the row. The row's output and
+    /// its changes to stores and timers are dropped.
     fn transform(&mut self, row: &Row<'_>, output: &mut Output) -> Result<(), String>;
 
     /// Called when a timer from [`crate::timers::set`] is due.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use client::{FetchLimits, Fetched, Isolation, Start};
 use model::{LeaderEpoch, Monotonic, Offset, TopicPartition};
 use plugin::logs::Level;
+use plugin::operation::TimeSource;
 use streams::Task;
 use tracing::warn;
 
@@ -54,7 +55,11 @@ impl Inputs {
             epoch: epochs[input as usize],
             is_at_end: false,
         };
-        Inputs((0..).zip(task.positions()).map(reader).collect())
+        let mut readers: Vec<_> = (0..).zip(task.positions()).map(reader).collect();
+        if readers.len() > 1 && matches!(task.options().time, TimeSource::Field(_)) {
+            readers.iter_mut().for_each(|it| it.steps.look_past_tombstones());
+        }
+        Inputs(readers)
     }
 
     pub(super) fn epochs(&self) -> Epochs {

@@ -6,7 +6,11 @@
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex};
 use plugin::{Batch, BatchBuilder};
+use streams::task::TOMBSTONE_RUN_MAX;
 use tracing::warn;
+
+/// How far the tombstones at the end of a step may exceed its size.
+const TOMBSTONE_BYTES_MAX: usize = 16 << 20;
 
 /// Rows of one step, and the position after them.
 #[derive(Debug)]
@@ -26,6 +30,8 @@ pub(super) struct Steps {
     records: std::vec::IntoIter<Record>,
     fetched: Offset,
     has_backlog: bool,
+    /// How many tombstones the step ends with. `None` if it may end with one.
+    tombstones: Option<usize>,
 }
 
 impl Steps {
@@ -39,7 +45,13 @@ impl Steps {
             records: Vec::new().into_iter(),
             fetched: position,
             has_backlog: false,
+            tombstones: None,
         }
+    }
+
+    /// Lets a step go on until the row after its last tombstones, by which a join orders them.
+    pub(super) fn look_past_tombstones(&mut self) {
+        self.tombstones = Some(0);
     }
 
     /// Where to fetch once [`Steps::next`] has returned `None`.
@@ -67,13 +79,19 @@ impl Steps {
                         self.builder.reserve(rows_max, bytes_max);
                     }
                 }
-                let is_full = self.builder.len() >= rows_max || self.builder.arena_bytes() >= bytes_max;
+                let is_full = match self.tombstones {
+                    Some(1..TOMBSTONE_RUN_MAX) => self.builder.arena_bytes() >= bytes_max + TOMBSTONE_BYTES_MAX,
+                    _ => self.builder.len() >= rows_max || self.builder.arena_bytes() >= bytes_max,
+                };
                 if is_full || !push(&mut self.builder, record) {
                     assert!(!self.builder.is_empty(), "a record is smaller than an arena");
                     self.position = record.offset;
                     return Some(self.finish());
                 }
                 self.position = record.offset.plus(1);
+                self.tombstones = self
+                    .tombstones
+                    .map(|run| if record.value.is_none() { run + 1 } else { 0 });
             }
             self.records.next();
         }
@@ -84,7 +102,7 @@ impl Steps {
     }
 
     fn finish(&mut self) -> Step {
-        self.start = self.position;
+        (self.start, self.tombstones) = (self.position, self.tombstones.map(|_| 0));
         let empty = BatchBuilder::new(self.input, self.partition, self.position);
         Step {
             batch: std::mem::replace(&mut self.builder, empty).finish(),
@@ -156,6 +174,19 @@ mod tests {
         assert_eq!(cut(3, &[3, 5, 9], 12, 2), [(vec![3, 5], 9), (vec![9], 12)]);
         assert_eq!(cut(3, &[], 4, 2), [(vec![], 4)]);
         assert_eq!(cut(3, &[], 3, 2), []);
+    }
+
+    #[test]
+    fn a_step_can_go_on_until_the_row_after_its_tombstones() {
+        let mut steps = Steps::new(0, PartitionIndex::new(0), Offset::ZERO);
+        steps.look_past_tombstones();
+        let with_value = |offset| Record {
+            value: (offset == 0 || offset > 2).then(Bytes::new),
+            ..record(offset, Some("k"))
+        };
+        steps.add((0..7).map(with_value).collect(), Offset::new(7), Offset::new(7));
+        let sizes = std::iter::from_fn(|| Some(steps.next(2, 100)?.batch.len()));
+        assert_eq!(Vec::from_iter(sizes), [4, 2, 1]);
     }
 
     #[test]

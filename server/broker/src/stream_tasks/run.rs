@@ -11,11 +11,13 @@ use std::time::{Duration, Instant};
 
 use model::{Offset, PartitionIndex, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
+use plugin::json_field::split_unit;
 use plugin::logs::Level;
+use plugin::operation::{TimeSource, WindowSpec};
 use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
-use streams::{Definition, Effect, Task};
+use streams::{Calendar, Definition, Effect, Task};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
@@ -31,6 +33,9 @@ use crate::errors::describe;
 
 /// The interval at which a paused task refreshes the end offset of its input.
 const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Seconds that are read as milliseconds are below this.
+const FIRST_YEAR_MS: i64 = 365 * 86_400_000;
 
 /// A command from the supervisor to a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,6 +101,7 @@ pub(super) struct Job {
     pub(super) refused: u64,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
+    pub(super) has_warned_of_time_unit: bool,
 }
 
 impl Job {
@@ -108,6 +114,7 @@ impl Job {
         let mut back_off = BackOff::default();
         let version = self.deployment.version;
         self.log(Level::Info, format!("starting version {version}"), Vec::new());
+        self.log_time_zone_rules();
         loop {
             let halt = match self.go(&mut back_off).await {
                 Halt::Store(reason) => self.wipe(reason).await,
@@ -242,6 +249,7 @@ impl Job {
             let (effects, next);
             (task, call, effects) = self.call(task, call, size).await?;
             self.warn_of_partial_results(&task);
+            self.warn_of_time_unit(&task);
             (task, next) = self.execute(task, effects).await?;
             // The status never runs ahead of the changelog, so a crash does not move it back.
             if task.is_committed() {
@@ -286,6 +294,32 @@ impl Job {
                  partitions of {input} is processed separately; put a processor with --rekey before this one"
             );
             self.log(Level::Warn, message, Vec::new());
+        }
+    }
+
+    fn warn_of_time_unit(&mut self, task: &Task) {
+        if let TimeSource::Field(name) = &task.options().time
+            && !self.has_warned_of_time_unit
+            && task.stream_time().is_some_and(|time| time.millis() < FIRST_YEAR_MS)
+            && split_unit(name).is_none()
+        {
+            self.has_warned_of_time_unit = true;
+            let message = format!(
+                "the event times are in 1970; set time to field:{name}:s if they are seconds, or to field:{name}:ms if they \
+                 are milliseconds"
+            );
+            self.log(Level::Warn, message, Vec::new());
+        }
+    }
+
+    fn log_time_zone_rules(&self) {
+        if let Some(WindowSpec::Calendar { .. }) = self.deployment.operation.window {
+            let (level, advice) = match Calendar::has_old_rules(self.parts.broker.clock().now()) {
+                true => (Level::Warn, ", which are over a year old; upgrade Millstream"),
+                false => (Level::Info, ""),
+            };
+            let message = format!("using the time zone rules of {}{advice}", Calendar::rules_version());
+            self.log(level, message, Vec::new());
         }
     }
 

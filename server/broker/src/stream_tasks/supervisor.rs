@@ -296,6 +296,7 @@ impl Supervision {
             refused: 0,
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
+            has_warned_of_time_unit: false,
         };
         let task = self.tasks.spawn(job.run());
         self.keys.insert(task.id(), key.clone());

@@ -103,7 +103,7 @@ pub(crate) async fn prepare_topics(
         if lefts != rights {
             let reason = format!(
                 "both sides need the same number of partitions, but {} has {lefts} and {name} has {rights}; copy one of \
-                 them with a rekey processor",
+                 them with a rekey processor whose field is empty (`--repartition`)",
                 input.name
             );
             return Err(Problem::field(field, reason));

@@ -1,6 +1,5 @@
 //! `GET /api/v1/topics/{topic}/export`: streams all matches of a search as a file.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use axum::body::Body;
@@ -11,6 +10,7 @@ use chrono::{DateTime, SecondsFormat};
 use client::CallContext;
 use futures_util::stream::{StreamExt, iter, try_unfold};
 use model::TopicName;
+use plugin::json_field::JsonFields;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
@@ -29,7 +29,6 @@ use crate::stream_permit::StreamPermit;
 
 const PAGE_RECORDS_MAX: usize = 10_000;
 const COLUMNS_MAX: usize = 64;
-const PATH_DEPTH_MAX: usize = 16;
 const FIXED_COLUMNS: [&str; 8] = [
     "partition",
     "offset",
@@ -225,27 +224,14 @@ fn write_csv(out: &mut String, record: &ReadRecord, columns: &[String]) {
         .value
         .as_deref()
         .filter(|_| !columns.is_empty())
-        .map(members)
+        .and_then(|json| JsonFields::parse(json.get().as_bytes()).ok())
         .unwrap_or_default();
     csv::write_row(
         out,
         fixed
             .into_iter()
-            .chain(columns.iter().map(|path| cell_of(field(&object, path)))),
+            .chain(columns.iter().map(|path| cell_of(object.get(path)))),
     );
-}
-
-fn members(json: &RawValue) -> BTreeMap<String, &RawValue> {
-    serde_json::from_str(json.get()).unwrap_or_default()
-}
-
-/// A field whose name contains dots takes precedence over nested fields.
-fn field<'a>(object: &BTreeMap<String, &'a RawValue>, path: &str) -> Option<&'a RawValue> {
-    object.get(path).copied().or_else(|| {
-        let mut names = path.splitn(PATH_DEPTH_MAX, '.');
-        let top = *object.get(names.next()?)?;
-        names.try_fold(top, |json, name| members(json).remove(name))
-    })
 }
 
 fn cell_of(json: Option<&RawValue>) -> Cell<'_> {

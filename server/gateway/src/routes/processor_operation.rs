@@ -163,7 +163,7 @@ pub(crate) struct ProcessorTable {
 #[derive(ToSchema)]
 #[expect(dead_code, reason = "it only describes the JSON of a `RekeySpec`")]
 pub(crate) struct ProcessorRekey {
-    /// The JSON field that holds the key.
+    /// The JSON field that holds the key, such as `order.customer`. If it is empty, each record keeps its own key.
     field: String,
 }
 

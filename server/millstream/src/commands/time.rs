@@ -1,4 +1,4 @@
-//! Parses and formats points in time: RFC 3339, milliseconds since 1970, and times relative to now.
+//! Parses and formats points in time: RFC 3339, Unix times, and times relative to now.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -34,7 +34,8 @@ pub(crate) fn time_ms(text: &str, now: i64) -> Option<i64> {
     if let Some(ahead) = relative.strip_prefix('+') {
         return now.checked_add(duration_ms(ahead)?);
     }
-    digits(text, text.len())
+    plugin::calendar::unix_millis(text, None)
+        .or_else(|| digits(text, text.len()))
         .or_else(|| calendar_ms(text))
         .filter(|millis| *millis >= 0)
 }
@@ -122,6 +123,9 @@ mod tests {
         for text in [
             "1700000000000",
             "@1700000000000",
+            "1700000000",
+            "@1700000000.000",
+            "1700000000000000000",
             "2023-11-14T22:13:20Z",
             "2023-11-14t22:13:20.000999999z",
             "2023-11-14 22:13:20",
@@ -168,11 +172,11 @@ mod tests {
             (1_704_067_199_999, "2023-12-31T23:59:59.999Z"),
             (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
             (MILLIS_MAX, "9999-12-31T23:59:59.999Z"),
-            (i64::MAX, "9223372036854775807"),
         ] {
             assert_eq!(utc(millis), text);
             assert_eq!(time_ms(text, 0), Some(millis));
         }
+        assert_eq!(utc(i64::MAX), "9223372036854775807");
         assert_eq!(utc(-1), "1969-12-31T23:59:59.999Z");
     }
 }

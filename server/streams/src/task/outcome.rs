@@ -147,17 +147,17 @@ impl Core {
                 reason
             }
             Ok(time) => match self.future_rejection(time) {
-                Some(reason) => {
+                Some(reason) if self.options.definition.closes_by_time() => {
                     outcome.counters.future_rows += 1;
                     reason
                 }
-                None => match (assigned.key(row), self.key_bytes_max()) {
+                future => match (assigned.key(row), self.key_bytes_max()) {
                     (Some(key), limit) if key.len() > limit => {
                         format!("the key has {} bytes, the limit is {limit}", key.len())
                     }
                     (key, _) => {
                         outcome.has_changed_keys |= assigned.keys.is_some() && key.is_some() && key != row.key();
-                        return Ok(Some((key, time)));
+                        return Ok(Some((key, future.map_or(time, |_| self.time_of_future_row(time)))));
                     }
                 },
             },
@@ -166,12 +166,25 @@ impl Core {
         Ok(None)
     }
 
+    /// Running totals and joined tables give all later results of a key its latest time, which the output could reject.
+    fn time_of_future_row(&self, time: Timestamp) -> Timestamp {
+        match self.options.definition {
+            Definition::Aligned(_) | Definition::TableTable(_) => self.wall_clock.unwrap_or(time),
+            _ => time,
+        }
+    }
+
+    /// A tombstone has no time field. Its timestamp stands in, but may be that of a load of old rows, so it moves no clock.
+    #[inline]
+    pub(super) fn has_event_time(&self, row: &Row<'_>) -> bool {
+        !matches!(self.options.time, TimeSource::Field(_)) || row.value().is_some()
+    }
+
     /// `assigned` is the time from the record or the plugin. Fails with the reason to reject the row.
     #[inline]
     pub(super) fn event_time(&self, row: &Row<'_>, assigned: Timestamp) -> Result<Timestamp, String> {
         match (&self.options.time, row.value()) {
             (TimeSource::Record, _) => Ok(assigned),
-            // A tombstone has no fields.
             (TimeSource::Append, _) | (TimeSource::Field(_), None) => Ok(row.timestamp()),
             // A clock that is set back must not make rows late.
             (TimeSource::Processing, _) => Ok(self.wall_clock.max(self.stream_time).unwrap_or(assigned)),

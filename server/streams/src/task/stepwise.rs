@@ -45,8 +45,25 @@ struct Event<'a> {
     row: Row<'a>,
     key: Option<&'a [u8]>,
     time: i64,
+    /// See [`Core::has_event_time`].
+    has_time: bool,
     /// The accumulator of this row alone. Empty unless the operator aggregates.
     accumulator: Bytes,
+}
+
+impl Event<'_> {
+    /// The row as a value of a table. A tombstone without an event time is marked.
+    fn version(&self) -> Stored {
+        Stored {
+            is_marked: !self.has_time,
+            ..Stored::new(self.time, self.row.shared_value())
+        }
+    }
+
+    /// Whether `version` is a tombstone without an event time that was written before this row.
+    fn follows_tombstone(&self, version: &Stored) -> bool {
+        version.is_marked && version.time <= self.row.timestamp().millis()
+    }
 }
 
 trait Pattern: Send + Sync {
@@ -187,6 +204,7 @@ impl Operator for Stepwise {
                             row,
                             key,
                             time: time.millis(),
+                            has_time: call.core.has_event_time(&row),
                             accumulator,
                         },
                         call,

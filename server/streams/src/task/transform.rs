@@ -1,7 +1,8 @@
 //! Runs a transform: whole batches go to the plugin, which may keep state and set timers.
 //!
 //! An event-time timer fires right after the row that makes it due. A call that turns out to have gone past such a row
-//! is taken back and repeated up to it, so results do not depend on how rows are batched.
+//! is taken back and repeated up to it, so results do not depend on how rows are batched. The same is done for a rejected
+//! row if the call has changed the state.
 
 mod stores;
 
@@ -10,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use model::{Offset, Timestamp};
 use plugin::output::OUTPUT_BYTES_MAX;
 use plugin::state::{Clock, SharedState, StatePage, StateQuery, Timer};
-use plugin::{Batch, CallError, Output, OutputBounds, OutputRow, Transform};
+use plugin::{Batch, CallError, Output, OutputBounds, OutputRow, Row, Transform};
 
 use super::operator::{Core, Operator};
 use super::outcome::{Outcome, header_bytes, headers, reasons};
@@ -42,20 +43,15 @@ impl Transforming {
         Ok((returned?, earliest))
     }
 
-    /// Stream time after each row. An invalid or future time does not count, but its row is transformed all the same.
-    fn stream_times(&self, times: &[Result<Timestamp, String>]) -> Vec<Option<Timestamp>> {
-        let counts = |time: &Timestamp| {
-            (0..=TIME_MS_MAX).contains(&time.millis()) && self.core.future_rejection(*time).is_none()
-        };
-        let mut now = self.core.stream_time;
-        let advance = |time: &Result<Timestamp, String>| {
-            now = now.max(time.as_ref().ok().copied().filter(counts));
-            now
-        };
-        times.iter().map(advance).collect()
+    /// The time by which a row can move stream time. An invalid or future time does not count, but its row is transformed all
+    /// the same.
+    fn counted_time(&self, row: &Row<'_>) -> Option<Timestamp> {
+        let (time, core) = (row.timestamp(), &self.core);
+        let is_valid = (0..=TIME_MS_MAX).contains(&time.millis()) && core.future_rejection(time).is_none();
+        (is_valid && core.has_event_time(row)).then_some(time)
     }
 
-    /// Returns the outcome of all rows, or the number of rows after which a timer is due.
+    /// Returns the outcome of all rows, or the number of rows with which to repeat the call.
     fn transform(&mut self, rows: &Batch) -> Result<Result<Outcome, usize>, Setback> {
         let times: Vec<_> = rows
             .rows()
@@ -69,15 +65,19 @@ impl Transforming {
             outcome.give_up(&rows.row(0), reason.clone());
             return Ok(Ok(outcome));
         }
-        let stream_times = self.stream_times(&times);
+        let timed = rows.with_timestamps(times.into_iter().flatten());
+        let (before, counted) = (
+            outcome.stream_time,
+            Vec::from_iter(timed.rows().map(|row| self.counted_time(&row))),
+        );
         let rows_until = |due: Option<Timestamp>| {
-            let count = stream_times.partition_point(|now| due.is_none() || *now < due) + 1;
+            let due = Some(due?);
+            let count = counted.iter().position(|time| before.max(*time) >= due)? + 1;
             (count < rows.len()).then_some(count)
         };
         if let Some(count) = rows_until(self.core.entries.next_event_timer()?) {
             return Ok(Err(count));
         }
-        let timed = rows.with_timestamps(times.into_iter().flatten());
         let mut output = Output::of_rows(self.core.options.outputs, &timed);
         let (rejections, earliest) = self.call(|plugin, state| plugin.transform(&timed, state, &mut output))?;
         plugin::keying::check_rejections(&rejections, rows.len())?;
@@ -85,6 +85,12 @@ impl Transforming {
             return Ok(Err(count));
         }
         let (rejected, mut header_total) = (reasons(&rejections), 0);
+        if let Some(first) = rejected.keys().next().filter(|_| self.core.entries.written_bytes() > 0) {
+            if rows.len() > 1 {
+                return Ok(Err((*first).max(1)));
+            }
+            self.core.entries.roll_back();
+        }
         let latest = timed
             .rows()
             .map(|row| row.timestamp())
@@ -112,10 +118,11 @@ impl Transforming {
             }
             outcome.results.push(result);
         }
+        let accepted = (0..rows.len()).filter(|row| !rejected.contains_key(row));
+        outcome.stream_time = accepted.map(|row| counted[row]).fold(before, Option::max);
         for (row, reason) in rejected {
             outcome.give_up(&rows.row(row), reason);
         }
-        outcome.stream_time = stream_times.last().copied().flatten();
         outcome.check_results(&self.core.options)?;
         Ok(Ok(outcome))
     }

@@ -13,16 +13,16 @@ use crate::doubles::{Listing, PluginControls, Seen, listing};
 use crate::models::Record;
 use crate::operators::batch;
 
-const NOW: i64 = 1_000_000;
+pub(crate) const NOW: i64 = 1_000_000;
 
-fn trial(operation: &str, plugin: Plugin) -> Trial {
+pub(crate) fn trial(operation: &str, plugin: Plugin) -> Trial {
     let mut options = TaskOptions::of(&serde_json::from_str(operation).unwrap()).unwrap();
     (options.max_future_ms, options.limits.entries_per_row) = (Some(1_000), 5);
     Trial::new(options, plugin, Timestamp::from_millis(NOW)).unwrap()
 }
 
 /// Rows of the key `k`, from offset `first` on. An empty value is a tombstone.
-fn rows(input: u32, first: i64, rows: &[(&str, i64)]) -> Batch {
+pub(crate) fn rows(input: u32, first: i64, rows: &[(&str, i64)]) -> Batch {
     let record = |(offset, &(value, time)): (i64, &(&str, i64))| {
         let value = (!value.is_empty()).then(|| value.to_owned());
         Record {
@@ -36,7 +36,7 @@ fn rows(input: u32, first: i64, rows: &[(&str, i64)]) -> Batch {
     batch(&(first..).zip(rows).map(record).collect::<Vec<_>>())
 }
 
-fn values(trial: &mut Trial) -> Vec<String> {
+pub(crate) fn values(trial: &mut Trial) -> Vec<String> {
     trial
         .take()
         .results
@@ -82,7 +82,7 @@ fn processing_time_ignores_timestamps_and_closes_windows_by_the_clock() {
 
 #[test]
 fn two_inputs_are_merged_by_event_time_and_a_bad_time_holds_nothing_back() {
-    let join = r#"{"join":{"type":"stream-table","with":"t","kind":"left"},"time":"field:t"}"#;
+    let join = r#"{"join":{"type":"stream-table","with":"t","kind":"left","history_ms":99},"time":"field:t"}"#;
     let mut trial = trial(join, Plugin::Joiner(Box::new(JsonPairs)));
     let stream = rows(0, 0, &[(r#"{"t":1}"#, 90), (r#"{"t":5}"#, 90), (r#"{"t":8}"#, 90)]);
     let table = rows(

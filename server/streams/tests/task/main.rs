@@ -7,6 +7,8 @@ mod disk_store;
 #[cfg(test)]
 mod doubles;
 #[cfg(test)]
+mod event_times;
+#[cfg(test)]
 mod intervals;
 #[cfg(test)]
 mod models;

@@ -52,7 +52,7 @@ pub(crate) fn model(definition: &Definition, records: &[Record]) -> Model {
             Definition::StreamTable(rules) => model.stream_table(rules, record),
             Definition::TableTable(kind) => model.table_table(*kind, record),
             Definition::Table(rules) => model.table(rules, record),
-            Definition::Rekey { .. } => model.rekey(record),
+            Definition::Rekey { field } => model.rekey(field.is_some(), record),
             Definition::Transform => model.bursts(record),
             Definition::Aligned(_) => unreachable!("aligned windows have their own oracle"),
         }
@@ -288,9 +288,19 @@ impl Model {
         }
     }
 
-    fn rekey(&mut self, record: &Record) {
-        if let (Some(key), Some(value)) = (group(record), &record.value) {
-            self.give(Some(&key), (-1, -1), value, record.time);
+    fn rekey(&mut self, has_field: bool, record: &Record) {
+        let has_own_key = |row: &Record| group(row).as_deref() == row.key;
+        let keeps_keys = !has_field || (!self.accepted.is_empty() && self.accepted.iter().all(has_own_key));
+        let value = record.value.as_deref().unwrap_or_default();
+        match (group(record).filter(|_| has_field), &record.value, record.key) {
+            (Some(key), ..) => {
+                self.give(Some(&key), (-1, -1), value, record.time);
+                self.accepted.extend(record.key.map(|_| record.clone()));
+            }
+            (None, None, Some(_)) if !keeps_keys => self.dead.push(record.offset),
+            (None, None, Some(_)) => self.give(record.key, (-1, -1), value, record.time),
+            _ if !has_field => self.give(record.key, (-1, -1), value, record.time),
+            _ => {}
         }
     }
 
@@ -327,5 +337,6 @@ fn alone(row: &Record) -> [Option<&Record>; 2] {
 
 fn group(record: &Record) -> Option<String> {
     let value: serde_json::Value = serde_json::from_str(record.value.as_ref()?).unwrap();
-    Some(value.get("group")?.to_string())
+    let group = value.get("group").filter(|it| !it.is_null())?;
+    Some(group.as_str().map_or_else(|| group.to_string(), str::to_owned))
 }

@@ -34,13 +34,6 @@ impl Transform for Bursts {
                 return Err(Trap::new(TrapKind::Fault, "after the writes of earlier rows").into());
             }
             let Some(key) = key else { continue };
-            if row.value() == Some(Behaviour::Reject.value()) {
-                rejections.push(Rejection {
-                    row: index,
-                    reason: "no".into(),
-                });
-                continue;
-            }
             let count = state.get("counts", &key).unwrap().map_or(0, |count| count[0]);
             state.put("counts", &key, &[count + 1], None).unwrap();
             let at = Timestamp::from_millis(row.timestamp().millis() + BURST_MS);
@@ -52,7 +45,12 @@ impl Transform for Bursts {
                     tag: "end".into(),
                 })
                 .unwrap();
-            if count == 0 {
+            if row.value() == Some(Behaviour::Reject.value()) {
+                rejections.push(Rejection {
+                    row: index,
+                    reason: "after its writes".into(),
+                });
+            } else if count == 0 {
                 output.send(OutputRow {
                     origin: Some(index),
                     key: Some(key),
@@ -138,10 +136,12 @@ fn records(definition: &Definition, drawn: &Drawn) -> Vec<Record> {
         let conduct = |conduct: Behaviour| Some(String::from_utf8(conduct.value().to_vec()).unwrap());
         let value = match kind {
             0 if runs_user_code => conduct(Behaviour::Trap),
-            // A rejected row moves the stream time of a transform, which the model of windows does not expect.
-            1 if definition.emit().is_some() => conduct(Behaviour::Reject),
+            1 if runs_user_code => conduct(Behaviour::Reject),
             2..6 => None,
             6..9 => Some(format!(r#"{{"at":{offset}}}"#)),
+            9..23 if matches!(definition, Definition::Rekey { .. }) => {
+                Some(serde_json::json!({"group": key}).to_string())
+            }
             _ => Some(format!(r#"{{"at":{offset},"group":{}}}"#, kind % 2)),
         };
         Record {
@@ -298,7 +298,7 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
     );
     if !matches!(
         definition,
-        Definition::Table(_) | Definition::StreamTable(_) | Definition::TableTable(_)
+        Definition::Table(_) | Definition::StreamTable(_) | Definition::TableTable(_) | Definition::Rekey { .. }
     ) {
         let is_of_last_row = |key: &Bytes| key.windows(3).any(|part| part == b"~\0\0");
         let left: Vec<_> = shell
@@ -380,8 +380,8 @@ proptest! {
     }
 
     #[test]
-    fn rekeying(scenario in any_scenario()) {
-        check(Definition::Rekey { field: "group".to_owned() }, &scenario)?;
+    fn rekeying(has_field: bool, scenario in any_scenario()) {
+        check(Definition::Rekey { field: has_field.then(|| "group".to_owned()) }, &scenario)?;
     }
 
     #[test]

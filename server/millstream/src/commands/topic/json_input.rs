@@ -42,7 +42,9 @@ pub(super) fn parse(line: &[u8]) -> anyhow::Result<ProduceRecord> {
         .context("\"headers\" must be an array of objects with \"name\" and \"value\"")?;
     Ok(ProduceRecord {
         partition: field(&fields, "partition").map(partition).transpose()?,
-        timestamp: field(&fields, "timestamp").map(timestamp).transpose()?,
+        timestamp: field(&fields, "timestamp")
+            .map(|json| timestamp(json, fields.contains_key("offset")))
+            .transpose()?,
         key: payload(&fields, "key")?,
         value: payload(&fields, "value")?,
         headers: headers.iter().map(header).collect::<anyhow::Result<_>>()?,
@@ -76,10 +78,11 @@ fn partition(json: &str) -> anyhow::Result<PartitionIndex> {
         .context("\"partition\" must be a non-negative integer")
 }
 
-fn timestamp(json: &str) -> anyhow::Result<Timestamp> {
-    // Kafka's marker for a record without a timestamp.
-    if json == "-1" {
-        return Ok(Timestamp::from_millis(-1));
+/// A copy of a consumed record keeps its timestamp, even one that looks like seconds.
+fn timestamp(json: &str, is_copy: bool) -> anyhow::Result<Timestamp> {
+    // Kafka marks a record without a timestamp with -1.
+    if let Some(millis) = json.parse::<i64>().ok().filter(|it| *it == -1 || (is_copy && *it >= 0)) {
+        return Ok(Timestamp::from_millis(millis));
     }
     let millis = time_argument(&unquoted(json)?)
         .map_err(anyhow::Error::msg)
@@ -178,6 +181,19 @@ mod tests {
             (r#"{"value":1,"headers":[{}]}"#, "name"),
         ] {
             assert!(parse(line.as_bytes()).unwrap_err().to_string().contains(word), "{line}");
+        }
+    }
+
+    #[test]
+    fn seconds_are_recognized_unless_the_record_is_a_copy() {
+        for (line, millis) in [
+            (r#"{"value":1,"timestamp":1700000000}"#, 1_700_000_000_000),
+            (r#"{"value":1,"timestamp":1700000000,"offset":3}"#, 1_700_000_000),
+        ] {
+            assert_eq!(
+                parse(line.as_bytes()).unwrap().timestamp,
+                Some(Timestamp::from_millis(millis))
+            );
         }
     }
 }

@@ -61,7 +61,7 @@ pub(crate) struct ProduceArgs {
     /// Partition to write to. Default: chosen by key, or any available partition for records without a key.
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// Timestamp for every record: RFC 3339 (UTC if it has no zone), relative such as -90m, or milliseconds since 1970.
+    /// Timestamp for every record: RFC 3339 (UTC if it has no zone), relative such as -90m, or seconds or milliseconds since 1970.
     /// Default: now.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time_argument)]
     timestamp: Option<i64>,

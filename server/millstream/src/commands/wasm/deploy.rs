@@ -37,14 +37,14 @@ Examples:
 
 /// Create or update a processor.
 ///
-/// Without --window, --join, --table or --rekey, the module must be a transform. The topics that the processor writes to are created if they do not exist.
+/// Without --window, --join, --table, --rekey or --repartition, the module must be a transform. The topics that the processor writes to are created if they do not exist.
 #[derive(Args, Debug)]
 #[command(after_help = DEPLOY_EXAMPLES)]
 pub(crate) struct DeployArgs {
     /// Processor name.
     name: Processor,
     /// Module to run: a file to upload, or the digest of an uploaded module (a unique prefix is enough).
-    #[arg(short, long, value_name = "FILE|SHA256", required_unless_present_any = ["join", "table", "rekey"])]
+    #[arg(short, long, value_name = "FILE|SHA256", required_unless_present_any = ["join", "table", "rekey", "repartition"])]
     module: Option<String>,
     /// Topic to read.
     #[arg(short, long, value_name = "TOPIC", value_parser = topic_name)]
@@ -277,6 +277,7 @@ mod tests {
                 json!({"window": {"type": "global"}, "emit": "update"}),
             ),
             ("--table --history 1s", json!({"table": {"history_ms": 1000}})),
+            ("--repartition", json!({"rekey": {"field": ""}})),
             (
                 "--rekey user --time field:at",
                 json!({"rekey": {"field": "user"}, "time": "field:at"}),

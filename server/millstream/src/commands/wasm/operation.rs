@@ -81,11 +81,16 @@ pub(crate) struct OperationArgs {
     /// Copy each record with this JSON field as its key. Needs no module.
     #[arg(long, value_name = "FIELD", help_heading = "Joins and tables")]
     rekey: Option<String>,
+    /// Copy each record with its own key, to the partition that a Java producer would choose. Needs no module.
+    #[arg(long, conflicts_with_all = ["window", "join", "table", "rekey"], help_heading = "Joins and tables")]
+    repartition: bool,
 
     /// Grace period: how long a window or a join waits for late records. The default is 0ms.
     #[arg(short, long, value_name = "DURATION", value_parser = duration_argument, help_heading = "Time")]
     grace: Option<i64>,
     /// Origin of the event time: record (the default), field:NAME, append or processing.
+    ///
+    /// NAME may be nested, and may end with a unit: field:order.created:s. The units are s, ms, us and ns.
     #[arg(long, value_name = "SOURCE", help_heading = "Time")]
     time: Option<TimeSource>,
     /// After this long without a record, let stream time advance with the clock, so that the last windows close.
@@ -156,7 +161,7 @@ impl OperationArgs {
             "emit_interval_ms": self.emit_interval,
             "join": self.join.map(join),
             "table": self.table.then(table),
-            "rekey": self.rekey.as_ref().map(|field| json!({"field": field})),
+            "rekey": self.rekey.as_deref().or(self.repartition.then_some("")).map(|field| json!({"field": field})),
             "time": self.time.as_ref().map(ToString::to_string),
             "idle_after_ms": self.idle_after,
         })))

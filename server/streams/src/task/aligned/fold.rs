@@ -75,7 +75,7 @@ impl Aggregation {
                 outcome.refuse(&row, Refused::NullValue);
                 continue;
             }
-            if outcome.observe(event_time) {
+            if self.core.has_event_time(&row) && outcome.observe(event_time) {
                 folded.advances.push(Advance {
                     offset: row.offset(),
                     stream_time: event_time,

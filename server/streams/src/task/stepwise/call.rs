@@ -6,6 +6,7 @@ use plugin::state::Clock;
 use plugin::{Batch, Pane, Trap, TrapKind, Window};
 
 use super::Event;
+use super::rekey::SeenKeys;
 use super::results::Pending;
 use crate::store::ScanLimit;
 use crate::task::Refused;
@@ -24,6 +25,8 @@ pub(super) struct Call<'a> {
     pub cause: Option<(u32, Offset)>,
     /// The number of timers that have fired and of waiting results that were emitted.
     pub handled: usize,
+    /// Saves a rekey from reading its only entry for each row.
+    pub seen_keys: Option<SeenKeys>,
 }
 
 impl<'a> Call<'a> {
@@ -33,6 +36,7 @@ impl<'a> Call<'a> {
             cause: core.last_row,
             pending: Pending::default(),
             handled: 0,
+            seen_keys: None,
             core,
             plugin,
         }
@@ -139,9 +143,11 @@ impl<'a> Call<'a> {
         Ok(entries.last(from, to)?.is_none())
     }
 
-    /// Records an event time, and returns stream time.
-    pub(super) fn observe(&mut self, time: i64) -> i64 {
-        self.outcome.observe(Timestamp::from_millis(time));
+    /// Records the event's time, and returns stream time.
+    pub(super) fn observe(&mut self, event: &Event<'_>) -> i64 {
+        if event.has_time {
+            self.outcome.observe(Timestamp::from_millis(event.time));
+        }
         self.stream_time()
     }
 

@@ -35,7 +35,7 @@ impl Session {
 impl Pattern for Session {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
         let Some(key) = call.key(event) else { return Ok(()) };
-        let (time, now) = (event.time, call.observe(event.time));
+        let (time, now) = (event.time, call.observe(event));
         let sessions = Key::new(Table::Windows).bytes(key);
         let from = sessions
             .clone()

@@ -81,7 +81,7 @@ impl Pattern for Sliding {
         if call.value(event).is_none() {
             return Ok(());
         }
-        let (time, now) = (event.time, call.observe(event.time));
+        let (time, now) = (event.time, call.observe(event));
         if now >= self.closes_at(time) {
             call.late(event, now);
             return Ok(());

@@ -49,7 +49,7 @@ impl StreamStream {
 
 impl Pattern for StreamStream {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
-        let (input, time, now) = (event.row.input(), event.time, call.observe(event.time));
+        let (input, time, now) = (event.row.input(), event.time, call.observe(event));
         let Some(value) = call.value(event) else { return Ok(()) };
         let (own, (behind_ms, ahead_ms)) = (Side { value, time }, self.reach_ms(input));
         let (closes_at, is_preserved) = (time + ahead_ms + self.grace_ms + 1, is_preserved(self.kind, input));

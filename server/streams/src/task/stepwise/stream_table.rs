@@ -91,7 +91,7 @@ impl Pattern for StreamTable {
             headers: headers(&event.row),
         };
         let (due, offset) = (event.time + self.grace_ms, event.row.offset());
-        if call.observe(event.time) >= due || row.key.is_none() {
+        if call.observe(event) >= due || row.key.is_none() {
             return self.look_up(row, event.time, offset, call);
         }
         let entry = Key::new(Table::Waiting).number(offset.get());

@@ -40,23 +40,24 @@ impl Pattern for definition::Table {
                 return Ok(());
             }
         };
-        let (entry, now) = (Key::new(Table::Right).bytes(key), call.observe(event.time));
+        let (entry, now) = (Key::new(Table::Right).bytes(key), call.observe(event));
         if self.history_ms.is_some_and(|history_ms| event.time < now - history_ms) {
             call.late(event, now);
             return Ok(());
         }
         let needs_old = self.history_ms.is_some() || self.count_by.is_some();
         let old = if needs_old { call.entries().get(&entry)? } else { None };
-        let is_latest = self.history_ms.is_none() || old.as_ref().is_none_or(|old| old.time <= event.time);
+        let is_older = |old: &Stored| old.time <= event.time || event.follows_tombstone(old);
+        let is_latest = self.history_ms.is_none() || old.as_ref().is_none_or(is_older);
         let value = event.row.shared_value();
         match (&value, self.history_ms) {
             _ if !is_latest => {}
             (None, None) => call.entries().remove(&entry),
             (None, Some(history_ms)) => {
-                call.entries().put(&entry, &Stored::new(event.time, None));
+                call.entries().put(&entry, &event.version());
                 call.set_timer_again(event.time + history_ms + 1, &entry);
             }
-            (Some(_), _) => call.entries().put(&entry, &Stored::new(event.time, value.clone())),
+            (Some(_), _) => call.entries().put(&entry, &event.version()),
         }
         if self.count_by.is_none() {
             call.send(event.row.shared_key(), value, event.time).headers = headers(&event.row);

@@ -24,7 +24,7 @@ pub(super) struct TableTable {
 impl Pattern for TableTable {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
         let Some(key) = call.key(event) else { return Ok(()) };
-        call.observe(event.time);
+        call.observe(event);
         let input = event.row.input();
         let entry = Key::new(side_table(input)).bytes(key);
         let other = call.entries().get(&Key::new(side_table(1 - input)).bytes(key))?;

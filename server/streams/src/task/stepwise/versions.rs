@@ -7,6 +7,8 @@
 //! Right | key | time   ──►   the value from that time on, or null
 //! ```
 
+use plugin::operation::TimeSource;
+
 use super::Event;
 use super::call::Call;
 use crate::task::entries::successor;
@@ -24,12 +26,20 @@ impl Versions {
         let Some(now) = advance_table_time(event, self.history_ms, call)? else {
             return Ok(());
         };
-        let (versions, value) = (Key::new(Table::Right).bytes(key), event.row.shared_value());
+        let versions = Key::new(Table::Right).bytes(key);
         let entry = versions.clone().number(event.time);
-        if value.is_none() {
+        // A load of old rows has deleted the key and now writes it again.
+        while event.has_time
+            && matches!(call.core.options.time, TimeSource::Field(_))
+            && let Some((later, version)) = call.entries().last(&entry, &versions.clone().end())?
+            && event.follows_tombstone(&version)
+        {
+            call.entries().remove(&later);
+        }
+        if event.row.value().is_none() {
             call.set_timer_again(event.time + self.history_ms + 1, &entry);
         }
-        call.entries().put(&entry, &Stored::new(event.time, value));
+        call.entries().put(&entry, &event.version());
         // The last version at or before the start of the history still answers for that start.
         let start = versions.clone().number(now - self.history_ms + 1);
         if let Some((oldest_needed, _)) = call.entries().last(&versions, &start)? {
@@ -72,11 +82,12 @@ fn advance_table_time(event: &Event<'_>, history_ms: i64, call: &mut Call<'_>) -
         call.late(event, before);
         return Ok(None);
     }
-    if event.time > before {
-        call.entries()
-            .put(&Key::new(Table::Time), &Stored::new(event.time, None));
+    if event.time <= before || !event.has_time {
+        return Ok(Some(before));
     }
-    Ok(Some(before.max(event.time)))
+    call.entries()
+        .put(&Key::new(Table::Time), &Stored::new(event.time, None));
+    Ok(Some(event.time))
 }
 
 fn table_time(call: &mut Call<'_>) -> Result<i64, Setback> {
