@@ -13,6 +13,8 @@ use crate::Error;
 
 /// The limit on the decoded size of one read. The batch that crosses it is still decoded completely.
 const DECODED_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// How far a batch's record count is trusted for reserving memory.
+const RESERVED_RECORDS_MAX: usize = 8192;
 
 /// Decoded records and the next offset to read.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -155,6 +157,13 @@ impl<'a> Decoding<'a> {
         decoded.epoch = decoded.epoch.max(header.leader_epoch());
         let whole = self.bytes.slice_ref(batch.bytes());
         let is_hidden = self.filter.hides(&header, &whole) || header.attributes.is_control();
+        if !is_hidden {
+            let ahead = header.next_offset().since(position).min(header.record_count.into());
+            let room = records_max
+                .saturating_sub(decoded.records.len())
+                .min(RESERVED_RECORDS_MAX);
+            decoded.records.reserve(usize::try_from(ahead).unwrap_or(0).min(room));
+        }
         let is_whole = is_hidden || take_records(whole, position, records_max, decoded, decoded_bytes)?;
         if is_whole {
             decoded.next = header.next_offset();
