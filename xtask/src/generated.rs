@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use crate::root;
 
 pub(crate) fn openapi(arguments: &[String]) -> anyhow::Result<()> {
-    let test = "openapi::tests::the_committed_document_is_the_one_that_is_served";
+    let test = "openapi::generated::tests::the_committed_document_is_the_one_that_is_served";
     update(arguments, &["--package", "gateway", "--lib"], test)
 }
 

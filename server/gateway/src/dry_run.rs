@@ -2,27 +2,17 @@
 //!
 //! Routes without parameters ignore the query, and clients may rely on that. `DELETE …?dry_run=true` must not delete.
 
-use std::sync::LazyLock;
-
 use axum::extract::{MatchedPath, Request};
-use serde_json::Value;
 
-use crate::openapi::openapi;
+use crate::openapi::query_parameters;
 use crate::problem::Problem;
-
-static PATHS: LazyLock<Value> = LazyLock::new(|| serde_json::to_value(openapi().paths).unwrap_or_default());
 
 pub(crate) fn check(request: &Request) -> Result<(), Problem> {
     let query = request.uri().query().filter(|_| !request.method().is_safe());
     let Some((query, route)) = query.zip(request.extensions().get::<MatchedPath>()) else {
         return Ok(());
     };
-    let is_documented = |name: &str| {
-        let parameters = &PATHS[route.as_str()][request.method().as_str().to_ascii_lowercase()]["parameters"];
-        parameters
-            .as_array()
-            .is_some_and(|all| all.iter().any(|it| it["name"] == name))
-    };
+    let is_documented = |name: &str| query_parameters(route.as_str(), request.method()).contains(&name);
     let mut pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     match pairs.find(|(name, value)| means_dry_run(name) && *value != "false" && !is_documented(name)) {
         Some((name, _)) => Err(Problem::invalid(format!(

@@ -4,6 +4,18 @@
 //! cluster and depends on neither the broker nor the log. It reads plugin status through [`plugin::RunningPlugins`] and
 //! changes deployments by writing records. [`Limits`] and named constants bound the cost of a request.
 
+#![cfg_attr(
+    not(test),
+    allow(
+        dead_code,
+        unused_imports,
+        reason = "some types only describe the API; the test build uses them and checks these lints"
+    )
+)]
+
+#[cfg(not(test))]
+extern crate schema_attributes as utoipa;
+
 mod bodies;
 pub mod cluster_documents;
 mod coders;
@@ -46,5 +58,4 @@ mod fake_plugins;
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 pub use gateway::{Build, Figure, Figures, GatewayParts, Limits, Readiness};
 pub use hosts::AllowedHosts;
-pub use openapi::{openapi, openapi_text};
 pub use server::{ProbeParts, Server, serve};

@@ -1,4 +1,4 @@
-//! The route table. [`table`] builds both the router and the OpenAPI document.
+//! The route table. Both the router and the OpenAPI document are built from [`table`].
 
 mod cluster;
 mod configs;
@@ -43,12 +43,9 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::MethodRouter;
 use axum::{Router, middleware};
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
-use utoipa_axum::routes;
 
 use crate::gateway::Gateway;
 use crate::guard;
-use crate::openapi;
 use crate::problem::Problem;
 use reprocessing::{comparison, replay, rollback, shadow};
 
@@ -57,93 +54,181 @@ pub(crate) use processor_status::{TaskState, lag};
 pub(crate) use produce::Reports;
 pub(crate) use record::RecordPart;
 
-/// The routes with their documentation. A test detects routes that are added elsewhere.
-pub(crate) fn documented() -> OpenApiRouter<Gateway> {
-    table(|methods| methods)
+/// The handlers of one path.
+pub(crate) struct Route {
+    pub(crate) path: &'static str,
+    methods: MethodRouter<Gateway>,
+    /// The consumer's node must serve the route.
+    is_forwarded: bool,
+    #[cfg(test)]
+    pub(crate) documentation: utoipa_axum::router::UtoipaMethodRouter<Gateway>,
 }
 
-/// `forwarded` wraps the routes that the consumer's node must serve.
-fn table(forwarded: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> OpenApiRouter<Gateway> {
-    let routes = [
-        routes!(cluster::describe),
-        routes!(cluster::status),
-        routes!(cluster::health),
-        routes!(cluster::voters),
-        routes!(cluster::add_voter, cluster::remove_voter),
-        routes!(cluster::unregister),
-        routes!(replicas::moves, replicas::start, replicas::cancel),
-        routes!(replicas::clear_throttles),
-        routes!(replicas::drain, replicas::undrain),
-        routes!(replicas::elect),
-        routes!(topics::list, topics::create),
-        routes!(topics::describe, topics::delete),
-        routes!(topics::add_partitions),
-        routes!(topic_usage::usage),
-        routes!(configs::describe, configs::alter),
-        routes!(consume::consume, produce::produce, truncate::truncate),
-        routes!(record::read),
-        routes!(search::search),
-        routes!(export::export),
-        routes!(timeline::timeline),
-        routes!(groups::list),
-        routes!(groups::describe, groups::delete),
-        routes!(consumers::describe, consumers::delete).map(&forwarded),
-        routes!(consumers::poll).map(&forwarded),
-        routes!(consumers::commit).map(&forwarded),
-        routes!(group_reset::reset),
-        routes!(modules::list, modules::upload),
-        routes!(modules::describe, modules::delete),
-        routes!(processors::list),
-        routes!(processors::describe, processors::deploy, processors::delete),
-        routes!(processors::pause),
-        routes!(processors::resume),
-        routes!(replay::replay),
-        routes!(rollback::roll_back),
-        routes!(shadow::describe, shadow::deploy, shadow::delete),
-        routes!(shadow::promote),
-        routes!(comparison::compare),
-        routes!(processor_status::status),
-        routes!(processor_state::read),
-        routes!(processor_trial::test),
-        routes!(processor_logs::logs),
-        routes!(rejections::list),
-        routes!(rejections::redrive),
-        routes!(topic_plugins::describe, topic_plugins::bind, topic_plugins::unbind),
-        routes!(stats::overview::overview),
-        routes!(stats::overview::history),
-        routes!(stats::topics::list),
-        routes!(stats::topics::describe),
-        routes!(stats::groups::list),
-        routes!(stats::groups::describe),
-        routes!(stats::processors::list),
-        routes!(operations::live, operations::live_options),
-        routes!(operations::ready, operations::ready_options),
-        routes!(operations::metrics),
-        routes!(docs::document),
-        routes!(docs::page),
-        routes!(docs::asset),
-        routes!(ui::root),
-        routes!(ui::without_slash),
-        routes!(ui::page),
-        routes!(ui::file),
-    ];
-    let guarded = |router: MethodRouter<Gateway>| router.route_layer(middleware::from_fn(guard::require_content_type));
-    routes
-        .into_iter()
-        .fold(OpenApiRouter::with_openapi(openapi::frame()), |router, routes| {
-            router.routes(routes.map(guarded))
-        })
+impl Route {
+    fn forwarded(self) -> Self {
+        Route {
+            is_forwarded: true,
+            ..self
+        }
+    }
+}
+
+macro_rules! route {
+    ($path:literal, $($method:ident($($handler:ident)::+)),+) => {
+        Route {
+            path: $path,
+            methods: MethodRouter::new()$(.$method($($handler)::+))+,
+            is_forwarded: false,
+            #[cfg(test)]
+            documentation: utoipa_axum::routes!($($($handler)::+),+),
+        }
+    };
+}
+
+pub(crate) fn table() -> Vec<Route> {
+    vec![
+        route!("/api/v1/cluster", get(cluster::describe)),
+        route!("/api/v1/cluster/status", get(cluster::status)),
+        route!("/api/v1/cluster/health", get(cluster::health)),
+        route!("/api/v1/cluster/voters", get(cluster::voters)),
+        route!(
+            "/api/v1/cluster/voters/{node}",
+            put(cluster::add_voter),
+            delete(cluster::remove_voter)
+        ),
+        route!("/api/v1/cluster/brokers/{node}", delete(cluster::unregister)),
+        route!(
+            "/api/v1/cluster/moves",
+            get(replicas::moves),
+            post(replicas::start),
+            delete(replicas::cancel)
+        ),
+        route!("/api/v1/cluster/throttles", delete(replicas::clear_throttles)),
+        route!(
+            "/api/v1/cluster/brokers/{node}/drain",
+            put(replicas::drain),
+            delete(replicas::undrain)
+        ),
+        route!("/api/v1/cluster/elections", post(replicas::elect)),
+        route!("/api/v1/topics", get(topics::list), post(topics::create)),
+        route!("/api/v1/topics/{topic}", get(topics::describe), delete(topics::delete)),
+        route!("/api/v1/topics/{topic}/partitions", post(topics::add_partitions)),
+        route!("/api/v1/topics/{topic}/usage", get(topic_usage::usage)),
+        route!(
+            "/api/v1/topics/{topic}/configs",
+            get(configs::describe),
+            patch(configs::alter)
+        ),
+        route!(
+            "/api/v1/topics/{topic}/records",
+            get(consume::consume),
+            post(produce::produce),
+            delete(truncate::truncate)
+        ),
+        route!(
+            "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
+            get(record::read)
+        ),
+        route!("/api/v1/topics/{topic}/search", get(search::search)),
+        route!("/api/v1/topics/{topic}/export", get(export::export)),
+        route!("/api/v1/topics/{topic}/timeline", get(timeline::timeline)),
+        route!("/api/v1/groups", get(groups::list)),
+        route!("/api/v1/groups/{group}", get(groups::describe), delete(groups::delete)),
+        route!(
+            "/api/v1/groups/{group}/consumers/{name}",
+            get(consumers::describe),
+            delete(consumers::delete)
+        )
+        .forwarded(),
+        route!("/api/v1/groups/{group}/consumers/{name}/poll", post(consumers::poll)).forwarded(),
+        route!(
+            "/api/v1/groups/{group}/consumers/{name}/commit",
+            post(consumers::commit)
+        )
+        .forwarded(),
+        route!("/api/v1/groups/{group}/reset", post(group_reset::reset)),
+        route!("/api/v1/modules", get(modules::list), post(modules::upload)),
+        route!(
+            "/api/v1/modules/{sha256}",
+            get(modules::describe),
+            delete(modules::delete)
+        ),
+        route!("/api/v1/processors", get(processors::list)),
+        route!(
+            "/api/v1/processors/{name}",
+            get(processors::describe),
+            put(processors::deploy),
+            delete(processors::delete)
+        ),
+        route!("/api/v1/processors/{name}/pause", post(processors::pause)),
+        route!("/api/v1/processors/{name}/resume", post(processors::resume)),
+        route!("/api/v1/processors/{name}/replay", post(replay::replay)),
+        route!("/api/v1/processors/{name}/rollback", post(rollback::roll_back)),
+        route!(
+            "/api/v1/processors/{name}/shadow",
+            get(shadow::describe),
+            put(shadow::deploy),
+            delete(shadow::delete)
+        ),
+        route!("/api/v1/processors/{name}/shadow/promote", post(shadow::promote)),
+        route!("/api/v1/processors/{name}/shadow/comparison", get(comparison::compare)),
+        route!("/api/v1/processors/{name}/status", get(processor_status::status)),
+        route!("/api/v1/processors/{name}/state", get(processor_state::read)),
+        route!("/api/v1/processors/{name}/test", post(processor_trial::test)),
+        route!("/api/v1/processors/{name}/logs", get(processor_logs::logs)),
+        route!("/api/v1/processors/{name}/rejections", get(rejections::list)),
+        route!("/api/v1/processors/{name}/redrive", post(rejections::redrive)),
+        route!(
+            "/api/v1/topics/{topic}/plugins",
+            get(topic_plugins::describe),
+            put(topic_plugins::bind),
+            delete(topic_plugins::unbind)
+        ),
+        route!("/api/v1/stats/overview", get(stats::overview::overview)),
+        route!("/api/v1/stats/history", get(stats::overview::history)),
+        route!("/api/v1/stats/topics", get(stats::topics::list)),
+        route!("/api/v1/stats/topics/{topic}", get(stats::topics::describe)),
+        route!("/api/v1/stats/groups", get(stats::groups::list)),
+        route!("/api/v1/stats/groups/{group}", get(stats::groups::describe)),
+        route!("/api/v1/stats/processors", get(stats::processors::list)),
+        route!("/health/live", get(operations::live), options(operations::live_options)),
+        route!(
+            "/health/ready",
+            get(operations::ready),
+            options(operations::ready_options)
+        ),
+        route!("/metrics", get(operations::metrics)),
+        route!("/openapi.json", get(docs::document)),
+        route!("/docs", get(docs::page)),
+        route!("/docs/{file}", get(docs::asset)),
+        route!("/", get(ui::root)),
+        route!("/ui", get(ui::without_slash)),
+        route!("/ui/", get(ui::page)),
+        route!("/ui/{*path}", get(ui::file)),
+    ]
 }
 
 /// The router with its middleware.
 pub(crate) fn router(gateway: Gateway) -> Router {
     let to_owner = middleware::from_fn_with_state(gateway.clone(), forwarding::to_owner);
-    let (router, _) = table(|methods| methods.route_layer(to_owner.clone())).split_for_parts();
-    router
+    native_router(|methods| methods.route_layer(to_owner.clone()))
         .merge(rest_proxy::router(&gateway))
         .fallback(no_route)
         .layer(middleware::from_fn_with_state(gateway.clone(), guard::finish))
         .with_state(gateway)
+}
+
+fn native_router(forward: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> Router<Gateway> {
+    table().into_iter().fold(Router::new(), |router, route| {
+        let methods = match route.is_forwarded {
+            true => forward(route.methods),
+            false => route.methods,
+        };
+        router.route(
+            route.path,
+            methods.route_layer(middleware::from_fn(guard::require_content_type)),
+        )
+    })
 }
 
 async fn no_route(request: Request) -> Result<Response, Problem> {

@@ -47,6 +47,7 @@ const LAYERS: &[Layer] = &[
     deterministic("replication", &["model", "protocol", "storage", "metadata"]),
     deterministic("coordinator", &["model", "protocol", "metadata"]),
     deterministic("streams", &["model", "plugin"]),
+    shell("schema-attributes", &[]),
     shell("wasm", &["model", "plugin"]),
     shell("network", &["model", "protocol"]),
     shell("client", &["model", "protocol", "network"]),
@@ -70,7 +71,10 @@ const LAYERS: &[Layer] = &[
         &["model", "protocol", "storage", "raft", "metadata", "network"],
     ),
     shell("registry", &["model", "client"]),
-    shell("gateway", &["model", "metadata", "plugin", "registry", "client"]),
+    shell(
+        "gateway",
+        &["model", "metadata", "plugin", "registry", "client", "schema-attributes"],
+    ),
     Layer {
         name: "millstream",
         deterministic: false,

@@ -6,7 +6,7 @@ use axum::http::{HeaderName, StatusCode};
 
 use super::parameters::Named;
 use crate::gateway::Gateway;
-use crate::openapi::openapi_text;
+use crate::openapi::DOCUMENT;
 use crate::problem::{Document, Problem};
 
 /// Allows only same-origin resources and forbids framing.
@@ -24,9 +24,9 @@ type Headers<const COUNT: usize> = [(HeaderName, &'static str); COUNT];
     operation_id = "openapi",
     responses((status = 200, description = "The OpenAPI document", body = serde_json::Value))
 )]
-pub(crate) async fn document(State(_): State<Gateway>) -> (Headers<2>, String) {
+pub(crate) async fn document(State(_): State<Gateway>) -> (Headers<2>, &'static str) {
     let headers = [(CONTENT_TYPE, "application/json"), (CACHE_CONTROL, "no-cache")];
-    (headers, openapi_text())
+    (headers, DOCUMENT)
 }
 
 /// Get the API reference page

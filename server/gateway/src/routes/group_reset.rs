@@ -14,6 +14,7 @@ use model::{ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicPartitio
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
+#[cfg(test)]
 use utoipa::openapi::schema::{Object, ObjectBuilder};
 
 use super::parameters::{Caller, NamedGroup, topic_name};
@@ -224,6 +225,7 @@ impl ResetOffsets {
     }
 }
 
+#[cfg(test)]
 fn time_schema() -> Object {
     let description =
         "Continue with the first record at or after this time: milliseconds since 1970, or an RFC 3339 time.";

@@ -1,6 +1,6 @@
 //! Extractors for the path, query and caller. They report errors as problem documents.
 
-use axum::extract::{FromRequestParts, Path, Query};
+use axum::extract::{FromRequestParts, MatchedPath, Path, Query};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use client::CallContext;
@@ -8,11 +8,11 @@ use model::{BrokerId, GroupId, TopicName};
 use plugin::deployment::CHANGELOG_SUFFIX;
 use plugin::{Digest, ProcessorName};
 use serde::de::DeserializeOwned;
-use utoipa::IntoParams;
 
 use super::topics::is_own_topic;
 use crate::gateway::Gateway;
 use crate::guard::ConnectionAddresses;
+use crate::openapi::query_parameters;
 use crate::problem::Problem;
 
 /// Query parameters. Unknown parameters are rejected.
@@ -30,16 +30,14 @@ impl<T: DeserializeOwned> FromRequestParts<Gateway> for Parameters<T> {
 /// Query parameters from two structs. Serde cannot both flatten a struct and reject unknown parameters.
 pub(crate) struct ParameterPair<A, B>(pub(crate) A, pub(crate) B);
 
-impl<A: DeserializeOwned + IntoParams, B: DeserializeOwned + IntoParams> FromRequestParts<Gateway>
-    for ParameterPair<A, B>
-{
+impl<A: DeserializeOwned, B: DeserializeOwned> FromRequestParts<Gateway> for ParameterPair<A, B> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &Gateway) -> Result<Self, Problem> {
-        let known = A::into_params(|| None).into_iter().chain(B::into_params(|| None));
-        let known: Vec<String> = known.map(|parameter| parameter.name).collect();
+        let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
+        let known = query_parameters(route, &parts.method);
         let Query(given): Query<Vec<(String, String)>> = Query::try_from_uri(&parts.uri)?;
-        if let Some((name, _)) = given.iter().find(|(name, _)| !known.contains(name)) {
+        if let Some((name, _)) = given.iter().find(|(name, _)| !known.contains(&name.as_str())) {
             let known = known.join(", ");
             return Err(Problem::invalid(format!(
                 "invalid query: unknown parameter `{name}`, expected one of {known}"

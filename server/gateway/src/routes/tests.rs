@@ -172,7 +172,7 @@ const FALLBACK: &str = "/{*__private__axum_fallback}";
 
 /// The documented paths and methods.
 fn documented() -> BTreeMap<String, BTreeSet<String>> {
-    let document: serde_json::Value = serde_json::from_str(&crate::openapi_text()).unwrap();
+    let document: serde_json::Value = serde_json::from_str(crate::openapi::DOCUMENT).unwrap();
     let paths = document["paths"].as_object().unwrap();
     let methods = |item: &serde_json::Value| {
         item.as_object()
@@ -186,7 +186,7 @@ fn documented() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn every_path_of_the_router_is_documented_and_the_reverse() {
-    let (router, _) = super::documented().split_for_parts();
+    let router = super::native_router(|methods| methods);
     // The router does not list its paths in any other way.
     let shown = format!("{router:?}");
     let routed: BTreeSet<String> = shown

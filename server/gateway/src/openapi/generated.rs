@@ -1,0 +1,136 @@
+//! Generates the OpenAPI document, and tests that the committed one is equal. General information is defined here and the rest comes from the routes.
+
+use utoipa::openapi::tag::TagBuilder;
+use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder};
+
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::format::{Format, ReadFormat};
+use crate::routes;
+use crate::search::Order;
+
+const DESCRIPTION: &str = "HTTP API for topics, records, consumer groups and plugins. Errors are problem documents (RFC 9457) with a \
+     stable `code`. JSON values in records are stored and returned exactly as sent, so numbers keep every digit.";
+const TAGS: &[(&str, &str)] = &[
+    ("cluster", "The cluster and its brokers"),
+    ("topics", "Topics and their configuration"),
+    ("records", "Produce, consume and delete records"),
+    ("groups", "Consumer groups"),
+    ("modules", "WebAssembly modules and topic plugins"),
+    ("processors", "Deploy, test, monitor and pause stream processors"),
+    ("stats", "Rates, sizes, lag and faults, with seven days of history"),
+    ("operations", "Health checks, metrics and API documentation"),
+];
+
+/// The document without its routes.
+fn frame() -> OpenApi {
+    let info = InfoBuilder::new()
+        .title("Millstream")
+        .description(Some(DESCRIPTION))
+        .version(env!("CARGO_PKG_VERSION"))
+        .license(Some(
+            LicenseBuilder::new()
+                .name("Apache-2.0")
+                .identifier(Some("Apache-2.0"))
+                .build(),
+        ));
+    let tags = TAGS
+        .iter()
+        .map(|(name, description)| TagBuilder::new().name(*name).description(Some(*description)).build());
+    // Only parameters use these schemas, and their schemas are not collected automatically.
+    let components = ComponentsBuilder::new()
+        .schema_from::<Format>()
+        .schema_from::<ReadFormat>()
+        .schema_from::<Order>()
+        .schema_from::<routes::ExportFormat>()
+        .schema_from::<routes::RecordPart>()
+        .schema_from::<routes::Reports>();
+    OpenApiBuilder::new()
+        .info(info.build())
+        .components(Some(components.build()))
+        .tags(Some(tags.collect::<Vec<_>>()))
+        .build()
+}
+
+/// The OpenAPI 3.1.0 document of the HTTP API.
+fn openapi() -> OpenApi {
+    let mut router = OpenApiRouter::with_openapi(frame());
+    for route in routes::table() {
+        assert_eq!(Vec::from_iter(route.documentation.1.paths.keys()), [route.path]);
+        router = router.routes(route.documentation);
+    }
+    let (_, mut document) = router.split_for_parts();
+    // The router's wildcard `{*path}` is an ordinary parameter in OpenAPI.
+    let paths = std::mem::take(&mut document.paths.paths);
+    document.paths.paths = paths
+        .into_iter()
+        .map(|(path, item)| (path.replace("{*", "{"), item))
+        .collect();
+    document
+}
+
+/// The document as served and as committed in `openapi/millstream.json`.
+fn openapi_text() -> String {
+    let mut text = openapi().to_pretty_json().expect("the document is plain data");
+    text.push('\n');
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    /// `UPDATE=1` regenerates the file.
+    #[test]
+    fn the_committed_document_is_the_one_that_is_served() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../openapi/millstream.json");
+        let text = openapi_text();
+        if std::env::var_os("UPDATE").is_some() {
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(&path, &text).unwrap();
+        }
+        let kept = std::fs::read_to_string(&path).unwrap_or_default();
+        assert!(
+            kept == text,
+            "openapi/millstream.json is not what the routes say: `cargo xtask openapi` writes it"
+        );
+    }
+
+    fn references<'a>(value: &'a serde_json::Value, found: &mut Vec<&'a str>) {
+        match value {
+            serde_json::Value::Object(members) => {
+                found.extend(members.get("$ref").and_then(|reference| reference.as_str()));
+                members.values().for_each(|member| references(member, found));
+            }
+            serde_json::Value::Array(items) => items.iter().for_each(|item| references(item, found)),
+            _ => {}
+        }
+    }
+
+    #[test]
+    fn everything_that_is_referred_to_is_there() {
+        let document: serde_json::Value = serde_json::from_str(&openapi_text()).unwrap();
+        let mut found = Vec::new();
+        references(&document, &mut found);
+        assert!(found.len() > 20, "{found:?}");
+        for reference in found {
+            let place = reference.strip_prefix('#').unwrap();
+            assert!(document.pointer(place).is_some(), "{reference}");
+        }
+    }
+
+    #[test]
+    fn the_document_is_of_version_3_1_and_every_operation_has_a_name_of_its_own() {
+        let document: serde_json::Value = serde_json::from_str(&openapi_text()).unwrap();
+        assert_eq!(document["openapi"], "3.1.0");
+        let mut names = std::collections::BTreeSet::new();
+        for (path, item) in document["paths"].as_object().unwrap() {
+            for (method, operation) in item.as_object().unwrap() {
+                let name = operation["operationId"].as_str().unwrap();
+                assert!(names.insert(name.to_owned()), "{method} {path}");
+                assert!(operation["summary"].is_string(), "{method} {path}");
+            }
+        }
+    }
+}

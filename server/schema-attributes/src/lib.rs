@@ -1,0 +1,21 @@
+//! Accepts utoipa's attributes and generates no code for them.
+//!
+//! The binary serves the committed OpenAPI document, so only the gateway's tests need the code that builds it. That code would
+//! be a quarter of the gateway.
+
+use proc_macro::TokenStream;
+
+#[proc_macro_derive(ToSchema, attributes(schema))]
+pub fn to_schema(_item: TokenStream) -> TokenStream {
+    TokenStream::new()
+}
+
+#[proc_macro_derive(IntoParams, attributes(param, into_params))]
+pub fn into_params(_item: TokenStream) -> TokenStream {
+    TokenStream::new()
+}
+
+#[proc_macro_attribute]
+pub fn path(_arguments: TokenStream, handler: TokenStream) -> TokenStream {
+    handler
+}
