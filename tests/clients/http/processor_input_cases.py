@@ -8,6 +8,7 @@ from processors import Processor, counting, everything, headers, partitions, sen
 MINUTES = {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}
 #: A whole minute, in seconds.
 START = 1_700_000_040
+V2_JSON = "application/vnd.kafka.json.v2+json"
 
 
 def log(processor):
@@ -82,6 +83,9 @@ def the_own_topics_of_the_node_and_changelogs_cannot_be_changed():
             call("POST", records(name), {"records": [{"key": "a", "value": None}]}).problem(409, "internal_topic")
             call("DELETE", records(name), {"partitions": [{"partition": 0}]}).problem(409, "internal_topic")
             call("POST", f"/api/v1/topics/{name}/partitions", {"count": 2}).problem(409, "internal_topic")
+            proxy = call("GET", "/v3/clusters", ok=200).json["data"][0]["cluster_id"]
+            assert call("PATCH", f"/v3/clusters/{proxy}/topics/{name}", {"partitions_count": 2}).json["error_code"] == 40002
+            assert call("POST", f"/topics/{name}", {"records": [{"value": 1}]}, {"content-type": V2_JSON}).json["error_code"] == 40002
             assert [it["start"] for it in partitions(name)] == [it["start"] for it in before]
         policy = {"configs": {"cleanup.policy": "delete"}}
         call("PATCH", "/api/v1/topics/__millstream_deployments/configs", policy).problem(409, "internal_topic")

@@ -207,7 +207,17 @@ function JoinFields({ form }: FormProps) {
 }
 
 function KeyField({ form }: FormProps) {
-  return <JsonField form={form} field="rekeyField" label="New key" hint="A JSON field, such as order.customer. Empty keeps each key." />;
+  return (
+    <>
+      <SelectField
+        form={form}
+        field="newKey"
+        label="Partition by"
+        options={{ field: ["a JSON field"], own: ["the record's own key", "Copies every record, tombstones included"] }}
+      />
+      <JsonField form={form} field="rekeyField" label="New key" hint="A JSON field, such as order.customer" />
+    </>
+  );
 }
 
 function TimeFields({ form }: FormProps) {

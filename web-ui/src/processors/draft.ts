@@ -41,6 +41,7 @@ export type TextName = keyof typeof TEXTS;
 export interface Choices {
   kind: Kind;
   from: "earliest" | "latest" | "offset" | "time";
+  newKey: "field" | "own";
   windowType: WindowType;
   unit: Schemas["CalendarUnit"];
   emit: Schemas["Emit"];
@@ -63,6 +64,7 @@ export function newDraft(module: Module | undefined): Draft {
     kind: (module && kindOf(module)) ?? "table",
     module,
     from: "earliest",
+    newKey: "field",
     windowType: "tumbling",
     unit: "day",
     timeZone: "UTC",
@@ -106,6 +108,7 @@ export function draftOf(module: Module | undefined, processor: Processor): Draft
     after: durationText(join?.after_ms),
     history: durationText((join ?? table)?.history_ms),
     countBy: table?.count_by ?? "",
+    newKey: processor.rekey?.field === "" ? "own" : "field",
     rekeyField: processor.rekey?.field ?? "",
     time,
     timeField,
@@ -149,7 +152,8 @@ const CONDITIONS: Partial<Record<FieldName, (draft: Draft) => boolean>> = {
   after: (draft) => hasJoin(draft, "stream-stream"),
   history: (draft) => draft.kind === "table" || hasJoin(draft, "stream-table"),
   countBy: ({ kind }) => kind === "table",
-  rekeyField: ({ kind }) => kind === "rekey",
+  newKey: ({ kind }) => kind === "rekey",
+  rekeyField: ({ kind, newKey }) => kind === "rekey" && newKey === "field",
   timeField: ({ time }) => time === "field",
   idleAfter: ({ time }) => time !== "processing",
 };

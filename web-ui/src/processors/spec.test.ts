@@ -62,6 +62,12 @@ it("fields of another kind are not sent", () => {
   expect([spec, errors.size]).toEqual([{ ...common, rekey: { field: "id" } }, 0]);
 });
 
+it("a rekey needs a field, unless it is told to keep each key", () => {
+  const rekey = changed(draft, { kind: "rekey" }, [module]);
+  expect([...specOf(rekey).errors.keys()]).toEqual(["rekey.field"]);
+  expect(specOf({ ...rekey, newKey: "own", rekeyField: "id" }).spec.rekey).toEqual({ field: "" });
+});
+
 it("a choice that another one rules out is replaced", () => {
   expect(changed({ ...draft, emit: "final" }, { windowType: "global" }, []).emit).toBe("update");
   expect(changed({ ...draft, joinType: "table-table", joinKind: "outer" }, { joinType: "stream-table" }, []).joinKind).toBe("inner");

@@ -38,6 +38,7 @@ const FIELD_NAMES: Record<Exclude<FieldName, "grace" | "history">, string> = {
   before: "join.before_ms",
   after: "join.after_ms",
   countBy: "table.count_by",
+  newKey: "rekey",
   rekeyField: "rekey.field",
   time: "time",
   timeField: "time",
@@ -101,7 +102,7 @@ function operationOf(draft: Draft, read: Reader, grace: number | undefined): Par
     case "table":
       return { table: { history_ms: read.optionalDuration("history"), count_by: read.text("countBy") } };
     case "rekey":
-      return { rekey: { field: read.text("rekeyField") ?? "" } };
+      return { rekey: { field: read.text("rekeyField", "Enter a field") ?? "" } };
   }
 }
 

@@ -1,10 +1,11 @@
 //! What one plugin call has produced, apart from its state. It is applied only if the whole call succeeds.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use model::{Offset, Timestamp};
-use plugin::json_field::JsonFields;
+use plugin::json_field::{JsonFields, split_unit};
 use plugin::operation::TimeSource;
 use plugin::{Batch, Header, Keys, Rejection, Row};
 
@@ -137,6 +138,9 @@ impl Core {
             Some(reason) => Err(reason.clone()),
             None => self.event_time(row, assigned.time(row)),
         };
+        if let Ok(time) = time {
+            self.check_time_unit(row, time, outcome.stream_time)?;
+        }
         let reason = match time {
             Err(reason) => reason,
             Ok(time) if !(0..=self.time_ms_max()).contains(&time.millis()) => {
@@ -164,6 +168,32 @@ impl Core {
         };
         outcome.give_up(row, reason);
         Ok(None)
+    }
+
+    /// Without a unit, a number of 9 digits is milliseconds and one of 10 is seconds. Times that grow from the one to the other
+    /// would jump by 31 years.
+    #[inline]
+    pub(super) fn check_time_unit(
+        &self,
+        row: &Row<'_>,
+        time: Timestamp,
+        before: Option<Timestamp>,
+    ) -> Result<(), Setback> {
+        const NINE_DIGITS_MS: Range<i64> = 100_000_000..1_000_000_000;
+        const TEN_DIGITS_AS_SECONDS_MS: i64 = 1_000_000_000_000;
+        if let TimeSource::Field(name) = &self.options.time
+            && before.is_some_and(|before| NINE_DIGITS_MS.contains(&before.millis()))
+            && time.millis() >= TEN_DIGITS_AS_SECONDS_MS
+            && self.has_event_time(row)
+            && split_unit(name).is_none()
+        {
+            return Err(Setback::Invalid(format!(
+                "offset {}: the times in field {name:?} have grown beyond 9 digits, so their unit is unclear; set time to \
+                 field:{name}:ms if they are milliseconds, or to field:{name}:s and replay the processor",
+                row.offset()
+            )));
+        }
+        Ok(())
     }
 
     /// Running totals and joined tables give all later results of a key its latest time, which the output could reject.

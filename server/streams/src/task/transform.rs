@@ -70,6 +70,11 @@ impl Transforming {
             outcome.stream_time,
             Vec::from_iter(timed.rows().map(|row| self.counted_time(&row))),
         );
+        let mut reached = before;
+        for (row, time) in timed.rows().zip(&counted) {
+            self.core.check_time_unit(&row, row.timestamp(), reached)?;
+            reached = reached.max(*time);
+        }
         let rows_until = |due: Option<Timestamp>| {
             let due = Some(due?);
             let count = counted.iter().position(|time| before.max(*time) >= due)? + 1;

@@ -1,14 +1,14 @@
 //! Tests fast clocks where time decides nothing, and tombstones that have no event time.
 
-use model::Timestamp;
+use model::{Offset, Timestamp};
 use plugin::builtin::JsonPairs;
 use plugin::state::StateQuery;
-use streams::Plugin;
 use streams::task::TOMBSTONE_RUN_MAX;
 use streams::trial::Trial;
+use streams::{Definition, MemoryStore, Plugin, Task, TaskOptions};
 
 use crate::clocks::{NOW, rows, trial, values};
-use crate::doubles::listing;
+use crate::doubles::{Shell, listing};
 use crate::operators::Bursts;
 
 const BY_FIELD: &str = r#""time":"field:t""#;
@@ -106,6 +106,42 @@ fn a_tombstone_without_an_event_time_is_merged_by_its_timestamp_or_before_the_ne
         let partner = |pair: &String| serde_json::from_str::<serde_json::Value>(pair).unwrap()[1]["t"].as_i64();
         assert_eq!(Vec::from_iter(values(&mut join).iter().map(partner)), partners);
     }
+}
+
+#[test]
+fn times_that_grow_to_ten_digits_need_a_unit() {
+    let load = rows(0, 0, &[(r#"{"t":999999999}"#, NOW), (r#"{"t":1000000000}"#, NOW)]);
+    for kind in [r#""table":{},"#, ""] {
+        for (unit, stream_time) in [("", 999_999_999), (":ms", 1_000_000_000)] {
+            let operation = serde_json::from_str(&format!(r#"{{{kind}"time":"field:t{unit}"}}"#)).unwrap();
+            let plugin = match kind {
+                "" => Plugin::Transform(Box::new(Bursts)),
+                _ => Plugin::None,
+            };
+            let options = TaskOptions::of(&operation).unwrap();
+            let mut trial = Trial::new(options, plugin, Timestamp::from_millis(NOW)).unwrap();
+            let refusal = trial.push(&load).err().map(|error| error.to_string());
+            assert_eq!(refusal.is_some_and(|it| it.contains("field:t:ms")), unit.is_empty());
+            assert_eq!(trial.task().stream_time(), Some(Timestamp::from_millis(stream_time)));
+        }
+    }
+}
+
+#[test]
+fn a_rekey_forgets_how_the_keys_compared_with_its_former_field() {
+    let mut shell = Shell::default();
+    for (field, first, value) in [("same", 0, r#"{"same":"k"}"#), ("same", 1, ""), ("other", 2, "")] {
+        let options = TaskOptions::for_definition(Definition::Rekey {
+            field: Some(field.to_owned()),
+        });
+        let store = Box::new(MemoryStore::new());
+        let mut task = Task::restore(options, Plugin::None, store, shell.changelog.clone()).unwrap();
+        let row = rows(0, first, &[(value, NOW)]);
+        shell.run(&mut task, |task, effects| {
+            task.on_rows(&row, Offset::new(first + 1), effects)
+        });
+    }
+    assert_eq!((shell.results.len(), shell.dead_rows()), (2, vec![2]));
 }
 
 #[test]

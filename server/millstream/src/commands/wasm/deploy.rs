@@ -297,6 +297,7 @@ mod tests {
         let refused = request(&parse("d -i a -o b -m x --grace 1s").unwrap()).unwrap_err();
         assert!(refused.to_string().starts_with("--grace applies only to"), "{refused}");
         assert!(parse("d -i a -o b").is_err());
+        assert!(parse("d -i a -o b --rekey=").is_err());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The options of `wasm deploy` that say what a processor does.
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use model::TopicName;
 use plugin::operation::TimeSource;
@@ -79,7 +80,7 @@ pub(crate) struct OperationArgs {
     #[arg(long, value_name = "FIELD", requires = "table", help_heading = "Joins and tables")]
     count_by: Option<String>,
     /// Copy each record with this JSON field as its key. Needs no module.
-    #[arg(long, value_name = "FIELD", help_heading = "Joins and tables")]
+    #[arg(long, value_name = "FIELD", value_parser = NonEmptyStringValueParser::new(), help_heading = "Joins and tables")]
     rekey: Option<String>,
     /// Copy each record with its own key, to the partition that a Java producer would choose. Needs no module.
     #[arg(long, conflicts_with_all = ["window", "join", "table", "rekey"], help_heading = "Joins and tables")]

@@ -4,7 +4,7 @@
 //! A tombstone has no fields. It is copied if the field has been the record's own key in all rows so far.
 //!
 //! ```text
-//! Right   ──►   present after the first row with a key; marked once the field has differed from it
+//! Right   ──►   the name of the field, after the first row with a key; marked once the field has differed from that key
 //! ```
 
 use plugin::json_field::JsonFields;
@@ -34,11 +34,11 @@ impl Pattern for Rekey {
             (Some(field), Some(value)) => {
                 let key = JsonFields::parse(value).map(|fields| fields.key(field));
                 if let (Ok(Some(key)), Some(own)) = (&key, event.key) {
-                    note_key(**key == *own, call)?;
+                    note_key(field, **key == *own, call)?;
                 }
                 key
             }
-            (Some(field), None) if event.key.is_some() && seen_keys(call)? != SeenKeys::Equal => Err(format!(
+            (Some(field), None) if event.key.is_some() && seen_keys(field, call)? != SeenKeys::Equal => Err(format!(
                 "a tombstone has no field {field:?}, so its new key is unknown; to keep tombstones, repartition the topic by \
                  its own key"
             )),
@@ -56,11 +56,13 @@ impl Pattern for Rekey {
     }
 }
 
-fn seen_keys(call: &mut Call<'_>) -> Result<SeenKeys, Setback> {
+fn seen_keys(field: &str, call: &mut Call<'_>) -> Result<SeenKeys, Setback> {
     if let Some(seen) = call.seen_keys {
         return Ok(seen);
     }
-    let seen = match call.entries().get(&Key::new(Table::Right))? {
+    // A new deployment may have changed the field.
+    let stored = call.entries().get(&Key::new(Table::Right))?;
+    let seen = match stored.filter(|stored| stored.value.as_deref() == Some(field.as_bytes())) {
         None => SeenKeys::None,
         Some(stored) if stored.is_marked => SeenKeys::Different,
         Some(_) => SeenKeys::Equal,
@@ -68,12 +70,12 @@ fn seen_keys(call: &mut Call<'_>) -> Result<SeenKeys, Setback> {
     Ok(*call.seen_keys.insert(seen))
 }
 
-fn note_key(is_equal: bool, call: &mut Call<'_>) -> Result<(), Setback> {
+fn note_key(field: &str, is_equal: bool, call: &mut Call<'_>) -> Result<(), Setback> {
     let seen = if is_equal { SeenKeys::Equal } else { SeenKeys::Different };
-    if seen > seen_keys(call)? {
+    if seen > seen_keys(field, call)? {
         let stored = Stored {
             is_marked: !is_equal,
-            ..Stored::new(0, None)
+            ..Stored::new(0, Some(field.to_owned().into()))
         };
         call.entries().put(&Key::new(Table::Right), &stored);
         call.seen_keys = Some(seen);

@@ -18,6 +18,7 @@ use crate::bodies::SmallBody;
 use crate::fields::parsed;
 use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
+use crate::routes::parameters::check_writable;
 use crate::routes::rest_proxy::call::is_internal;
 use crate::routes::rest_proxy::writing::changeable;
 
@@ -99,6 +100,7 @@ pub(super) async fn create(scope: Scope, body: SmallBody) -> Result<Response, Pr
 
 pub(super) async fn add_partitions(scope: Scope, body: SmallBody) -> Answer {
     let (topic, wanted) = (changeable(scope.topic_name()?)?, body.parse::<Growth>()?);
+    check_writable(&scope.gateway, &topic)?;
     scope
         .client()
         .create_partitions(&scope.context, &topic, wanted.partitions_count, false)
