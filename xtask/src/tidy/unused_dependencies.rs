@@ -37,9 +37,11 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
 /// Whether a path begins with the library's name.
 fn is_named(library: &str, sources: &str) -> bool {
     let continues_path = |before: char| before.is_alphanumeric() || "_:".contains(before);
-    sources
-        .match_indices(&format!("{}::", library.replace('-', "_")))
-        .any(|(at, _)| !sources[..at].ends_with(continues_path))
+    let name = library.replace('-', "_");
+    sources.contains(&format!("extern crate {name} as "))
+        || sources
+            .match_indices(&format!("{name}::"))
+            .any(|(at, _)| !sources[..at].ends_with(continues_path))
 }
 
 fn workspace_dependencies(manifest: &str) -> impl Iterator<Item = &str> {
@@ -55,6 +57,7 @@ mod tests {
     #[test]
     fn a_module_of_the_same_name_is_no_use_of_a_library() {
         assert!(is_named("arc-swap", "use arc_swap::ArcSwap;"));
+        assert!(is_named("arc-swap", "extern crate arc_swap as swap;"));
         assert!(!is_named("bytes", "use crate::bytes::Reader; use more_bytes::Writer;"));
     }
 
