@@ -1,7 +1,7 @@
 //! Accepts utoipa's attributes and generates no code for them.
 //!
 //! The binary serves the committed OpenAPI document, so only the gateway's tests need the code that builds it. That code would
-//! be a quarter of the gateway.
+//! be nearly a fifth of the gateway.
 
 use proc_macro::TokenStream;
 

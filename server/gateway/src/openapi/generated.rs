@@ -1,4 +1,6 @@
-//! Generates the OpenAPI document, and tests that the committed one is equal. General information is defined here and the rest comes from the routes.
+//! Generates the OpenAPI document, and tests that the committed one is equal.
+//!
+//! General information is defined here and the rest comes from the routes.
 
 use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder};
