@@ -1,13 +1,15 @@
 //! Entry point: parses the command line, runs the command and maps its result to an exit code.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::Context;
-use clap::Parser;
+use clap::{CommandFactory, Parser};
+use cli::options::ClusterArgs;
+use cli::{Command, HttpError, output};
 
-use crate::cli::{Cli, ClusterArgs, Verb};
-use crate::{commands, output, serve};
+use crate::arguments::{Cli, ClusterVerb, TopicVerb, Verb};
+use crate::commands::topic::{consume, produce};
+use crate::{commands, serve};
 
 /// The command failed.
 const EXIT_FAILED: u8 = 1;
@@ -17,12 +19,12 @@ const EXIT_UNREACHABLE: u8 = 3;
 /// Runs the program with the arguments of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = Cli::parse();
-    let result = match cli.verb {
+    let Cli { cluster, verb } = Cli::parse();
+    let result = match verb {
         Verb::Serve(args) => serve::run(args).map(|()| ExitCode::SUCCESS),
-        Verb::Demo(args) => commands::demo::run(args).map(|()| ExitCode::SUCCESS),
+        Verb::Demo(args) => serve::run_with(args, cli::demo::spawn).map(|()| ExitCode::SUCCESS),
         Verb::Log(verb) => commands::log::run(verb),
-        verb => command(&cli.cluster, verb).map(|()| ExitCode::SUCCESS),
+        verb => command(&cluster, verb).map(|()| ExitCode::SUCCESS),
     };
     match result {
         Ok(code) => code,
@@ -38,17 +40,21 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
         .build()
         .context("starting the runtime")?;
     let result = runtime.block_on(async {
-        match verb {
-            Verb::Topic(verb) => commands::topic::run(cluster, verb).await,
-            Verb::Group(verb) => commands::group::run(cluster, verb).await,
-            Verb::Cluster(verb) => commands::cluster::run(cluster, verb).await,
-            Verb::Config(verb) => commands::config::run(cluster, verb).await,
-            Verb::Wasm(args) => commands::wasm::run(Duration::from_secs(cluster.timeout), args).await,
-            Verb::Completions { shell } => commands::completions::run(shell),
-            Verb::Health(args) => commands::health::run(Duration::from_secs(cluster.timeout), args).await,
-            Verb::Man => commands::man::run(),
+        let command = match verb {
+            Verb::Topic(TopicVerb::Produce(args)) => return produce::run(&cluster.connect().await?, args).await,
+            Verb::Topic(TopicVerb::Consume(args)) => return consume::run(&cluster.connect().await?, args).await,
+            Verb::Cluster(ClusterVerb::Recover(args)) => return commands::recover::run(args).await,
+            Verb::Completions { shell } => return cli::completions::run(shell, Cli::command()),
+            Verb::Man => return Ok(output::print_line(&cli::man::page(Cli::command()))?),
+            Verb::Topic(TopicVerb::Manage(verb)) => Command::Topic(verb),
+            Verb::Cluster(ClusterVerb::Manage(verb)) => Command::Cluster(verb),
+            Verb::Group(verb) => Command::Group(verb),
+            Verb::Config(verb) => Command::Config(verb),
+            Verb::Wasm(args) => Command::Wasm(args),
+            Verb::Health(args) => Command::Health(args),
             Verb::Serve(_) | Verb::Demo(_) | Verb::Log(_) => unreachable!("main runs these commands itself"),
-        }
+        };
+        command.run(cluster).await
     });
     // Reading from standard input cannot be interrupted; do not wait for it.
     runtime.shutdown_background();
@@ -63,7 +69,7 @@ fn fail(error: &anyhow::Error) -> ExitCode {
             Some(client::Error::NoBroker { .. } | client::Error::Timeout { .. })
         ) || matches!(
             cause.downcast_ref(),
-            Some(commands::http::HttpError::Connect { .. } | commands::http::HttpError::Timeout { .. })
+            Some(HttpError::Connect { .. } | HttpError::Timeout { .. })
         )
     });
     ExitCode::from(if unreachable { EXIT_UNREACHABLE } else { EXIT_FAILED })

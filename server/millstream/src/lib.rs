@@ -1,8 +1,8 @@
-//! The `millstream` program: its commands, and the wiring of a node's roles.
+//! The `millstream` program: its entry point, the commands that handle records, and the wiring of a node's roles.
 //!
 //! It is a library because cargo starts a binary only when all other crates are compiled, and a library beside them.
 
-mod cli;
+mod arguments;
 mod commands;
 mod config;
 mod connection_quotas;
@@ -13,7 +13,6 @@ mod figures;
 mod listeners;
 mod membership;
 mod node;
-mod output;
 mod plugin_host;
 mod serve;
 mod service_manager;

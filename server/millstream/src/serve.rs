@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use broker::{Broker, Clock, LogDirectories, LogDisk};
+use cli::output;
 use gateway::Readiness;
 use quorum::{ControllerDispatch, ControllerHandle, Quorum};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -26,7 +27,7 @@ use crate::directories::{Directories, draw, stored_cluster_id};
 use crate::listeners::{Listeners, allowed_hosts};
 use crate::membership::{Membership, check_not_running};
 use crate::node::{self, QuorumParts};
-use crate::{output, service_manager, telemetry};
+use crate::{service_manager, telemetry};
 use broker_role::{BrokerRole, Prepared, greeting};
 use http::Http;
 use running_listeners::RunningListeners;

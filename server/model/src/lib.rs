@@ -9,6 +9,7 @@ pub mod error_code;
 pub mod ids;
 pub mod offset;
 pub mod record_batch;
+pub mod rfc3339;
 pub mod spelling;
 pub mod time;
 

@@ -17,10 +17,9 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Subcommand;
+use cli::output::tell_error;
 use storage::RealDisk;
 use storage::inspect::Target;
-
-use crate::output::tell_error;
 
 /// Verification found problems.
 const EXIT_FINDINGS: u8 = 1;

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use clap::Args;
+use cli::options::OutputArgs;
+use cli::output::tell;
 use protocol::internal_records::prefixed::decode_versioned;
 use protocol::internal_records::storage::ProducerSnapshot;
 use serde_json::{Map, Value, json};
@@ -18,8 +20,6 @@ use storage::{
 
 use super::decoder::Decoder;
 use super::dump_records::dump_batches;
-use crate::cli::OutputArgs;
-use crate::output::tell;
 
 const DUMP_EXAMPLES: &str = "\
 Example:

@@ -5,15 +5,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use clap::Args;
+use cli::options::OutputArgs;
+use cli::output::{counted, print_json, print_line, tell};
 use model::Timestamp;
 use quorum::exchange::{Direction, Exchange, ExtraFile, Plan, Request};
 use serde_json::json;
 use storage::RealDisk;
 use storage::inspect::Target;
 use storage::transfer::{CopyOptions, Tally};
-
-use crate::cli::OutputArgs;
-use crate::output::{counted, print_json, print_line, tell};
 
 /// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 1 << 30;

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
+use cli::output::tell;
 use metadata::config_keys::ServerProperties;
 use quorum::exchange::{Direction, ExtraFile, LOG_FOLDER};
 
 use super::exchange::{ExchangeArgs, target_directory};
 use super::server_properties::{Written, write};
-use crate::output::tell;
 
 const EXPORT_EXAMPLES: &str = "\
 Example:

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use cli::output::tell;
 use quorum::exchange::Direction;
 
 use super::exchange::{ExchangeArgs, target_directory};
-use crate::output::tell;
 
 const IMPORT_EXAMPLES: &str = "\
 Example:

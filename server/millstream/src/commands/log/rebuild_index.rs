@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use cli::options::OutputArgs;
+use cli::output::{counted, print_json, print_line, tell};
 use serde_json::json;
 use storage::RealDisk;
 use storage::inspect::rebuild::{RebuildObserver, RebuildOptions, Rebuilt, Tally, rebuild};
 use storage::inspect::{Finding, Watcher};
-
-use crate::cli::OutputArgs;
-use crate::output::{counted, print_json, print_line, tell};
 
 /// Rebuild indexes and missing producer snapshots from the logs. The node must be stopped.
 #[derive(Args, Debug)]

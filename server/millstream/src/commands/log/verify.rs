@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use cli::options::OutputArgs;
+use cli::output::{counted, ignore_closed_pipe, print_json, print_line, tell};
 use serde_json::{Value, json};
 use storage::RealDisk;
 use storage::inspect::verify::{VerifyOptions, VerifyTotals, size_bytes, verify};
 use storage::inspect::{Finding, Severity, Watcher};
-
-use crate::cli::OutputArgs;
-use crate::output::{counted, ignore_closed_pipe, print_json, print_line, tell};
 
 /// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 512 << 20;

@@ -6,19 +6,19 @@ use std::pin::pin;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
+use cli::config::{group_id, topic_name};
+use cli::offset_argument::OffsetArgument;
+use cli::options::{OutputFormat, Session};
+use cli::output::{is_closed_pipe, tell};
+use cli::stop::Stop;
+use cli::topic::chosen_partitions;
 use client::admin::OffsetSpec;
 use client::group_member::Reset;
 use client::{Chunk, GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, Tail, TailOptions};
 use model::record_batch::Record;
 use model::{ErrorCode, GroupId, TopicName, TopicPartition};
 
-use super::chosen_partitions;
 use super::record_format::{RecordFormat, envelope, write_readable};
-use crate::cli::{OutputFormat, Session};
-use crate::commands::config::{group_id, topic_name};
-use crate::commands::offset_argument::OffsetArgument;
-use crate::commands::stop::Stop;
-use crate::output::{is_closed_pipe, tell};
 
 const CONSUME_EXAMPLES: &str = "\
 Examples:

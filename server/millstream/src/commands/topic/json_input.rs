@@ -8,12 +8,11 @@ use anyhow::{Context, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use cli::time::time_argument;
 use client::ProduceRecord;
 use model::record_batch::RecordHeader;
 use model::{PartitionIndex, Timestamp};
 use serde_json::value::RawValue;
-
-use crate::commands::time::time_argument;
 
 /// `topic` and `offset` describe the source of a record and are ignored.
 const RECORD_FIELDS: &[&str] = &[

@@ -4,6 +4,11 @@ use std::io::{BufReader, Write};
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use cli::config::{key_value, topic_name};
+use cli::options::{OutputArgs, Session};
+use cli::output::{counted, ignore_closed_pipe, tell};
+use cli::stop::Stop;
+use cli::time::time_argument;
 use client::{Outcome, ProduceRecord, Producer, ProducerOptions};
 use model::record_batch::{Compression, RecordHeader};
 use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
@@ -13,11 +18,6 @@ use tokio::sync::mpsc;
 use super::json_input;
 use super::lines::{LineArgs, Lines};
 use super::record_format::unescape;
-use crate::cli::{OutputArgs, Session};
-use crate::commands::config::{key_value, topic_name};
-use crate::commands::stop::Stop;
-use crate::commands::time::time_argument;
-use crate::output::{counted, ignore_closed_pipe, tell};
 
 const PRODUCE_EXAMPLES: &str = "\
 Examples:

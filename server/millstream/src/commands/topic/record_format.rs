@@ -6,9 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use model::TopicName;
 use model::record_batch::Record;
+use model::rfc3339::utc;
 use serde_json::{Map, Value, json};
-
-use crate::commands::time::utc;
 
 /// A parsed format.
 #[derive(Clone, PartialEq, Eq, Debug)]

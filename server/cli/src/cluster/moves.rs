@@ -1,0 +1,223 @@
+//! `cluster move`, `cluster moves` and `cluster drain`.
+
+use anyhow::Context;
+use clap::Args;
+use client::admin::{Destination, Move, MoveOptions, Selection};
+use gateway::cluster_documents::PartitionMoves;
+use model::{BrokerId, PartitionIndex, TopicName};
+use serde_json::json;
+
+use super::arguments::{FilterArgs, node_id, partition};
+use crate::config::topic_name;
+use crate::options::{OutputArgs, Session};
+use crate::output::{Table, counted, ignore_closed_pipe, print_json, tell};
+
+const MOVE_EXAMPLES: &str = "\
+Examples:
+  millstream cluster move orders --replication-factor 3 --wait
+  millstream cluster move orders --partitions 0,1 --replicas 2,3,4 --throttle 10000000 --wait";
+
+/// Move a topic's partitions to other brokers, or change their replication factor.
+#[derive(Args, Debug)]
+#[command(after_help = MOVE_EXAMPLES)]
+pub struct MoveArgs {
+    /// Topic name.
+    #[arg(value_parser = topic_name)]
+    topic: TopicName,
+    /// Partitions, separated by commas. Default: all.
+    #[arg(short, long, value_name = "PARTITION", value_delimiter = ',', value_parser = partition)]
+    partitions: Vec<PartitionIndex>,
+    #[command(flatten)]
+    destination: DestinationArgs,
+    #[command(flatten)]
+    how: StartArgs,
+}
+
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+struct DestinationArgs {
+    /// Broker IDs for each partition, separated by commas. The first is the preferred leader.
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = node_id)]
+    replicas: Vec<BrokerId>,
+    /// Number of replicas. They are added or removed evenly across brokers and racks.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
+}
+
+/// Move all replicas off a broker, and keep new ones away from it. The broker may be down.
+#[derive(Args, Debug)]
+pub struct DrainArgs {
+    /// Broker ID.
+    #[arg(value_parser = node_id)]
+    id: BrokerId,
+    /// Drop the replicas that no other broker can take.
+    #[arg(long)]
+    reduce_replication: bool,
+    #[command(flatten)]
+    how: StartArgs,
+}
+
+#[derive(Args, Debug)]
+struct StartArgs {
+    /// Limit for copying on each broker, in bytes per second.
+    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    throttle: Option<u64>,
+    /// Wait until the moves are complete, then remove the throttle. The moves continue if you interrupt it.
+    #[arg(long)]
+    wait: bool,
+    /// Show the moves without starting them.
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// List, wait for or cancel the partition moves that are under way.
+#[derive(Args, Debug)]
+pub struct MovesArgs {
+    #[command(flatten)]
+    filter: FilterArgs,
+    /// Wait until the moves are complete, then remove the throttles of all topics that are not moving.
+    #[arg(long)]
+    wait: bool,
+    /// Return the partitions to their original brokers. The preferred leader may differ.
+    #[arg(long, conflicts_with = "wait")]
+    cancel: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(super) async fn start(session: &Session, args: MoveArgs) -> anyhow::Result<()> {
+    let selection = Selection {
+        topic: args.topic,
+        partitions: args.partitions,
+    };
+    let destination = match args.destination.replication_factor {
+        Some(factor) => Destination::ReplicationFactor(factor.into()),
+        None => Destination::Replicas(args.destination.replicas),
+    };
+    let moves = session
+        .client
+        .move_partitions(&session.context, &selection, &destination, args.how.options())
+        .await?;
+    args.how.follow(session, &moves).await
+}
+
+pub(super) async fn drain(session: &Session, args: DrainArgs) -> anyhow::Result<()> {
+    let DrainArgs {
+        id,
+        reduce_replication,
+        how,
+    } = args;
+    let moves = session
+        .client
+        .drain(&session.context, id, reduce_replication, how.options())
+        .await?;
+    if how.dry_run {
+        return how.follow(session, &moves).await;
+    }
+    let undo = format!("`millstream cluster undrain {id}`");
+    tell(&format!("broker {id} takes no new replicas until {undo}"));
+    how.follow(session, &moves)
+        .await
+        .with_context(|| format!("broker {id} stays cordoned (drain it again, or run {undo})"))
+}
+
+pub(super) async fn manage(session: &Session, args: MovesArgs) -> anyhow::Result<()> {
+    let Session { client, context } = session;
+    let selection = args.filter.selection();
+    if args.cancel {
+        let moves = client.cancel_moves(context, selection.as_ref()).await?;
+        tell(&format!("{} cancelled", counted(moves.len(), "move")));
+        return print(&moves, args.output);
+    }
+    let moves = client.selected_moves(context, selection.as_ref()).await?;
+    print(&moves, args.output)?;
+    warn_of_offline(session, &moves).await;
+    if moves.is_empty() {
+        tell("no partition is moving");
+    } else if args.wait {
+        wait(session, &moves).await?;
+    }
+    if args.wait {
+        client.clear_throttles(context, None).await?;
+    }
+    Ok(())
+}
+
+impl StartArgs {
+    fn options(&self) -> MoveOptions {
+        MoveOptions {
+            throttle: self.throttle,
+            validate_only: self.dry_run,
+        }
+    }
+
+    async fn follow(&self, session: &Session, moves: &[Move]) -> anyhow::Result<()> {
+        print(moves, self.output)?;
+        warn_of_offline(session, moves).await;
+        let count = counted(moves.len(), "move");
+        if moves.is_empty() {
+            tell("nothing to move");
+        } else if self.dry_run {
+            tell(&format!("{count} would start"));
+        } else if self.wait {
+            wait(session, moves).await?;
+            if self.throttle.is_some() {
+                session.client.clear_throttles(&session.context, Some(moves)).await?;
+            }
+        } else {
+            let then = self.throttle.map_or("", |_| " and remove the throttle");
+            tell(&format!(
+                "{count} started; run `millstream cluster moves --wait` to wait{then}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// A move copies from the leader, so it stands still without one.
+async fn warn_of_offline(Session { client, context }: &Session, moves: &[Move]) {
+    for of_topic in moves.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
+        // The moves have started, so a failed look-up must not fail the command.
+        let Ok(topic) = client.describe_topic(context, &of_topic[0].partition.topic).await else {
+            return;
+        };
+        let mut names = of_topic.iter().map(|it| &it.partition);
+        if let Some(name) = names.find(|name| topic.partition(name.partition).is_some_and(|it| it.leader.is_none())) {
+            tell(&format!(
+                "warning: {name} is offline, and cannot move until it has a leader; see `millstream cluster health`"
+            ));
+        }
+    }
+}
+
+async fn wait(Session { client, context }: &Session, moves: &[Move]) -> anyhow::Result<()> {
+    client
+        .await_moves(context, moves, |remaining| {
+            tell(&format!("waiting for {}", counted(remaining, "move")))
+        })
+        .await?;
+    tell(&format!("{} complete", counted(moves.len(), "move")));
+    Ok(())
+}
+
+fn print(moves: &[Move], output: OutputArgs) -> anyhow::Result<()> {
+    if output.is_json() {
+        return ignore_closed_pipe(print_json(&json!(PartitionMoves::from(moves))));
+    }
+    if moves.is_empty() {
+        return Ok(());
+    }
+    let list = |ids: &[BrokerId]| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO"]);
+    for Move { partition, from, to } in moves {
+        table.row([
+            partition.topic.to_string(),
+            partition.partition.to_string(),
+            list(from),
+            list(to),
+        ]);
+    }
+    ignore_closed_pipe(table.print())
+}

@@ -1,0 +1,166 @@
+//! `cluster describe` and `cluster health`.
+
+use std::collections::BTreeSet;
+
+use client::admin::ClusterState;
+use gateway::cluster_documents::{BrokerStatus, ClusterFault, ClusterHealth, ClusterStatus, NodeStatus, QuorumStatus};
+use serde_json::json;
+
+use crate::options::{OutputArgs, Session};
+use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, tell};
+
+/// The most partitions shown for one fault.
+const PARTITIONS_SHOWN_MAX: usize = 8;
+
+pub(super) async fn describe(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
+    let status = ClusterStatus::new(&client.cluster_state(context).await?, output.is_json());
+    if output.is_json() {
+        return Ok(print_json(&json!(status))?);
+    }
+    print_line(&format!("cluster {}\n", status.cluster_id))?;
+    node_table(&status.nodes).print()?;
+    print_line("")?;
+    match &status.quorum {
+        Some(quorum) => print_quorum(quorum)?,
+        None => print_line("no active controller")?,
+    }
+    if !status.faults.is_empty() {
+        tell(&format!(
+            "warning: {}; see `millstream cluster health`",
+            counted(status.faults.len(), "fault")
+        ));
+    }
+    Ok(())
+}
+
+pub(super) async fn health(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
+    let state = client.cluster_state(context).await?;
+    let health = ClusterHealth::from(&state);
+    // A closed pipe must not turn the exit code into success.
+    ignore_closed_pipe(if output.is_json() {
+        print_json(&json!(health))
+    } else if health.healthy {
+        print_line(&format!(
+            "healthy: {}, {}",
+            counted(state.brokers.len(), "broker"),
+            counted(state.partitions.len(), "partition")
+        ))
+    } else {
+        health.faults.iter().try_for_each(print_fault)
+    })?;
+    if !output.is_json() {
+        tell_notes(&state);
+    }
+    anyhow::ensure!(
+        health.healthy,
+        "the cluster has {}",
+        counted(health.faults.len(), "fault")
+    );
+    Ok(())
+}
+
+/// Mentions what may be intended, and so is not a fault.
+fn tell_notes(state: &ClusterState) {
+    let unreplicated = state.partitions.iter().filter(|(_, it)| it.replicas.len() == 1);
+    let topics: BTreeSet<_> = unreplicated
+        .map(|(name, _)| &name.topic)
+        .filter(|topic| !topic.as_str().starts_with("__"))
+        .collect();
+    if state.brokers.len() > 1 && !topics.is_empty() {
+        tell(&format!(
+            "note: {} with only one replica; add more with `millstream cluster move TOPIC --replication-factor COUNT`",
+            counted(topics.len(), "topic")
+        ));
+    }
+    for id in state.brokers.keys().filter(|id| state.is_cordoned(**id)) {
+        tell(&format!(
+            "note: broker {id} takes no new replicas until `millstream cluster undrain {id}`"
+        ));
+    }
+}
+
+fn print_fault(fault: &ClusterFault) -> std::io::Result<()> {
+    print_line(&format!("{}: {} [{}]", fault.severity, fault.detail, fault.code))?;
+    if let Some(shown) = fault.partitions.chunks(PARTITIONS_SHOWN_MAX).next() {
+        let more = match fault.partition_count - shown.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        print_line(&format!("  Partitions: {}{more}", shown.join(", ")))?;
+    }
+    print_line(&format!("  {}\n", fault.remedy))
+}
+
+fn node_table(nodes: &[NodeStatus]) -> Table {
+    let mut table = Table::new(&[
+        "NODE",
+        "ROLES",
+        "STATE",
+        "ADDRESS",
+        "RACK",
+        "LEADERS",
+        "PREFERRED",
+        "IN SYNC",
+        "LAG",
+        "SIZE",
+        "FREE",
+    ]);
+    for node in nodes {
+        let broker = node.broker.as_ref();
+        let is_cordoned = broker.is_some_and(|it| it.cordoned == Some(true));
+        table.row([
+            node.id.to_string(),
+            node.roles.join(","),
+            format!("{}{}", node.state, if is_cordoned { ",cordoned" } else { "" }),
+            cell(node.address.as_ref()),
+            cell(node.rack.as_ref()),
+            cell(broker.map(|it| it.leaders)),
+            cell(broker.map(|it| it.preferred_leaders)),
+            cell(broker.map(|it| format!("{}/{}", it.replicas - it.out_of_sync_replicas, it.replicas))),
+            cell(broker.and_then(|it| it.lag)),
+            cell(broker.and_then(|it| it.size_bytes).map(size)),
+            cell(broker.and_then(least_free).map(size)),
+        ]);
+    }
+    table
+}
+
+/// The free space of the fullest directory. A sum would count a shared file system twice.
+fn least_free(broker: &BrokerStatus) -> Option<u64> {
+    broker.directories.iter().filter_map(|it| it.usable_bytes).min()
+}
+
+pub(super) fn print_quorum(quorum: &QuorumStatus) -> std::io::Result<()> {
+    print_line(&format!(
+        "active controller {}, epoch {}\n",
+        quorum.leader, quorum.epoch
+    ))?;
+    let mut table = Table::new(&["NODE", "QUORUM", "ADDRESS", "DIRECTORY", "LAG", "LAST FETCH"]);
+    let voters = quorum
+        .voters
+        .iter()
+        .map(|it| (it, if it.id == quorum.leader { "leader" } else { "voter" }));
+    for (member, role) in voters.chain(quorum.observers.iter().map(|it| (it, "observer"))) {
+        table.row([
+            member.id.to_string(),
+            role.to_owned(),
+            cell(member.address.as_ref()),
+            member.directory_id.clone(),
+            cell(member.lag),
+            cell(member.since_fetch_ms.map(|millis| format!("{} s ago", millis / 1000))),
+        ]);
+    }
+    table.print()
+}
+
+fn cell(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+fn size(bytes: u64) -> String {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+    match units.into_iter().find(|(shift, _)| bytes >> shift > 0) {
+        Some((shift, unit)) => format!("{:.1} {unit}", bytes as f64 / 2_f64.powi(shift)),
+        None => format!("{bytes} B"),
+    }
+}

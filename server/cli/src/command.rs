@@ -1,0 +1,33 @@
+//! Runs the commands that manage a cluster.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use crate::options::ClusterArgs;
+use crate::{cluster, config, group, health, topic, wasm};
+
+/// A parsed command.
+#[derive(Debug)]
+pub enum Command {
+    Cluster(cluster::Verb),
+    Config(config::Verb),
+    Group(group::Verb),
+    Health(health::HealthArgs),
+    Topic(topic::Verb),
+    Wasm(wasm::WasmArgs),
+}
+
+impl Command {
+    /// The future is boxed so that this crate compiles it. The caller would compile the body of an `async fn`.
+    pub fn run(self, options: &ClusterArgs) -> Pin<Box<dyn Future<Output = anyhow::Result<()>> + '_>> {
+        let timeout = Duration::from_secs(options.timeout);
+        match self {
+            Command::Cluster(verb) => Box::pin(cluster::run(options, verb)),
+            Command::Config(verb) => Box::pin(config::run(options, verb)),
+            Command::Group(verb) => Box::pin(group::run(options, verb)),
+            Command::Health(args) => Box::pin(health::run(timeout, args)),
+            Command::Topic(verb) => Box::pin(topic::run(options, verb)),
+            Command::Wasm(args) => Box::pin(wasm::run(timeout, args)),
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! A client for a node's HTTP API. Each request uses its own connection and returns JSON or a problem document.
+//!
+//! Responses are limited in size and time. An event stream may stay open indefinitely.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use bytes::Bytes;
+use clap::Args;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper::header::{ACCEPT, CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::{Method, Request, Response, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::net::TcpStream;
+
+/// Maximum size of a response body.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of errors shown from one problem document.
+const ERRORS_SHOWN_MAX: usize = 5;
+const PORT_DEFAULT: u16 = 80;
+pub(crate) const URL_DEFAULT: &str = "http://127.0.0.1:8080";
+
+/// HTTP connection options.
+#[derive(Args, Debug, Clone)]
+pub(crate) struct HttpArgs {
+    /// Base URL of a node's HTTP API.
+    #[arg(
+        long,
+        global = true,
+        value_name = "URL",
+        env = "MILLSTREAM_URL",
+        default_value = URL_DEFAULT,
+        value_parser = base_url
+    )]
+    pub(crate) http: Uri,
+}
+
+/// Why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpError {
+    #[error("{url} cannot be reached (choose a node with --http or MILLSTREAM_URL)")]
+    Connect {
+        url: String,
+        #[source]
+        cause: std::io::Error,
+    },
+    #[error("{url} did not respond within {} s", limit.as_secs())]
+    Timeout { url: String, limit: Duration },
+    /// The server's error, on one line.
+    #[error("{0}")]
+    Refused(String),
+    /// Like `Refused`, for status 404.
+    #[error("{0}")]
+    NotFound(String),
+}
+
+/// A request body.
+pub(crate) enum Payload {
+    Nothing,
+    Json(Value),
+    Module(Bytes),
+}
+
+/// The node compiles a module before it answers. On a busy machine, a Python plugin of 18 MiB takes about a minute.
+fn compile_time(payload: &Payload) -> Duration {
+    const SECONDS_PER_MIB: u64 = 10;
+    match payload {
+        Payload::Module(bytes) => Duration::from_secs(SECONDS_PER_MIB * (bytes.len() as u64 >> 20)),
+        _ => Duration::ZERO,
+    }
+}
+
+/// Sends requests to one node.
+#[derive(Clone)]
+pub(crate) struct HttpClient {
+    url: Uri,
+    timeout: Duration,
+}
+
+impl HttpClient {
+    pub(crate) fn new(url: Uri, timeout: Duration) -> Self {
+        HttpClient { url, timeout }
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> anyhow::Result<Value> {
+        Ok(self.send(Method::GET, path, Payload::Nothing).await?.1)
+    }
+
+    pub(crate) async fn exists(&self, path: &str) -> anyhow::Result<bool> {
+        match self.get(path).await {
+            Ok(_) => Ok(true),
+            Err(error) if matches!(error.downcast_ref::<HttpError>(), Some(HttpError::NotFound(_))) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the status and the JSON body. An empty body is null.
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        payload: Payload,
+    ) -> anyhow::Result<(StatusCode, Value)> {
+        let limit = self.timeout.saturating_add(compile_time(&payload));
+        let whole = async {
+            let response = self.exchange(method, path, payload, "application/json").await?;
+            let status = response.status();
+            let body = collect(response).await?;
+            let body = if body.is_empty() {
+                Value::Null
+            } else {
+                serde_json::from_slice(&body).context("the response is not valid JSON")?
+            };
+            Ok((status, body))
+        };
+        let late = || HttpError::Timeout {
+            url: self.url.to_string(),
+            limit,
+        };
+        tokio::time::timeout(limit, whole).await.map_err(|_| late())?
+    }
+
+    /// Opens an event stream. The timeout applies only until the response headers arrive.
+    pub(crate) async fn open(&self, path: &str) -> anyhow::Result<Incoming> {
+        let begin = self.exchange(Method::GET, path, Payload::Nothing, "text/event-stream");
+        let late = || HttpError::Timeout {
+            url: self.url.to_string(),
+            limit: self.timeout,
+        };
+        let response = tokio::time::timeout(self.timeout, begin).await.map_err(|_| late())??;
+        Ok(response.into_body())
+    }
+
+    /// Sends one request on a new connection. A status of 400 or above is an error.
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        payload: Payload,
+        accept: &str,
+    ) -> anyhow::Result<Response<Incoming>> {
+        let authority = self.url.authority().context("the URL has no host")?;
+        let host = authority.host().trim_start_matches('[').trim_end_matches(']');
+        let address = (host, authority.port_u16().unwrap_or(PORT_DEFAULT));
+        let socket = TcpStream::connect(address).await.map_err(|cause| HttpError::Connect {
+            url: self.url.to_string(),
+            cause,
+        })?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(socket))
+            .await
+            .context("opening the connection")?;
+        // Connection errors are reported by `send_request`.
+        tokio::spawn(connection);
+        let target = format!("{}{path}", self.url.path().trim_end_matches('/'));
+        let mut request = Request::builder()
+            .method(method)
+            .uri(target)
+            .header(HOST, authority.as_str())
+            .header(USER_AGENT, concat!("millstream/", env!("CARGO_PKG_VERSION")))
+            .header(ACCEPT, accept);
+        let body = match payload {
+            Payload::Nothing => {
+                // The API requires a content type even without a body, to block cross-site requests.
+                request = request.header(CONTENT_TYPE, "application/json");
+                Bytes::new()
+            }
+            Payload::Json(value) => {
+                request = request.header(CONTENT_TYPE, "application/json");
+                Bytes::from(value.to_string())
+            }
+            Payload::Module(bytes) => {
+                request = request.header(CONTENT_TYPE, "application/wasm");
+                bytes
+            }
+        };
+        let request = request.body(Full::new(body)).context("building the request")?;
+        let response = sender.send_request(request).await.context("waiting for the response")?;
+        let status = response.status();
+        if status.as_u16() < 400 {
+            return Ok(response);
+        }
+        let body = collect(response).await.unwrap_or_default();
+        if status == StatusCode::NOT_FOUND {
+            return Err(HttpError::NotFound(refusal(status, &body)).into());
+        }
+        Err(HttpError::Refused(refusal(status, &body)).into())
+    }
+}
+
+async fn collect(response: Response<Incoming>) -> anyhow::Result<Bytes> {
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
+    let body = body
+        .map_err(|error| anyhow::anyhow!(error))
+        .context("reading the response")?;
+    Ok(body.to_bytes())
+}
+
+/// Parses a base URL: plain HTTP, a host, and optionally the path prefix of a reverse proxy.
+pub(crate) fn base_url(text: &str) -> Result<Uri, String> {
+    let url: Uri = text.parse().map_err(|error| format!("invalid URL: {error}"))?;
+    match url.scheme_str() {
+        Some("http") => {}
+        Some(other) => return Err(format!("{other}:// is not supported, only http://")),
+        None => return Err("expected http://HOST:PORT".to_owned()),
+    }
+    if url.query().is_some() {
+        return Err("the URL must not have a query".to_owned());
+    }
+    Ok(url)
+}
+
+/// Formats a problem document on one line: the summary, then the individual errors.
+fn refusal(status: StatusCode, body: &[u8]) -> String {
+    let problem: Value = serde_json::from_slice(body).unwrap_or_default();
+    let text = |name: &str| problem[name].as_str().filter(|text| !text.is_empty());
+    let title = text("title").or(status.canonical_reason()).unwrap_or("refused");
+    let mut line = match (text("detail"), text("code")) {
+        (Some(detail), Some(code)) => format!("{detail} ({code}, {})", status.as_u16()),
+        (Some(detail), None) => format!("{detail} ({})", status.as_u16()),
+        (None, _) => format!("{title} ({})", status.as_u16()),
+    };
+    let errors = problem["errors"].as_array().map_or(&[][..], Vec::as_slice);
+    for error in errors.iter().take(ERRORS_SHOWN_MAX) {
+        let detail = error["detail"].as_str().or(error.as_str());
+        let location = ["field", "pointer", "index"]
+            .iter()
+            .find_map(|name| match &error[*name] {
+                Value::Null => None,
+                Value::String(text) => Some(text.clone()),
+                other => Some(other.to_string()),
+            });
+        let Some(detail) = detail.filter(|detail| text("detail") != Some(detail)) else {
+            continue;
+        };
+        match location {
+            Some(location) => line.push_str(&format!("; {location}: {detail}")),
+            None => line.push_str(&format!("; {detail}")),
+        }
+    }
+    if errors.len() > ERRORS_SHOWN_MAX {
+        line.push_str(&format!("; and {} more", errors.len() - ERRORS_SHOWN_MAX));
+    }
+    line.replace(['\n', '\r'], " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(status: u16, body: &str) -> String {
+        refusal(StatusCode::from_u16(status).unwrap(), body.as_bytes())
+    }
+
+    #[test]
+    fn a_problem_is_shown_in_one_line() {
+        let body = r#"{"title":"Conflict","status":409,"detail":"two\nlines","code":"module_in_use"}"#;
+        assert_eq!(shown(409, body), "two lines (module_in_use, 409)");
+        let body = r#"{"title":"Bad Request","detail":"a","code":"c","errors":[
+            {"field":"window","detail":"b"},{"index":3,"detail":"d"},{"detail":"a"},"e"]}"#;
+        assert_eq!(shown(400, body), "a (c, 400); window: b; 3: d; e");
+    }
+
+    #[test]
+    fn an_answer_that_is_no_problem_shows_its_status() {
+        assert_eq!(shown(502, "<html>"), "Bad Gateway (502)");
+        assert_eq!(shown(418, ""), "I'm a teapot (418)");
+    }
+
+    #[test]
+    fn only_plain_http_urls_are_accepted() {
+        assert_eq!(base_url("http://a/b").unwrap().path(), "/b");
+        assert_eq!(base_url("http://[::1]:80/").unwrap().host(), Some("[::1]"));
+        for bad in ["", "localhost:8080", "https://a", "http://a/?b", "http://"] {
+            assert!(base_url(bad).is_err(), "{bad}");
+        }
+    }
+}

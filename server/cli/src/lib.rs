@@ -1,0 +1,26 @@
+//! The commands that manage a cluster or a plugin project, and the options and output that all commands share.
+//!
+//! A release build does not optimise this crate. Code that runs for every record belongs in `millstream::commands`.
+
+pub mod cluster;
+mod command;
+pub mod completions;
+pub mod config;
+pub mod demo;
+mod digest;
+mod duration;
+pub mod group;
+pub mod health;
+mod http;
+pub mod man;
+pub mod offset_argument;
+pub mod options;
+pub mod output;
+mod size;
+pub mod stop;
+pub mod time;
+pub mod topic;
+pub mod wasm;
+
+pub use command::Command;
+pub use http::HttpError;

@@ -1,0 +1,124 @@
+//! The options that commands share.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::{Args, ValueEnum};
+use client::{CallContext, Client, Options};
+
+use crate::duration::duration_ms;
+
+const TIMEOUT_SECONDS_MAX: u64 = 3600;
+
+/// Connection options.
+#[derive(Args, Debug, Clone)]
+pub struct ClusterArgs {
+    /// Bootstrap brokers, separated by commas.
+    #[arg(
+        short,
+        long,
+        visible_alias = "bootstrap-server",
+        global = true,
+        value_name = "HOST:PORT",
+        value_delimiter = ',',
+        env = "MILLSTREAM_BOOTSTRAP",
+        default_value = "127.0.0.1:9092"
+    )]
+    pub bootstrap: Vec<String>,
+    /// Timeout for each operation, in seconds or with a unit, such as 2m.
+    #[arg(long, global = true, value_name = "SECONDS", default_value = "30", value_parser = timeout_seconds)]
+    pub timeout: u64,
+}
+
+fn timeout_seconds(text: &str) -> Result<u64, String> {
+    let with_unit = duration_ms(text).map(|millis| millis.unsigned_abs().div_ceil(1_000));
+    let seconds = text.parse::<u64>().ok().or(with_unit);
+    seconds
+        .filter(|seconds| (1..=TIMEOUT_SECONDS_MAX).contains(seconds))
+        .ok_or_else(|| format!("expected 1 to {TIMEOUT_SECONDS_MAX} seconds, such as 30, 30s or 2m"))
+}
+
+impl ClusterArgs {
+    pub async fn connect(&self) -> anyhow::Result<Session> {
+        let options = Options {
+            client_id: "millstream-cli".to_owned(),
+            call_wait_max: Duration::from_secs(self.timeout),
+            ..Options::default()
+        };
+        let client = Client::connect(&self.bootstrap, options)
+            .await
+            .context("connecting to the cluster")?;
+        Ok(Session {
+            client,
+            context: CallContext::anonymous(),
+        })
+    }
+}
+
+/// A connected client and the identity that it uses.
+pub struct Session {
+    pub client: Client,
+    pub context: CallContext,
+}
+
+/// Output options.
+#[derive(Args, Debug, Clone, Copy)]
+pub struct OutputArgs {
+    /// Output format.
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t = OutputFormat::Table)]
+    pub output: OutputFormat,
+}
+
+impl OutputArgs {
+    pub fn is_json(self) -> bool {
+        self.output == OutputFormat::Json
+    }
+}
+
+#[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OutputFormat {
+    #[value(alias = "text")]
+    Table,
+    Json,
+}
+
+/// Confirmation of irreversible actions.
+#[derive(Args, Debug, Clone, Copy)]
+pub struct ConfirmArgs {
+    /// Skip the confirmation prompt.
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+impl ConfirmArgs {
+    /// Prompts for confirmation. Without a terminal, `--yes` is required.
+    pub fn confirm(self, what: &str) -> anyhow::Result<()> {
+        use std::io::{IsTerminal, Write};
+        if self.yes {
+            return Ok(());
+        }
+        anyhow::ensure!(
+            std::io::stdin().is_terminal(),
+            "{what} cannot be undone: use --yes to confirm"
+        );
+        let mut terminal = std::io::stderr().lock();
+        write!(terminal, "{what}? This cannot be undone. [y/N] ")?;
+        terminal.flush()?;
+        let mut answer = String::new();
+        std::io::stdin().read_line(&mut answer)?;
+        anyhow::ensure!(matches!(answer.trim(), "y" | "Y" | "yes"), "cancelled");
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeouts_accept_units() {
+        assert_eq!(timeout_seconds("30"), Ok(30));
+        assert_eq!(timeout_seconds("2m"), Ok(120));
+        assert!(timeout_seconds("0").is_err() && timeout_seconds("2h").is_err());
+    }
+}

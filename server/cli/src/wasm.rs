@@ -1,0 +1,277 @@
+//! `wasm`: builds, deploys and monitors plugins.
+//!
+//! `init`, `build` and `test` run locally. All other commands use a node's HTTP API, where modules and deployments are validated.
+
+mod bind;
+mod build;
+mod deploy;
+mod init;
+mod language;
+mod logs;
+mod operation;
+mod reprocess;
+mod show;
+mod test;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use hyper::Method;
+use plugin::deployment::ProcessorName;
+use plugin::host::Digest;
+use serde_json::json;
+
+use crate::digest;
+use crate::http::{HttpArgs, HttpClient, Payload};
+use crate::options::{ConfirmArgs, OutputArgs};
+use crate::output::{print_json, print_line, tell};
+
+#[derive(Args, Debug)]
+pub struct WasmArgs {
+    #[command(flatten)]
+    api: HttpArgs,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Verb {
+    Init(init::InitArgs),
+    Build(build::BuildArgs),
+    Test(test::TestArgs),
+    /// Upload a module to the cluster and print its digest.
+    Upload {
+        /// WebAssembly component to upload.
+        #[arg(value_name = "FILE")]
+        module: PathBuf,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    Deploy(Box<deploy::DeployArgs>),
+    /// List processors or modules.
+    List {
+        /// List modules instead of processors.
+        #[arg(short, long)]
+        modules: bool,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Show a processor's deployment, or a module's description and settings.
+    Describe {
+        /// Processor name, module digest, or a unique digest prefix of at least 4 digits.
+        #[arg(value_name = "NAME|SHA256")]
+        what: Named,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Show the state, lag and record counts of a processor's tasks.
+    ///
+    /// The state `rejecting` means that all recent records were rejected. FUTURE ROWS counts records whose event time
+    /// exceeded the --max-future limit.
+    Status {
+        /// Processor name.
+        name: Processor,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Pause a processor. State and position are kept.
+    Pause {
+        /// Processor name.
+        name: Processor,
+    },
+    /// Resume a paused or failed processor.
+    Resume {
+        /// Processor name.
+        name: Processor,
+    },
+    Logs(logs::LogsArgs),
+    #[command(flatten)]
+    Reprocess(reprocess::Verb),
+    Bind(bind::BindArgs),
+    Unbind(bind::UnbindArgs),
+    /// Delete a processor and its state, or an unused module. Records already written to topics are kept.
+    Delete {
+        /// Processor name, module digest, or a unique digest prefix of at least 4 digits.
+        #[arg(value_name = "NAME|SHA256")]
+        what: Named,
+        /// Keep the changelog topic, which holds the processor's state.
+        #[arg(long)]
+        keep_state: bool,
+        #[command(flatten)]
+        confirm: ConfirmArgs,
+    },
+}
+
+/// A processor's name as an argument.
+#[derive(Clone, Debug)]
+pub(crate) struct Processor(ProcessorName);
+
+impl std::str::FromStr for Processor {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        ProcessorName::new(text)
+            .map(Processor)
+            .map_err(|error| error.to_string())
+    }
+}
+
+impl Processor {
+    /// Processor names need no URL escaping.
+    fn path(&self) -> String {
+        format!("/api/v1/processors/{}", self.0)
+    }
+}
+
+/// A full digest names a module. Anything else is parsed as a processor name.
+#[derive(Clone, Debug)]
+pub(crate) enum Named {
+    Module(Digest),
+    Processor(Processor),
+}
+
+impl std::str::FromStr for Named {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.parse() {
+            Ok(digest) => Ok(Named::Module(digest)),
+            Err(_) => text.parse().map(Named::Processor),
+        }
+    }
+}
+
+impl Named {
+    /// Treats a name as a digest prefix if no processor has that name and a module matches it.
+    async fn resolve(self, api: &HttpClient) -> anyhow::Result<Self> {
+        let Named::Processor(name) = &self else { return Ok(self) };
+        if !digest::is_prefix(name.0.as_str()) || api.exists(&name.path()).await? {
+            return Ok(self);
+        }
+        let found = digest::find(api, name.0.as_str()).await?;
+        Ok(found.map_or(self, Named::Module))
+    }
+
+    fn path(&self) -> String {
+        match self {
+            Named::Module(digest) => format!("/api/v1/modules/{digest}"),
+            Named::Processor(name) => name.path(),
+        }
+    }
+
+    fn shown(&self) -> String {
+        match self {
+            Named::Module(digest) => format!("module {digest}"),
+            Named::Processor(name) => name.0.to_string(),
+        }
+    }
+}
+
+pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()> {
+    let api = HttpClient::new(args.api.http, timeout);
+    match args.verb {
+        Verb::Init(args) => init::run(&args),
+        Verb::Build(args) => build::run(&args),
+        Verb::Test(args) => test::run(&args),
+        Verb::Upload { module, output } => {
+            let uploaded = deploy::upload(&api, &module).await?;
+            if output.is_json() {
+                return Ok(print_json(&uploaded)?);
+            }
+            print_line(show::text(&uploaded, "sha256"))?;
+            tell(&show::module_line(&uploaded));
+            Ok(())
+        }
+        Verb::Deploy(args) => deploy::run(&api, *args).await,
+        Verb::List { modules, output } => list(&api, modules, output).await,
+        Verb::Describe { what, output } => describe(&api, &what.resolve(&api).await?, output).await,
+        Verb::Status { name, output } => {
+            let status = api.get(&format!("{}/status", name.path())).await?;
+            if output.is_json() {
+                return Ok(print_json(&status)?);
+            }
+            print_line(&format!(
+                "{}, version {}, {}\n",
+                name.0,
+                status["version"],
+                show::text(&status, "state")
+            ))?;
+            show::tasks(&status).print()?;
+            for line in show::rejections(&status) {
+                print_line(&line)?;
+            }
+            Ok(())
+        }
+        Verb::Pause { name } => switch(&api, &name, "pause", "paused").await,
+        Verb::Resume { name } => switch(&api, &name, "resume", "resumed").await,
+        Verb::Logs(args) => logs::run(&api, args).await,
+        Verb::Reprocess(verb) => reprocess::run(&api, verb).await,
+        Verb::Bind(args) => bind::bind(&api, args).await,
+        Verb::Unbind(args) => bind::unbind(&api, args).await,
+        Verb::Delete {
+            what,
+            keep_state,
+            confirm,
+        } => delete(&api, &what.resolve(&api).await?, keep_state, confirm).await,
+    }
+}
+
+async fn list(api: &HttpClient, modules: bool, output: OutputArgs) -> anyhow::Result<()> {
+    let (path, name) = if modules {
+        ("/api/v1/modules", "modules")
+    } else {
+        ("/api/v1/processors", "processors")
+    };
+    let found = api.get(path).await?;
+    let rows = found[name].as_array().map_or(&[][..], Vec::as_slice);
+    if output.is_json() {
+        return Ok(print_json(&rows.into())?);
+    }
+    let table = if modules {
+        show::modules(rows)
+    } else {
+        show::processors(rows)
+    };
+    Ok(table.print()?)
+}
+
+async fn describe(api: &HttpClient, what: &Named, output: OutputArgs) -> anyhow::Result<()> {
+    let found = api.get(&what.path()).await?;
+    if output.is_json() {
+        return Ok(print_json(&found)?);
+    }
+    match what {
+        Named::Module(_) => show::module(&found),
+        Named::Processor(_) => show::processor(&found),
+    }
+}
+
+async fn switch(api: &HttpClient, name: &Processor, verb: &str, done: &str) -> anyhow::Result<()> {
+    let path = format!("{}/{verb}", name.path());
+    api.send(Method::POST, &path, Payload::Json(json!({}))).await?;
+    tell(&format!("{} {done}", name.0));
+    Ok(())
+}
+
+async fn delete(api: &HttpClient, what: &Named, keep_state: bool, confirm: ConfirmArgs) -> anyhow::Result<()> {
+    confirm.confirm(&format!("deleting {}", what.shown()))?;
+    let path = what.path() + if keep_state { "?keep_state=true" } else { "" };
+    api.send(Method::DELETE, &path, Payload::Nothing).await?;
+    tell(&format!("{} deleted", what.shown()));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digests_are_modules_and_other_words_are_processors() {
+        let digest = "0f".repeat(32);
+        assert!(matches!(digest.parse(), Ok(Named::Module(found)) if found.to_string() == digest));
+        assert!(matches!("delays".parse(), Ok(Named::Processor(_))));
+        assert!("a/b".parse::<Named>().is_err());
+        assert!("__millstream_plugins".parse::<Named>().is_err());
+    }
+}

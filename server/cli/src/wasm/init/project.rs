@@ -1,0 +1,188 @@
+//! The files of a new project. The binary embeds them from `plugins/` and `wit/`.
+
+use super::Kind;
+use crate::wasm::language::Language;
+
+/// The text of a file, by the parts of its path from the repository's root.
+macro_rules! embed {
+    ($($part:literal),+) => {
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../", $($part),+))
+    };
+}
+
+/// The names and texts of an SDK's files.
+macro_rules! sdk {
+    ($language:literal: $($name:literal),+) => {
+        &[$(($name, embed!("plugins/sdk/", $language, "/", $name))),+]
+    };
+}
+
+/// The source of an example in a language, and its test file.
+macro_rules! example {
+    ($language:expr, $name:literal, $python_name:literal) => {
+        (
+            match $language {
+                Language::Rust => embed!("plugins/examples/", $name, "/src/lib.rs"),
+                Language::Javascript => embed!("plugins/sdk/javascript/examples/", $name, ".js"),
+                Language::Python => embed!("plugins/sdk/python/examples/", $python_name, ".py"),
+                Language::Go => embed!("plugins/sdk/go/examples/", $name, "/main.go"),
+            },
+            embed!("plugins/cases/", $name, ".yaml"),
+        )
+    };
+}
+
+type Files = &'static [(&'static str, &'static str)];
+
+pub(crate) const WIT: &str = embed!("wit/millstream.wit");
+/// How the Rust SDK finds the WIT in the repository.
+const WIT_FROM_RUST_SDK: &str = "../../../wit";
+
+const RUST_MANIFEST: &str = r#"[package]
+name = "plugin"
+version = "0.1.0"
+edition = "2024"
+
+[lib]
+crate-type = ["cdylib"]
+
+[dependencies]
+millstream-sdk = { path = "sdk" }
+serde = "1"
+serde_json = "1"
+
+[profile.release]
+lto = true
+panic = "abort"
+strip = "debuginfo"
+
+[workspace]
+"#;
+
+/// The SDK's own manifest inherits from the repository's workspace, so a project cannot use it.
+const RUST_SDK_MANIFEST: &str = r#"[package]
+name = "millstream-sdk"
+version = "0.1.0"
+edition = "2024"
+license = "Apache-2.0"
+
+[dependencies]
+wit-bindgen = { version = "0.63.0", default-features = false, features = ["macros", "realloc", "std"] }
+
+[build-dependencies]
+wit-component = { version = "0.262.0", default-features = false }
+wit-parser = "0.262.0"
+"#;
+
+const JAVASCRIPT_MANIFEST: &str = r#"{
+  "private": true,
+  "type": "module",
+  "dependencies": { "millstream": "file:sdk" },
+  "devDependencies": { "componentize-qjs": "0.5.0" }
+}
+"#;
+
+const GO_MANIFEST: &str =
+    "module plugin-example\n\ngo 1.25\n\nrequire millstream v0.0.0\n\nreplace millstream => ./sdk\n";
+
+/// Paths within the project and their texts.
+pub(super) fn files(language: Language, kind: Kind) -> Vec<(String, String)> {
+    let (source, cases) = match kind {
+        Kind::Transform => example!(language, "route-by-text", "route_by_text"),
+        Kind::Aggregator => example!(language, "sum-field", "sum_field"),
+        Kind::Joiner => example!(language, "json-pairs", "json_pairs"),
+        Kind::Validator => example!(language, "required-fields", "required_fields"),
+    };
+    let common = [
+        (language.source(), source),
+        ("test.yaml", cases),
+        ("sdk/wit/millstream.wit", WIT),
+    ];
+    let own = common.iter().chain(manifests(language));
+    let own = own.map(|(name, text)| ((*name).to_owned(), (*text).to_owned()));
+    let sdk = sdk(language).iter();
+    own.chain(sdk.map(|(name, text)| (format!("sdk/{name}"), text.replace(WIT_FROM_RUST_SDK, "wit"))))
+        .collect()
+}
+
+fn manifests(language: Language) -> Files {
+    match language {
+        Language::Rust => &[
+            ("Cargo.toml", RUST_MANIFEST),
+            ("sdk/Cargo.toml", RUST_SDK_MANIFEST),
+            (".gitignore", "/plugin.wasm\n/target/\n"),
+        ],
+        Language::Javascript => &[
+            ("package.json", JAVASCRIPT_MANIFEST),
+            (".gitignore", "/plugin.wasm\n/build/\n/node_modules/\n"),
+        ],
+        Language::Python => &[
+            ("requirements.txt", "componentize-py==0.25.1\n"),
+            (".gitignore", "/plugin.wasm\n/build/\n/.venv/\n__pycache__/\n"),
+        ],
+        Language::Go => &[("go.mod", GO_MANIFEST), (".gitignore", "/plugin.wasm\n/build/\n")],
+    }
+}
+
+fn sdk(language: Language) -> Files {
+    match language {
+        Language::Rust => sdk!("rust":
+            "build.rs", "src/bindings.rs", "src/calendar.rs", "src/glue.rs", "src/host.rs", "src/joiner.rs",
+            "src/keying.rs", "src/lib.rs", "src/output.rs", "src/partitioner.rs", "src/plugin.rs", "src/rows.rs",
+            "src/serde.rs", "src/store.rs", "src/timers.rs", "src/transform.rs", "src/validator.rs",
+            "src/window_aggregator.rs"
+        ),
+        Language::Javascript => sdk!("javascript":
+            "package.json", "build.js", "exports.js", "host.js", "index.js", "output.js", "plugin.js", "rows.js",
+            "text.js"
+        ),
+        Language::Python => sdk!("python":
+            "millstream/__init__.py", "millstream/build.py", "millstream/exports.py", "millstream/host.py",
+            "millstream/output.py", "millstream/plugins.py", "millstream/rows.py", "millstream/py.typed"
+        ),
+        Language::Go => sdk!("go":
+            "go.mod", "abi.go", "aggregator.go", "host.go", "joiner.go", "output.go", "plugin.go", "rows.go",
+            "store.go", "transform.go", "validator.go"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn every_source_file_of_an_sdk_is_embedded() {
+        let sdks = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/sdk");
+        for (language, folder, ending) in [
+            (Language::Rust, "rust/src", ".rs"),
+            (Language::Javascript, "javascript", ".js"),
+            (Language::Python, "python/millstream", ".py"),
+            (Language::Go, "go", ".go"),
+        ] {
+            for entry in std::fs::read_dir(sdks.join(folder)).unwrap() {
+                let name = entry.unwrap().file_name().into_string().unwrap();
+                let is_embedded = sdk(language).iter().any(|(path, _)| Path::new(path).ends_with(&name));
+                assert!(is_embedded || !name.ends_with(ending), "{folder}/{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_copied_rust_sdk_has_the_dependencies_of_the_original() {
+        let original = embed!("plugins/sdk/rust/Cargo.toml")
+            .split_once("[dependencies]")
+            .unwrap()
+            .1;
+        for name in original
+            .lines()
+            .filter_map(|line| line.strip_suffix(".workspace = true"))
+        {
+            let mut versions = embed!("plugins/Cargo.toml").lines();
+            let line = versions.find(|line| line.starts_with(&format!("{name} = "))).unwrap();
+            assert!(RUST_SDK_MANIFEST.contains(line), "{line}");
+        }
+    }
+}

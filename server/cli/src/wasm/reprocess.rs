@@ -1,0 +1,196 @@
+//! `wasm replay`, `shadow`, `compare`, `promote` and `rollback`.
+
+use clap::{Args, Subcommand};
+use hyper::Method;
+use model::TopicName;
+use model::rfc3339::utc;
+use plugin::deployment::From;
+use serde_json::{Value, json};
+
+use super::Processor;
+use super::deploy::{begin, find_or_upload};
+use super::show::{cell, processors, text};
+use crate::config::{key_value, topic_name};
+use crate::http::{HttpClient, Payload};
+use crate::options::{ConfirmArgs, OutputArgs};
+use crate::output::{Table, print_json, print_line, tell};
+use crate::time::time_argument;
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Verb {
+    Replay(ReplayArgs),
+    Shadow(ShadowArgs),
+    Compare(CompareArgs),
+    /// Upgrade a processor to its shadow's module and settings, and delete the shadow. State and position are kept.
+    Promote(NameArgs),
+    /// Return a processor to its previous module and settings. State and position are kept.
+    Rollback(NameArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct NameArgs {
+    /// Processor name.
+    name: Processor,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Discard a processor's state and process its input again. Earlier results stay in their topic.
+#[derive(Args, Debug)]
+pub(crate) struct ReplayArgs {
+    #[command(flatten)]
+    processor: NameArgs,
+    /// Where to start: earliest, latest, offset:N, time:MILLISECONDS, or a time.
+    #[arg(short, long, default_value = "earliest", value_name = "POSITION", allow_hyphen_values = true, value_parser = begin)]
+    from: From,
+    /// Topic to write results to from now on.
+    #[arg(long, value_name = "TOPIC", value_parser = topic_name)]
+    output_topic: Option<TopicName>,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+}
+
+/// Run another module or other settings on a processor's input, with outputs of their own.
+///
+/// The shadow is the processor NAME-shadow. It replaces a different earlier shadow and its results.
+#[derive(Args, Debug)]
+pub(crate) struct ShadowArgs {
+    #[command(flatten)]
+    processor: NameArgs,
+    /// Module to try: a file to upload, or the digest of an uploaded module. Defaults to the processor's.
+    #[arg(short, long, value_name = "FILE|SHA256")]
+    module: Option<String>,
+    /// Module setting (repeatable). If any is given, none of the processor's apply.
+    #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
+    configs: Vec<(String, String)>,
+    /// Where to start: earliest, latest, offset:N, time:MILLISECONDS, or a time. Defaults to the processor's start.
+    #[arg(short, long, value_name = "POSITION", allow_hyphen_values = true, value_parser = begin)]
+    from: Option<From>,
+    /// Delete the shadow and its results.
+    #[arg(long, conflicts_with_all = ["module", "configs", "from"])]
+    delete: bool,
+}
+
+/// Compare the results of a processor and its shadow.
+#[derive(Args, Debug)]
+pub(crate) struct CompareArgs {
+    #[command(flatten)]
+    processor: NameArgs,
+    /// Compare only results with this timestamp or a later one.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time_argument)]
+    since: Option<i64>,
+    /// Compare only results with an earlier timestamp.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time_argument)]
+    until: Option<i64>,
+}
+
+pub(super) async fn run(api: &HttpClient, verb: Verb) -> anyhow::Result<()> {
+    match verb {
+        Verb::Replay(args) => {
+            let name = &args.processor.name.0;
+            args.confirm.confirm(&format!("discarding the state of {name}"))?;
+            let output = args.output_topic.as_ref().map(TopicName::as_str);
+            let body = json!({"from": args.from.to_string(), "output": output});
+            change(api, &args.processor, Method::POST, "replay", body, "is replaying").await
+        }
+        Verb::Shadow(args) => shadow(api, args).await,
+        Verb::Compare(args) => compare(api, &args).await,
+        Verb::Promote(args) => change(api, &args, Method::POST, "shadow/promote", json!({}), "upgraded").await,
+        Verb::Rollback(args) => change(api, &args, Method::POST, "rollback", json!({}), "rolled back").await,
+    }
+}
+
+async fn change(
+    api: &HttpClient,
+    args: &NameArgs,
+    method: Method,
+    route: &str,
+    body: Value,
+    done: &str,
+) -> anyhow::Result<()> {
+    let path = format!("{}/{route}", args.name.path());
+    let (_, processor) = api.send(method, &path, Payload::Json(body)).await?;
+    tell(&format!("{} {done}", text(&processor, "name")));
+    if args.output.is_json() {
+        return Ok(print_json(&processor)?);
+    }
+    Ok(processors(std::slice::from_ref(&processor)).print()?)
+}
+
+async fn shadow(api: &HttpClient, args: ShadowArgs) -> anyhow::Result<()> {
+    let name = &args.processor.name;
+    if args.delete {
+        let path = format!("{}/shadow", name.path());
+        api.send(Method::DELETE, &path, Payload::Nothing).await?;
+        tell(&format!("shadow of {} deleted", name.0));
+        return Ok(());
+    }
+    let mut body = json!({"from": args.from.map(|from| from.to_string())});
+    if let Some(module) = &args.module {
+        body["module"] = find_or_upload(api, module).await?.into();
+    }
+    if !args.configs.is_empty() {
+        body["config"] = args.configs.into_iter().collect();
+    }
+    change(api, &args.processor, Method::PUT, "shadow", body, "deployed").await
+}
+
+async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
+    let times = [("since", args.since), ("until", args.until)].into_iter();
+    let query: Vec<_> = times.filter_map(|(name, it)| Some(format!("{name}={}", it?))).collect();
+    let path = format!("{}/shadow/comparison?{}", args.processor.name.path(), query.join("&"));
+    let found = api.get(&path).await?;
+    if args.processor.output.is_json() {
+        return Ok(print_json(&found)?);
+    }
+    let counts = ["same", "changed", "missing", "extra"].map(|kind| format!("{} {kind}", found[kind]));
+    print_line(&counts.join(", "))?;
+    if let Some(examples) = found["examples"].as_array().filter(|it| !it.is_empty()) {
+        let mut table = Table::new(&[
+            "KIND",
+            "KEY",
+            "WINDOW START",
+            "TIMESTAMP",
+            "PROCESSOR",
+            "SHADOW",
+            "CHANGED HEADERS",
+        ]);
+        let time = |of: &Value, name: &str| of[name].as_i64().map_or_else(|| cell(of, name), utc);
+        let value = |result: &Value| match result.get("value") {
+            Some(Value::Null) => "tombstone".to_owned(),
+            _ => cell(result, "value"),
+        };
+        for example in examples {
+            let (old, new) = (&example["processor"], &example["shadow"]);
+            let either = if old.is_null() { new } else { old };
+            let headers = example["changed_headers"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str);
+            table.row([
+                cell(example, "kind"),
+                cell(either, "key"),
+                time(example, "window_start"),
+                time(either, "timestamp"),
+                value(old),
+                value(new),
+                headers.collect::<Vec<_>>().join(", ").replace(char::is_control, " "),
+            ]);
+        }
+        print_line("")?;
+        table.print()?;
+    }
+    for gap in found["incomplete_because"].as_array().into_iter().flatten() {
+        let reason = match gap.as_str().unwrap_or_default() {
+            "processor_behind" => "the processor has not reached the end of its input",
+            "shadow_behind" => "the shadow has not reached the end of its input",
+            "limit_reached" => "there are too many results; use --since",
+            "results_deleted" => "an output topic has lost its oldest results; use --since",
+            "settings_differ" => "the processor's settings have changed; start the shadow again",
+            other => other,
+        };
+        tell(&format!("the comparison is incomplete: {reason}"));
+    }
+    Ok(())
+}

@@ -1,0 +1,299 @@
+//! Formats processors, modules and tasks as tables. Missing fields are shown as `-`.
+
+use model::rfc3339::utc;
+use serde_json::Value;
+
+use crate::duration::shown;
+use crate::output::{Table, print_line};
+use crate::size::shown_size;
+
+/// Number of digits in an abbreviated digest.
+const DIGEST_SHOWN: usize = 12;
+
+/// A string field of an object.
+pub(super) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
+    value[name].as_str().unwrap_or("-")
+}
+
+/// A field of any type as a table cell.
+pub(super) fn cell(value: &Value, name: &str) -> String {
+    match &value[name] {
+        Value::Null => "-".to_owned(),
+        // Modules supply some of these texts. They must not break the table or control the terminal.
+        Value::String(text) => text.replace(char::is_control, " "),
+        other => other.to_string(),
+    }
+}
+
+fn short_digest(value: &Value, name: &str) -> String {
+    text(value, name).chars().take(DIGEST_SHOWN).collect()
+}
+
+/// Describes a window or a join.
+fn summary(spec: &Value) -> String {
+    let millis = |name: &str| spec[name].as_i64();
+    let mut line = text(spec, "type").to_owned();
+    if let Some(size) = millis("size_ms").filter(|size| *size > 0) {
+        line.push_str(&format!(" {}", shown(size)));
+    }
+    if let Some(advance) = millis("advance_ms") {
+        line.push_str(&format!(" by {}", shown(advance)));
+    }
+    if let Some(gap) = millis("gap_ms") {
+        line.push_str(&format!(" gap {}", shown(gap)));
+    }
+    if spec["unit"].is_string() {
+        line.push_str(&format!(" {} in {}", text(spec, "unit"), cell(spec, "time_zone")));
+    }
+    if spec["with"].is_string() {
+        line.push_str(&format!(" {} with {}", text(spec, "kind"), text(spec, "with")));
+    }
+    for (what, name) in [
+        ("before", "before_ms"),
+        ("after", "after_ms"),
+        ("history", "history_ms"),
+    ] {
+        line.extend(millis(name).map(|millis| format!(", {what} {}", shown(millis))));
+    }
+    if let Some(grace) = millis("grace_ms").filter(|grace| *grace != 0) {
+        line.push_str(&format!(", grace {}", shown(grace)));
+    }
+    line
+}
+
+pub(super) fn processors(rows: &[Value]) -> Table {
+    let mut table = Table::new(&[
+        "NAME",
+        "STATE",
+        "VERSION",
+        "INPUT",
+        "OUTPUT",
+        "WINDOW",
+        "EMIT",
+        "MODULE",
+        "FUTURE ROWS",
+        "KIND",
+        "LAST REJECTION",
+    ]);
+    for row in rows {
+        table.row([
+            cell(row, "name"),
+            cell(row, "state"),
+            cell(row, "version"),
+            cell(row, "input"),
+            cell(row, "output"),
+            summary(&windowed(row)["window"]),
+            cell(windowed(row), "emit"),
+            short_digest(row, "module"),
+            cell(row, "future_rows"),
+            cell(row, "kind"),
+            cell(row, "last_rejection"),
+        ]);
+    }
+    table
+}
+
+/// The processor if it has windows, or null.
+fn windowed(processor: &Value) -> &Value {
+    match processor["window"]["type"] == "none" {
+        true => &Value::Null,
+        false => processor,
+    }
+}
+
+pub(super) fn modules(rows: &[Value]) -> Table {
+    let mut table = Table::new(&["SHA256", "NAME", "VERSION", "KIND", "SIZE"]);
+    for row in rows {
+        table.row([
+            cell(row, "sha256"),
+            cell(row, "name"),
+            cell(row, "version"),
+            cell(row, "world"),
+            cell(row, "size"),
+        ]);
+    }
+    table
+}
+
+pub(super) fn module_line(module: &Value) -> String {
+    format!(
+        "{} {}, a {} of {} bytes",
+        text(module, "name"),
+        text(module, "version"),
+        text(module, "world"),
+        module["size"]
+    )
+}
+
+pub(super) fn module(module: &Value) -> anyhow::Result<()> {
+    print_line(&format!("{}\n{}", text(module, "sha256"), module_line(module)))?;
+    if let Some(doc) = module["doc"].as_str().filter(|doc| !doc.is_empty()) {
+        print_line(doc)?;
+    }
+    let parameters = module["parameters"].as_array().map_or(&[][..], Vec::as_slice);
+    if parameters.is_empty() {
+        return Ok(());
+    }
+    print_line("")?;
+    let mut table = Table::new(&["SETTING", "REQUIRED", "DEFAULT", "DESCRIPTION"]);
+    for parameter in parameters {
+        table.row([
+            cell(parameter, "name"),
+            if parameter["required"] == true { "yes" } else { "no" }.to_owned(),
+            cell(parameter, "default"),
+            cell(parameter, "doc"),
+        ]);
+    }
+    Ok(table.print()?)
+}
+
+pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
+    print_line(&format!(
+        "{}, version {}, {}\n",
+        text(processor, "name"),
+        processor["version"],
+        text(processor, "state")
+    ))?;
+    let mut table = Table::new(&["FIELD", "VALUE"]);
+    let list = |name: &str| {
+        processor[name]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    let rows = [
+        ("kind", cell(processor, "kind")),
+        ("module", cell(processor, "module")),
+        ("input", cell(processor, "input")),
+        ("from", start_position(text(processor, "from"))),
+        ("output", cell(processor, "output")),
+        ("extra outputs", list("extra_outputs")),
+        ("late records", cell(processor, "late_topic")),
+        ("dead letters", cell(processor, "dead_letter_topic")),
+        ("changelog", cell(processor, "changelog_topic")),
+        ("stores", list("stores")),
+        ("window", summary(&windowed(processor)["window"])),
+        ("join", summary(&processor["join"])),
+        ("count by", cell(&processor["table"], "count_by")),
+        ("new key", cell(&processor["rekey"], "field")),
+        ("time", cell(processor, "time")),
+        (
+            "max future",
+            processor["max_future_ms"]
+                .as_i64()
+                .map_or_else(|| "none".to_owned(), shown),
+        ),
+        ("emit", cell(windowed(processor), "emit")),
+    ];
+    // A node of an earlier release reports none of these.
+    let setting = |what, field, show: fn(i64) -> String| Some((what, show(processor[field].as_i64()?)));
+    let settings = [
+        setting("emit interval", "emit_interval_ms", shown),
+        setting("idle after", "idle_after_ms", shown),
+        processor["table"]["history_ms"]
+            .as_i64()
+            .map(|millis| ("history", shown(millis))),
+        setting("commit interval", "commit_interval_ms", shown),
+        setting("commit bytes", "commit_bytes", shown_size),
+        setting("cache bytes", "cache_bytes", shown_size),
+    ];
+    let rows = rows
+        .into_iter()
+        .filter(|(_, value)| !matches!(value.as_str(), "" | "-"));
+    for (what, value) in rows.chain(settings.into_iter().flatten()) {
+        table.row([what.to_owned(), value]);
+    }
+    if let Some(config) = processor["config"].as_object() {
+        for name in config.keys() {
+            table.row([format!("config {name}"), cell(&processor["config"], name)]);
+        }
+    }
+    Ok(table.print()?)
+}
+
+pub(super) fn tasks(status: &Value) -> Table {
+    let headings = [
+        "PARTITION",
+        "BROKER",
+        "STATE",
+        "POSITION",
+        "END",
+        "LAG",
+        "STREAM TIME",
+        "PROCESSED",
+        "LATE",
+        "NO KEY",
+        "REJECTED",
+        "TRAPS",
+        "FUTURE ROWS",
+        "REASON",
+    ];
+    let names = [
+        "partition",
+        "broker",
+        "state",
+        "position",
+        "end_offset",
+        "lag",
+        "stream_time",
+        "processed",
+        "late",
+        "null_keys",
+        "rejected",
+        "traps",
+        "future_rows",
+        "reason",
+    ];
+    let mut table = Table::new(&headings);
+    for task in status["tasks"].as_array().map_or(&[][..], Vec::as_slice) {
+        table.row(names.iter().map(|name| match task[*name].as_i64() {
+            Some(millis) if *name == "stream_time" => utc(millis),
+            _ => cell(task, name),
+        }));
+    }
+    table
+}
+
+/// One line for each task that has rejected a row.
+pub(super) fn rejections(status: &Value) -> Vec<String> {
+    let tasks = status["tasks"].as_array().into_iter().flatten();
+    tasks
+        .filter(|task| task["last_rejection"].is_string())
+        .map(|task| {
+            format!(
+                "last rejection in partition {}: {}",
+                task["partition"],
+                cell(task, "last_rejection")
+            )
+        })
+        .collect()
+}
+
+fn start_position(from: &str) -> String {
+    let millis = from.strip_prefix("time:").and_then(|millis| millis.parse::<i64>().ok());
+    millis.map_or_else(|| from.to_owned(), |millis| format!("time:{}", utc(millis)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn windows_are_shown_in_the_units_that_they_were_meant_in() {
+        let hopping = json!({"type": "hopping", "size_ms": 3_600_000, "advance_ms": 900_000, "grace_ms": 0});
+        assert_eq!(summary(&hopping), "hopping 1h by 15m");
+        let tumbling = json!({"type": "tumbling", "size_ms": 1_500, "grace_ms": 60_000});
+        assert_eq!(summary(&tumbling), "tumbling 1500ms, grace 1m");
+        assert_eq!(summary(&Value::Null), "-");
+    }
+
+    #[test]
+    fn a_rejection_is_shown_on_one_line() {
+        let status = json!({"tasks": [{"partition": 0}, {"partition": 1, "last_rejection": "no\nfield"}]});
+        assert_eq!(rejections(&status), ["last rejection in partition 1: no field"]);
+    }
+}

@@ -1,0 +1,211 @@
+//! Parses a test file. docs/plugin-tests.md describes the format.
+
+use std::collections::BTreeMap;
+
+use anyhow::ensure;
+use plugin::operation::Operation;
+use serde_json::{Map, Value};
+use streams::Definition;
+
+use super::document::{self, Node};
+use super::records::Record;
+use crate::duration::duration_argument;
+
+/// The fields of [`Operation`] that apply to a module.
+const OPERATION_FIELDS: &[&str] = &["window", "emit", "emit_interval_ms", "join", "time", "idle_after_ms"];
+
+/// One test. It starts with an empty state.
+#[derive(Debug)]
+pub(super) struct Test {
+    pub(super) name: String,
+    pub(super) deployment: Deployment,
+    /// A part of the error with which the plugin must refuse to start.
+    pub(super) start_error: Option<String>,
+    pub(super) steps: Vec<Step>,
+}
+
+#[derive(Debug)]
+pub(super) struct Deployment {
+    pub(super) operation: Operation,
+    pub(super) definition: Definition,
+    pub(super) config: BTreeMap<String, String>,
+    pub(super) extra_outputs: Vec<String>,
+}
+
+/// The wall clock advances first. Then the rows are sent, and all results of the step are compared.
+#[derive(Debug)]
+pub(super) struct Step {
+    pub(super) wait_ms: i64,
+    /// Every row has a time.
+    pub(super) send: Vec<Record>,
+    pub(super) expect: Vec<Record>,
+    /// A part of each rejected row's reason.
+    pub(super) rejected: Vec<String>,
+}
+
+pub(super) fn parse(text: &str) -> anyhow::Result<Vec<Test>> {
+    let document = document::load(text)?;
+    let root = Node::root(&document);
+    root.allow(&["deployment", "tests"])?;
+    let tests = root.list("tests", |node| test(node, root.get("deployment")))?;
+    ensure!(!tests.is_empty(), "the file has no tests");
+    Ok(tests)
+}
+
+fn test<'a>(node: &Node<'a>, shared: Option<Node<'a>>) -> anyhow::Result<Test> {
+    node.allow(&["name", "deployment", "start_error", "steps"])?;
+    let layers: Vec<_> = node.get("deployment").into_iter().chain(shared).collect();
+    let deployment = deployment(node, &layers)?;
+    let mut time = 0;
+    let test = Test {
+        name: node
+            .field("name", Node::text)?
+            .ok_or_else(|| node.error("a test needs a name"))?,
+        start_error: node.field("start_error", Node::text)?,
+        steps: node.list("steps", |node| step(node, &deployment, &mut time))?,
+        deployment,
+    };
+    ensure!(
+        test.steps.is_empty() == test.start_error.is_some(),
+        node.error("a test needs either steps or a start_error")
+    );
+    Ok(test)
+}
+
+/// Each field comes from the first layer that has it.
+fn deployment(test: &Node<'_>, layers: &[Node<'_>]) -> anyhow::Result<Deployment> {
+    for layer in layers {
+        layer.allow(&[OPERATION_FIELDS, &["config", "extra_outputs"]].concat())?;
+    }
+    let field = |name: &str| layers.iter().find_map(|layer| layer.get(name));
+    let mut fields = Map::new();
+    for (name, node) in OPERATION_FIELDS.iter().filter_map(|name| Some((*name, field(name)?))) {
+        let value = with_defaults(name, node.json()?);
+        // Parsing each field on its own gives the error a path.
+        let alone = Value::Object(Map::from_iter([(name.to_owned(), value.clone())]));
+        serde_json::from_value::<Operation>(alone).map_err(|error| node.error(error))?;
+        fields.insert(name.to_owned(), value);
+    }
+    if fields.get("window").is_some_and(Value::is_object) {
+        fields.entry("emit").or_insert("update".into());
+    }
+    let operation = serde_json::from_value(Value::Object(fields))?;
+    let config = field("config").as_ref().map(Node::entries).transpose()?;
+    let config = config
+        .into_iter()
+        .flatten()
+        .map(|(name, value)| Ok((name, value.text()?)));
+    let outputs = field("extra_outputs").as_ref().map(Node::items).transpose()?;
+    Ok(Deployment {
+        definition: Definition::of(&operation).map_err(|error| test.error(format_args!("deployment: {error}")))?,
+        operation,
+        config: config.collect::<anyhow::Result<_>>()?,
+        extra_outputs: outputs
+            .iter()
+            .flatten()
+            .map(Node::text)
+            .collect::<anyhow::Result<_>>()?,
+    })
+}
+
+/// Adds the fields that a stored deployment has, but that a user need not write.
+fn with_defaults(name: &str, mut value: Value) -> Value {
+    let Some(fields) = value.as_object_mut() else {
+        return value;
+    };
+    let kind = fields
+        .get("type")
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+        .to_owned();
+    if !["global", "table-table"].contains(&kind.as_str()) {
+        fields.entry("grace_ms").or_insert(0.into());
+    }
+    if kind == "calendar" {
+        fields.entry("time_zone").or_insert("UTC".into());
+    }
+    if name == "join" {
+        fields.entry("with").or_insert("right".into());
+        fields.entry("kind").or_insert("inner".into());
+    }
+    value
+}
+
+/// `time` is that of the test's previous row.
+fn step(node: &Node<'_>, deployment: &Deployment, time: &mut i64) -> anyhow::Result<Step> {
+    node.allow(&["wait", "send", "expect", "rejected"])?;
+    let wait_ms = node.field("wait", |wait| {
+        duration_argument(&wait.text()?).map_err(|error| wait.error(error))
+    })?;
+    let send = node.list("send", |node| {
+        let mut row = Record::input(node)?;
+        let has_side = row.topic == 0 || deployment.operation.join.is_some();
+        ensure!(has_side, node.error("only a join has a right side"));
+        *time = *row.time.get_or_insert(*time);
+        Ok(row)
+    })?;
+    ensure!(
+        wait_ms.is_some() || !send.is_empty(),
+        node.error("a step needs send or wait; put expect and rejected in the step that causes them")
+    );
+    Ok(Step {
+        wait_ms: wait_ms.unwrap_or(0),
+        send,
+        expect: node.list("expect", Record::expected)?,
+        rejected: node.list("rejected", Node::text)?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tests_inherit_the_deployment_and_rows_inherit_the_time() {
+        let text = "\u{feff}deployment:\r\n  config: {a: 1}\r\n  window: {type: global}\r\ntests:\r\n- name: n\r\n  \
+            deployment: {config: {b: x}}\r\n  steps:\r\n  - send: [{}, {time: 2s}]\r\n  - send: [{}]\r\n";
+        let test = parse(text).unwrap().remove(0);
+        assert_eq!(test.deployment.config, BTreeMap::from([("b".into(), "x".into())]));
+        assert!(test.deployment.operation.window.is_some());
+        let times: Vec<_> = test
+            .steps
+            .iter()
+            .flat_map(|step| &step.send)
+            .map(|row| row.time)
+            .collect();
+        assert_eq!(times, [Some(0), Some(2000), Some(2000)]);
+    }
+
+    #[test]
+    fn errors_name_their_place() {
+        let step = |step: &str| format!("tests: [{{name: n, steps: [{step}]}}]");
+        let deployment = |fields: &str| format!("deployment: {{{fields}}}\n{}", step("{wait: 1s}"));
+        for (text, expected) in [
+            (String::new(), "expected one YAML document, found 0"),
+            ("tests: [".into(), "invalid YAML"),
+            ("tests: []".into(), "the file has no tests"),
+            ("tests: [{name: n}]".into(), "tests[0]: a test needs either steps"),
+            (step("{sent: []}"), "tests[0].steps[0]: unknown field `sent`"),
+            (step("{expect: [{}]}"), "tests[0].steps[0]: a step needs send or wait"),
+            (step("{wait: 5}"), "steps[0].wait: expected a whole number and a unit"),
+            (step("{send: {key: a}}"), "steps[0].send: expected a list"),
+            (step("{send: [{time: -1}]}"), "send[0].time: expected milliseconds"),
+            (step("{send: [{key_hex: 0010}]}"), "send[0].key_hex: expected pairs"),
+            (step("{send: [{key_hex: abc}]}"), "send[0].key_hex: expected pairs"),
+            (
+                step("{send: [{key: a, key_hex: ff}]}"),
+                "set only one of key and key_hex",
+            ),
+            (step("{send: [{value: [.inf]}]}"), "value[0]: .inf is not a JSON number"),
+            (step("{send: [{side: right}]}"), "only a join has a right side"),
+            (
+                deployment("window: {type: tumbling}"),
+                "deployment.window: missing field `size_ms`",
+            ),
+            (deployment("emit: final"), "tests[0]: deployment: `window`: required"),
+        ] {
+            let error = format!("{:#}", parse(&text).unwrap_err());
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+}
