@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use model::{Offset, Timestamp};
+use plugin::calendar::unix_millis;
 use plugin::json_field::{JsonFields, split_unit};
 use plugin::operation::TimeSource;
 use plugin::{Batch, Header, Keys, Rejection, Row};
@@ -184,8 +185,8 @@ impl Core {
         if let TimeSource::Field(name) = &self.options.time
             && before.is_some_and(|before| NINE_DIGITS_MS.contains(&before.millis()))
             && time.millis() >= TEN_DIGITS_AS_SECONDS_MS
-            && self.has_event_time(row)
             && split_unit(name).is_none()
+            && is_read_as_seconds(row, name, time)
         {
             return Err(Setback::Invalid(format!(
                 "offset {}: the times in field {name:?} have grown beyond 9 digits, so their unit is unclear; set time to \
@@ -303,6 +304,11 @@ impl Core {
             }
         }
     }
+}
+
+fn is_read_as_seconds(row: &Row<'_>, field: &str, time: Timestamp) -> bool {
+    let json = row.value().and_then(|value| JsonFields::parse(value).ok()?.get(field));
+    json.and_then(|json| unix_millis(json.get().trim_matches('"'), Some("s"))) == Some(time.millis())
 }
 
 fn letter(row: &Row<'_>, reason: String) -> DeadLetter {

@@ -128,6 +128,22 @@ fn times_that_grow_to_ten_digits_need_a_unit() {
 }
 
 #[test]
+fn a_date_or_milliseconds_after_nine_digits_need_no_unit() {
+    for later in [r#"{"t":"2001-09-09T01:46:40Z"}"#, r#"{"t":1000000000000}"#] {
+        let operation = serde_json::from_str(r#"{"table":{},"time":"field:t"}"#).unwrap();
+        let options = TaskOptions::of(&operation).unwrap();
+        let mut trial = Trial::new(options, Plugin::None, Timestamp::from_millis(NOW)).unwrap();
+        trial
+            .push(&rows(0, 0, &[(r#"{"t":999999999}"#, NOW), (later, NOW)]))
+            .unwrap();
+        assert_eq!(
+            trial.task().stream_time(),
+            Some(Timestamp::from_millis(1_000_000_000_000))
+        );
+    }
+}
+
+#[test]
 fn a_rekey_forgets_how_the_keys_compared_with_its_former_field() {
     let mut shell = Shell::default();
     for (field, first, value) in [("same", 0, r#"{"same":"k"}"#), ("same", 1, ""), ("other", 2, "")] {
