@@ -3,6 +3,7 @@
 //! The interpreter has no limits of its own, and a short filter can loop for hours or double a string until memory runs
 //! out. [`rewrite`] therefore makes every variable read and every loop pay from a budget for each record.
 
+mod corrections;
 mod rewrite;
 #[cfg(test)]
 mod tests;
@@ -61,14 +62,15 @@ impl Filter {
         rewriter.rewrite(&mut expression, 0)?;
         let (budget, iteration) = (Arc::default(), source.len() * ITERATION_COST);
         let mut functions = Context::with_env(STANDARD.clone());
-        for (name, function) in [
+        let own = [
             (rewrite::READ, charging(&budget, cost_of)),
             (
                 rewrite::LOOP,
                 charging(&budget, move |range| length_of(range) * iteration + cost_of(range)),
             ),
             (rewrite::MATCHES, matching(rewriter.patterns)),
-        ] {
+        ];
+        for (name, function) in own.into_iter().chain(corrections::functions()) {
             functions.add_function(name, function).map_err(|it| it.to_string())?;
         }
         Ok(Filter {

@@ -176,10 +176,13 @@ fn text_pattern(text: &str) -> Result<Regex, Problem> {
     };
     let spellings = |letter: char| {
         let plain = regex::escape(&letter.to_string());
-        match letter {
-            '"' | '/' | '\\' => format!(r"\\?{plain}"),
-            _ if letter.is_ascii() && !"<>&'+".contains(letter) => plain,
-            _ => {
+        match "\"/\\\x08\t\n\x0c\r".find(letter) {
+            _ if letter.is_ascii_alphanumeric() || letter == ' ' => plain,
+            Some(at) => {
+                let short = regex::escape(&r#""/\btnfr"#[at..=at]);
+                format!(r"(?:{plain}|\\{short}|{})", escaped(letter.to_string()))
+            }
+            None => {
                 let (lower, upper) = (letter.to_lowercase().collect(), letter.to_uppercase().collect());
                 format!("(?:{plain}|{}|{})", escaped(lower), escaped(upper))
             }
@@ -207,6 +210,7 @@ mod tests {
         let finds = |text: &str, stored: &str| text_pattern(text).unwrap().is_match(stored.as_bytes());
         assert!(finds("café", "CAFÉ") && finds("café", r"Caf\u00C9") && finds("😀", r"\ud83d\ude00"));
         assert!(finds("a/b&", r"a\/b\u0026") && finds(r"C:\x", r"C:\\x") && finds("(a.*", "(a.*"));
+        assert!(finds("a=b", r"a\u003db") && finds("\"a\"", r"\u0022a\u0022") && finds("a\tb\nc", r"a\tb\nc"));
         assert!(!finds("a.c", "abc") && !finds("café", "cafe"));
     }
 }

@@ -6,9 +6,11 @@
 //! A filter cannot call these functions itself, because their names are not identifiers.
 
 use cel::IdedExpr;
+use cel::common::ast::operators::{DIVIDE, INDEX, NEGATE};
 use cel::common::ast::{CallExpr, ComprehensionExpr, EntryExpr, Expr, LiteralValue};
 use regex::{Regex, RegexBuilder};
 
+use super::corrections::{DIVIDE_EXACTLY, DURATION_TEXT, IN_UTC, OPERATORS, ascii_classes};
 use super::variables::{Uses, Variable};
 
 pub(super) const READ: &str = "@read";
@@ -46,9 +48,11 @@ impl Rewriter {
             }
             return Ok(());
         }
+        let is_json = self.is_json(node, depth);
         let children: Vec<&mut IdedExpr> = match &mut node.expr {
             Expr::Call(call) => {
                 self.check_call(call)?;
+                replace_operator(call, is_json);
                 call.target.as_deref_mut().into_iter().chain(&mut call.args).collect()
             }
             Expr::Comprehension(comprehension) => return self.rewrite_loop(comprehension, depth + 1),
@@ -64,7 +68,32 @@ impl Rewriter {
             Expr::Literal(_) | Expr::Ident(_) => Vec::new(),
             Expr::Struct(_) | Expr::Unspecified => return Err("a filter cannot create Protobuf messages".to_owned()),
         };
-        children.into_iter().try_for_each(|it| self.rewrite(it, depth + 1))
+        children.into_iter().try_for_each(|it| self.rewrite(it, depth + 1))?;
+        match &mut node.expr {
+            Expr::Call(call) if call.func_name == "duration" => {
+                call.args.iter_mut().for_each(|it| wrap(DURATION_TEXT, it))
+            }
+            Expr::Call(call) if call.func_name == "timestamp" => wrap(IN_UTC, node),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Whether the node is a part of a JSON key or value, or is calculated from one.
+    fn is_json(&self, node: &IdedExpr, depth: u16) -> bool {
+        match path_of(node).0 {
+            Expr::Ident(name) => {
+                self.loop_variables.contains(name)
+                    || [Variable::Value, Variable::KeyJson].iter().any(|it| it.name() == name)
+            }
+            Expr::Call(call) if depth < DEPTH_MAX => {
+                let name = call.func_name.as_str();
+                let passes_on =
+                    [INDEX, NEGATE].contains(&name) || OPERATORS.iter().any(|(operator, _)| *operator == name);
+                passes_on && call.args.iter().any(|it| self.is_json(it, depth + 1))
+            }
+            _ => false,
+        }
     }
 
     fn rewrite_loop(&mut self, comprehension: &mut ComprehensionExpr, depth: u16) -> Result<(), String> {
@@ -116,12 +145,23 @@ impl Rewriter {
         if self.patterns.len() == PATTERNS_MAX {
             return Err(format!("a filter can use `matches` at most {PATTERNS_MAX} times"));
         }
-        let compiled = RegexBuilder::new(pattern.inner()).size_limit(PATTERN_BYTES_MAX).build();
+        let compiled = RegexBuilder::new(&ascii_classes(pattern.inner()))
+            .size_limit(PATTERN_BYTES_MAX)
+            .build();
         call.args[1].expr = Expr::Literal(LiteralValue::Int((self.patterns.len() as i64).into()));
         MATCHES.clone_into(&mut call.func_name);
         self.patterns
             .push(compiled.map_err(|error| format!("`matches`: {error}"))?);
         Ok(())
+    }
+}
+
+fn replace_operator(call: &mut CallExpr, is_json: bool) {
+    let is_loop_step = matches!(call.args.first().map(|it| &it.expr), Some(Expr::Ident(name)) if name.starts_with('@'));
+    match OPERATORS.iter().find(|(operator, _)| *operator == call.func_name) {
+        Some(&(DIVIDE, _)) if is_json => DIVIDE_EXACTLY.clone_into(&mut call.func_name),
+        Some((_, function)) if !is_loop_step => (*function).clone_into(&mut call.func_name),
+        _ => {}
     }
 }
 

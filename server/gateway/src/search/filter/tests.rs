@@ -41,6 +41,11 @@ fn filters_see_every_part_of_a_record() {
         "headers.source == 'web' && partition == 2 && offset == 7",
         "timestamp == timestamp('1970-01-01T00:00:00Z') + duration('24h') && timestamp_ms == 86400000",
         "value.none == 1 || true",
+        "value.count * 1.5 == 4.5 && value.amount - 2 == 10.5 && value.big - value.id - 1 == value.id",
+        "value.count / 2 == 1.5 && (value['count'] + 2) / 2 == 2.5 && int(value.count) / 2 == 1 && offset / 2 == 3",
+        "value.id / 1 == value.id && key + 'x' == '42x' && value.tags.exists_one(t, [t] + ['a'] == ['a', 'a'])",
+        "timestamp('2026-01-01T01:00:00+02:00').getHours() == 23 && duration('1h30m') == duration('5400s')",
+        r"!value.user.name.matches('^\\w+$') && key.matches('^[\\d\\s]+\\b$') && !key.matches('^\\w{500}$')",
     ] {
         assert_eq!(run(filter, ORDER.as_bytes()), Ok(true), "{filter}");
         assert_eq!(run(&format!("!({filter})"), ORDER.as_bytes()), Ok(false), "{filter}");
@@ -67,6 +72,10 @@ fn errors_name_their_cause() {
         ("key.matches(key)", "in quotes"),
         ("value.count", "returns int"),
         ("value.none == 1", "none"),
+        ("duration('1h 30m') > duration('0')", "without spaces"),
+        ("value.big * 2 > 0", "overflow"),
+        ("value.count / 0 > 0", "division by zero"),
+        ("key * 2 > 0", "string and int"),
     ] {
         let error = run(filter, ORDER.as_bytes()).unwrap_err();
         assert!(error.contains(cause), "{filter}: {error}");
