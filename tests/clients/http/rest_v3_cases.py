@@ -208,3 +208,16 @@ def v3_errors_have_their_codes():
         refused(415, "POST", f"{cluster}/topics/{name}/records", text("a"), content_type=content_type)
     for method, route in [("DELETE", ""), ("POST", "/records"), ("DELETE", "/configs/cleanup.policy")]:
         assert "internal" in refused(40002, method, f"{cluster}/topics/__millstream_plugins{route}")
+
+
+@case
+def both_versions_accept_what_jackson_accepts_and_store_one_form_of_a_key():
+    name = topic(**{"retention.ms": "-1"})
+    stream(name, r'{"key":{"type":"JSON","data":{"id": "a\/b"}},"partition_id":"0","timestamp":1700000000.5}')
+    for data, row in (("json", r'"key":{ "id":"a\u002fb" }'), ("binary", '"key":"eyJpZCI6\\nImEvYiJ9","value":"YQ"')):
+        body = '{"records":[{"partition":"0","timestamp":1700000000500,' + row + "}]}"
+        call("POST", f"/topics/{name}", body, {"content-type": f"application/vnd.kafka.{data}.v2+json"}, ok=200)
+    stored = [(it["key"], it["timestamp"]) for it in read(name, "?from=earliest&value_format=text")["records"]]
+    assert stored == [('{"id":"a/b"}', 1_700_000_000_500)] * 3, stored
+    creation = {"topic_name": unique(), "partitions_count": "3", "validate_only": "true"}
+    assert call("POST", f"{cluster_path()}/topics", creation, ok=200).json["partitions_count"] == 3

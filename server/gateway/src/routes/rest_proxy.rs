@@ -4,6 +4,7 @@
 
 mod base_url;
 mod call;
+mod jackson;
 mod v2;
 mod v3;
 mod writing;

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::call::{Call, is_internal};
+use super::jackson;
 use crate::format::Format;
 use crate::problem::Problem;
 use crate::routes::outgoing::{Outgoing, WriteFormats};
@@ -72,8 +73,21 @@ pub(super) fn field(
     data: Option<&RawValue>,
     body: &Bytes,
 ) -> Result<Option<Bytes>, String> {
-    data.map_or(Ok(None), |data| format.bytes(data, body))
-        .map_err(|error| format!("{what} {error}"))
+    let Some(data) = data else { return Ok(None) };
+    format
+        .bytes(data, body)
+        .or_else(|error| match jackson::loose_base64(data) {
+            Some(bytes) if format == Format::Base64 => Ok(Some(bytes.into())),
+            _ => Err(format!("{what} {error}")),
+        })
+}
+
+/// The spelling of a JSON key must not decide its partition.
+pub(super) fn compact_key(key: Option<Bytes>, format: Format) -> Option<Bytes> {
+    match key.as_deref().map(std::str::from_utf8) {
+        Some(Ok(json)) if format == Format::Json => Some(jackson::compact(json).into()),
+        _ => key,
+    }
 }
 
 pub(super) fn no_schema_registry() -> Problem {

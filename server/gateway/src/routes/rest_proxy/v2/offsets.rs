@@ -15,13 +15,16 @@ use crate::consumers::{ConsumerId, Source};
 use crate::problem::Problem;
 use crate::routes::parameters::topic_name;
 use crate::routes::rest_proxy::call::{Call, unknown_partition};
+use crate::routes::rest_proxy::jackson;
 use crate::routes::time_field;
 
 /// A partition, with the fields that its route needs. Other fields are ignored, so a client can send a record back.
 #[derive(Deserialize)]
 struct Row {
     topic: String,
+    #[serde(deserialize_with = "jackson::quotable")]
     partition: i32,
+    #[serde(default, deserialize_with = "jackson::quotable")]
     offset: Option<i64>,
     metadata: Option<String>,
     #[serde(default, deserialize_with = "time_field::deserialize")]

@@ -13,6 +13,7 @@ use crate::format::Format;
 use crate::problem::Problem;
 use crate::rest_proxy_errors::Version;
 use crate::routes::rest_proxy::call::Call;
+use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::{self, Header};
 use crate::routes::time_field;
 use crate::streaming_produce::{self, Drafted, Settled};
@@ -37,6 +38,7 @@ struct NewRecord<'a> {
     key: Option<&'a RawValue>,
     #[serde(borrow)]
     value: Option<&'a RawValue>,
+    #[serde(default, deserialize_with = "jackson::quotable")]
     partition: Option<i32>,
     #[serde(borrow)]
     headers: Option<Vec<Header<'a>>>,
@@ -113,7 +115,7 @@ fn read_records(body: &Body<{ usize::MAX }>, format: Format) -> Result<Vec<Draft
 fn read_record(text: &RawValue, format: Format, body: &Bytes) -> Result<ProduceRecord, String> {
     let record: NewRecord<'_> = writing::parse_record(text.get().as_bytes())?;
     Ok(ProduceRecord {
-        key: writing::field("the key", format, record.key, body)?,
+        key: writing::compact_key(writing::field("the key", format, record.key, body)?, format),
         value: writing::field("the value", format, record.value, body)?,
         ..writing::envelope(record.partition, record.timestamp, record.headers.unwrap_or_default())?
     })

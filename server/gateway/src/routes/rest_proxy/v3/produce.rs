@@ -22,8 +22,8 @@ use crate::bodies::{self, JSON, RecordsBody, at_most};
 use crate::format::Format;
 use crate::problem::{Problem, RecordProblem};
 use crate::rest_proxy_errors::{ErrorDocument, Version};
+use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::{self, Header, NO_SCHEMA_REGISTRY};
-use crate::routes::time_field;
 use crate::streaming_produce::{self, Codec, Drafted, Settled};
 
 const BATCH_ENTRIES_MAX: usize = 1000;
@@ -40,6 +40,7 @@ const SCHEMA_TYPES: [&str; 3] = ["AVRO", "JSONSCHEMA", "PROTOBUF"];
 struct NewRecord<'a> {
     #[serde(rename = "id")]
     _entry_id: Option<IgnoredAny>,
+    #[serde(default, deserialize_with = "jackson::quotable")]
     partition_id: Option<i32>,
     #[serde(borrow)]
     headers: Option<Vec<Header<'a>>>,
@@ -47,7 +48,7 @@ struct NewRecord<'a> {
     key: Option<Data<'a>>,
     #[serde(borrow)]
     value: Option<Data<'a>>,
-    #[serde(default, deserialize_with = "time_field::deserialize")]
+    #[serde(default, deserialize_with = "jackson::instant")]
     timestamp: Option<i64>,
 }
 
@@ -268,8 +269,9 @@ fn read_record(text: &Bytes, [key, value]: &mut DataReports) -> Drafted {
         record.timestamp,
         record.headers.unwrap_or_default(),
     );
+    let written_key = read_data("the key", record.key, text, key)?;
     Ok(ProduceRecord {
-        key: read_data("the key", record.key, text, key)?,
+        key: key.and_then(|it| writing::compact_key(written_key, it.format)),
         value: read_data("the value", record.value, text, value)?,
         ..envelope.map_err(RecordProblem::invalid)?
     })

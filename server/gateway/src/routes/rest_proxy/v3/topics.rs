@@ -20,6 +20,7 @@ use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
 use crate::routes::parameters::check_writable;
 use crate::routes::rest_proxy::call::is_internal;
+use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::changeable;
 
 /// Without an authorizer, every operation on a topic is allowed.
@@ -44,10 +45,13 @@ pub(super) struct Details {
 #[serde(deny_unknown_fields)]
 struct Creation {
     topic_name: String,
+    #[serde(default, deserialize_with = "jackson::quotable")]
     partitions_count: Option<i32>,
+    #[serde(default, deserialize_with = "jackson::quotable")]
     replication_factor: Option<i32>,
     replicas_assignments: Option<BTreeMap<i32, Vec<i32>>>,
     configs: Option<Vec<NewConfig>>,
+    #[serde(default, deserialize_with = "jackson::quotable")]
     validate_only: Option<bool>,
 }
 
@@ -60,6 +64,7 @@ struct NewConfig {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Growth {
+    #[serde(deserialize_with = "jackson::quotable")]
     partitions_count: u32,
 }
 
