@@ -1,4 +1,4 @@
-//! The local state stores of this node's tasks: one fjall database with one keyspace per task (docs/decisions/0010).
+//! The local state stores of this node's tasks: one fjall database with one keyspace per processor (docs/decisions/0010).
 //!
 //! A store writes only data that is already in the changelog. Each write includes the changelog's end offset, its leader
 //! epoch and the ids of the changelog and input topics. After any shutdown, a store is therefore either completed by replaying
@@ -6,6 +6,8 @@
 //!
 //! The database is opened when the first task starts. It is never synced, because data lost in a power failure is
 //! restored from the changelog.
+
+mod section;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,13 +18,14 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use fjall::Database;
 use model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use plugin::ProcessorName;
 use streams::{ChangelogRecord, ScanLimit, Store, StoreError};
 use tracing::{info, warn};
 
 use super::changelog::Ids;
+use section::Section;
 
 /// The key of the store's changelog offset and topic ids. No changelog key has this prefix.
 const META: &[u8] = &[0xff];
@@ -37,7 +40,7 @@ pub(crate) struct StoresSettings {
     /// The maximum disk size of writes not yet flushed to tables. They use about as much memory. When the journal is
     /// full, the keyspaces with the oldest writes are flushed.
     pub(crate) journal_bytes: u64,
-    /// The size at which a task's memtable is flushed to a table.
+    /// The size at which a processor's memtable is flushed to a table.
     pub(crate) memtable_bytes: u64,
     pub(crate) files_max: usize,
     pub(crate) threads: usize,
@@ -48,7 +51,7 @@ impl Default for StoresSettings {
         StoresSettings {
             cache_bytes: 16 << 20,
             journal_bytes: 64 << 20,
-            memtable_bytes: 4 << 20,
+            memtable_bytes: 8 << 20,
             files_max: 256,
             threads: 1,
         }
@@ -78,9 +81,7 @@ impl Stores {
         partition: PartitionIndex,
         ids: Ids,
     ) -> Result<LocalStore, StoreError> {
-        let database = self.database()?;
-        let keyspace = self.keyspace(&database, name, partition)?;
-        let store = LocalStore::of(database, keyspace, ids)?;
+        let store = LocalStore::of(self.section(name, partition)?, ids)?;
         if store.is_of(ids)? {
             return Ok(store);
         }
@@ -95,11 +96,9 @@ impl Stores {
         partition: PartitionIndex,
         ids: Ids,
     ) -> Result<LocalStore, StoreError> {
-        let database = self.database()?;
-        let keyspace = self.keyspace(&database, name, partition)?;
-        database.delete_keyspace(keyspace).map_err(failed)?;
-        let keyspace = self.keyspace(&database, name, partition)?;
-        LocalStore::of(database, keyspace, ids)
+        let mut section = self.section(name, partition)?;
+        section.clear()?;
+        LocalStore::of(section, ids)
     }
 
     /// Removes the stores of all processors that are not among these.
@@ -120,7 +119,7 @@ impl Stores {
             if names.iter().any(|name| Some(name.as_str()) == of) {
                 continue;
             }
-            let handle = database.keyspace(&keyspace, || self.options()).map_err(failed)?;
+            let handle = section::keyspace(&database, &keyspace, self.settings.memtable_bytes)?;
             database.delete_keyspace(handle).map_err(failed)?;
         }
         Ok(())
@@ -132,19 +131,8 @@ impl Stores {
         *self.lock() = None;
     }
 
-    fn keyspace(
-        &self,
-        database: &Database,
-        name: &ProcessorName,
-        partition: PartitionIndex,
-    ) -> Result<Keyspace, StoreError> {
-        database
-            .keyspace(&format!("{name}/{partition}"), || self.options())
-            .map_err(failed)
-    }
-
-    fn options(&self) -> KeyspaceCreateOptions {
-        KeyspaceCreateOptions::default().max_memtable_size(self.settings.memtable_bytes)
+    fn section(&self, name: &ProcessorName, partition: PartitionIndex) -> Result<Section, StoreError> {
+        Section::open(self.database()?, name, partition, self.settings.memtable_bytes)
     }
 
     fn database(&self) -> Result<Database, StoreError> {
@@ -206,8 +194,7 @@ impl ChangelogEpoch {
 
 /// The store of one task.
 pub(super) struct LocalStore {
-    database: Database,
-    keyspace: Keyspace,
+    section: Section,
     ids: Ids,
     /// The changelog's end when the store was last written; `None` for a new one.
     end: Option<Offset>,
@@ -219,13 +206,12 @@ pub(super) struct LocalStore {
 }
 
 impl LocalStore {
-    fn of(database: Database, keyspace: Keyspace, ids: Ids) -> Result<Self, StoreError> {
-        let meta = keyspace.get(META).map_err(failed)?.and_then(|meta| read_meta(&meta));
+    fn of(section: Section, ids: Ids) -> Result<Self, StoreError> {
+        let meta = section.get(META)?.and_then(|meta| read_meta(&meta));
         Ok(LocalStore {
             end: meta.map(|(_, end, _)| end),
             epoch: ChangelogEpoch::new(meta.and_then(|(.., epoch)| epoch)),
-            database,
-            keyspace,
+            section,
             ids,
             pending: BTreeMap::new(),
             empty_below: RefCell::new(PANES.to_vec()),
@@ -234,10 +220,9 @@ impl LocalStore {
 
     /// Whether the store is empty or belongs to these topics.
     fn is_of(&self, ids: Ids) -> Result<bool, StoreError> {
-        let meta = self.keyspace.get(META).map_err(failed)?;
-        Ok(match meta {
+        Ok(match self.section.get(META)? {
             Some(meta) => read_meta(&meta).is_some_and(|(found, ..)| found == ids),
-            None => self.keyspace.is_empty().map_err(failed)?,
+            None => self.section.range(&[0], META).next().transpose()?.is_none(),
         })
     }
 
@@ -249,7 +234,7 @@ impl LocalStore {
     /// Flushes the memtable to tables on disk.
     #[cfg(test)]
     pub(super) fn write_tables(&self) {
-        self.keyspace.rotate_memtable_and_wait().unwrap();
+        self.section.keyspace.rotate_memtable_and_wait().unwrap();
     }
 
     /// Returns the lowest key at or above `from` that may have an entry.
@@ -266,8 +251,7 @@ impl Store for LocalStore {
         if let Some(pending) = self.pending.get(key) {
             return Ok(pending.clone());
         }
-        let stored = self.keyspace.get(key).map_err(failed)?;
-        Ok(stored.map(|value| Bytes::copy_from_slice(&value)))
+        self.section.get(key)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: ScanLimit) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
@@ -289,8 +273,8 @@ impl Store for LocalStore {
         };
         let mut first = covers;
         if start.as_slice() < to {
-            for guard in self.keyspace.range(start.as_slice()..to) {
-                let (key, value) = guard.into_inner().map_err(failed)?;
+            for stored in self.section.range(&start, to) {
+                let (key, value) = stored?;
                 if std::mem::take(&mut first) {
                     *self.empty_below.borrow_mut() = key.to_vec();
                 }
@@ -304,7 +288,7 @@ impl Store for LocalStore {
                 let (key, value) = match pending.next_if(|(same, _)| same[..] == key[..]) {
                     Some((_, None)) => continue,
                     Some((key, Some(value))) => (key.clone(), value.clone()),
-                    None => (Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value)),
+                    None => (key, value),
                 };
                 if !take(key, value) {
                     return Ok(entries);
@@ -336,10 +320,10 @@ impl Store for LocalStore {
             .rev()
             .find_map(|(key, value)| Some((key.clone(), value.clone()?)));
         let from = pending.as_ref().map_or(from, |(key, _)| key);
-        for guard in self.keyspace.range(from..to).rev() {
-            let (key, value) = guard.into_inner().map_err(failed)?;
+        for stored in self.section.range(from, to).rev() {
+            let (key, value) = stored?;
             if !self.pending.contains_key(&key[..]) {
-                return Ok(Some((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value))));
+                return Ok(Some((key, value)));
             }
         }
         Ok(pending)
@@ -364,23 +348,18 @@ impl Store for LocalStore {
 impl LocalStore {
     /// Without an end offset, the store is wiped when it is next opened.
     fn write_pending(&mut self, end: Option<Offset>) -> Result<(), StoreError> {
-        let mut batch = self.database.batch();
-        for (key, value) in &self.pending {
-            match value {
-                Some(value) => {
-                    let empty_below = self.empty_below.get_mut();
-                    if key[..] >= *PANES && key[..] < empty_below[..] {
-                        *empty_below = key.to_vec();
-                    }
-                    batch.insert(&self.keyspace, &key[..], &value[..]);
-                }
-                None => batch.remove(&self.keyspace, &key[..]),
-            }
+        let mut written = self
+            .pending
+            .range::<[u8], _>((Bound::Included(PANES), Bound::Unbounded));
+        if let Some((lowest, _)) = written.find(|(_, value)| value.is_some())
+            && lowest[..] < self.empty_below.get_mut()[..]
+        {
+            *self.empty_below.get_mut() = lowest.to_vec();
         }
-        if let Some(end) = end {
-            batch.insert(&self.keyspace, META, &meta(self.ids, end, self.epoch.get())[..]);
-        }
-        batch.commit().map_err(failed)?;
+        let meta = end.map(|end| meta(self.ids, end, self.epoch.get()));
+        let changes = self.pending.iter().map(|(key, value)| (&key[..], value.as_deref()));
+        self.section
+            .write(changes.chain(meta.as_deref().map(|meta| (META, Some(meta)))))?;
         self.pending.clear();
         self.end = end;
         Ok(())

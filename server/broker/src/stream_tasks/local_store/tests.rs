@@ -189,3 +189,50 @@ fn a_folder_that_is_no_database_is_made_anew() {
     }
     assert_eq!(open(&stores(&folder)).end(), None);
 }
+
+#[test]
+fn the_tasks_of_a_processor_share_a_keyspace_and_are_cleared_one_by_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = stores(&folder);
+    let of = |partition, number| {
+        stores
+            .open(&name("p"), PartitionIndex::new(partition), ids(number))
+            .unwrap()
+    };
+    let changes = Vec::from_iter((0..=section::CLEARED_KEYS_MAX).map(|key| put(&pane(&key.to_be_bytes()), b"1")));
+    for mut store in [0, 1, 256].map(|partition| of(partition, 1)) {
+        store.apply(&changes).unwrap();
+        store.committed(Offset::new(1)).unwrap();
+    }
+    let sizes = [(1, 2), (0, 1), (256, 1)].map(|(partition, number)| everything(&of(partition, number)).len());
+    assert_eq!(sizes, [0, changes.len(), changes.len()]);
+    assert_eq!(stores.database().unwrap().keyspace_count(), 1);
+}
+
+#[test]
+fn a_task_keeps_the_keyspace_that_an_earlier_release_gave_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = stores(&folder);
+    let own = section::keyspace(&stores.database().unwrap(), "p/0", 1 << 20).unwrap();
+    own.insert(&pane(b"a")[..], b"1").unwrap();
+    own.insert(META, &meta(ids(1), Offset::new(3), None)[..40]).unwrap();
+    let store = open(&stores);
+    assert_eq!((store.end(), everything(&store).len()), (Some(Offset::new(3)), 1));
+}
+
+#[test]
+fn the_longest_key_fits() {
+    let folder = tempfile::tempdir().unwrap();
+    let (stores, key) = (stores(&folder), pane(&vec![7; usize::from(u16::MAX) - 1]));
+    let mut store = open(&stores);
+    assert_eq!(store.get(&key).unwrap(), None);
+    for change in [put(&pane(b"a"), b"2"), put(&key, b"1")] {
+        store.apply(&[change]).unwrap();
+        store.committed(Offset::new(1)).unwrap();
+    }
+    let after = [&key[..], &[0]].concat();
+    assert_eq!(store.scan(&after, &[2], ALL).unwrap().len(), 1);
+    assert_eq!(store.scan(PANES, &after, ALL).unwrap().len(), 1);
+    assert_eq!(open(&stores).get(&key).unwrap().unwrap(), "1");
+    assert_eq!(everything(&open(&stores)).len(), 2);
+}
