@@ -71,6 +71,8 @@ class Lists:
 
     def expect_running(self, *brokers):
         self.expect_tasks([(it, "running", self.count, 0) for it in brokers], "broker", "state", "processed", "lag")
+        unused = dict.fromkeys(("filtered", "unmatched", "waiting", "late", "rejected", "without_key", "deleted_unread"), 0)
+        self.expect_tasks([({"read": self.count, "used": self.count, **unused},)] * len(brokers), "records")
 
     def expect_results(self, *brokers):
         """Closes the windows written so far. A result may repeat, but never with another value."""
@@ -181,6 +183,19 @@ def a_redrive_waits_for_the_unreplicated_copies_of_a_dead_broker(cluster, admin)
     follower.thaw()
     until_equal(2, source.offset, "the end of the input")
     equal(0, third.api(*request)["sent"], "the number of further copies")
+
+
+@scenario
+def any_broker_finds_a_key_in_any_partition(cluster, admin):
+    first, *_ = cluster.form(controllers=1, brokers=3)
+    admin.create("input", [1], [2], [3])
+    rows = [{"key": f"key-{number}", "value": number, "partition": number % 3} for number in range(9)]
+    first.api("POST", "topics/input/records", {"records": rows})
+    first.api("PUT", "processors/table", {"input": "input", "from": "earliest", "output": "output", "table": {}})
+    for node in cluster.brokers:
+        until_equal(9, lambda: node.api("GET", "processors/table/status")["records"]["used"], f"the count on {node}")
+        pages = [node.api("GET", f"processors/table/state?key=key-{number}") for number in range(10)]
+        equal([[it] for it in range(9)] + [[]], [[it["value"] for it in page["entries"]] for page in pages], "the values")
 
 
 @scenario

@@ -118,16 +118,21 @@ impl Plugins {
             board.clone(),
             Arc::new(stores),
         ));
+        let running = Arc::new(NodePlugins {
+            broker: broker.clone(),
+            reached,
+            progressed,
+            modules,
+            deployments,
+            board,
+            reports,
+        });
+        let plugins = Arc::downgrade(&running);
+        broker
+            .faults()
+            .watch(move || plugins.upgrade().map(|it| it.faults()).unwrap_or_default());
         Plugins {
-            running: Arc::new(NodePlugins {
-                broker: broker.clone(),
-                reached,
-                progressed,
-                modules,
-                deployments,
-                board,
-                reports,
-            }),
+            running,
             followers,
             supervisor,
         }

@@ -31,5 +31,6 @@ pub(crate) mod tests;
 
 pub(crate) use back_off::BackOff;
 pub(crate) use board::TaskBoard;
+pub(crate) use changelog::{check_kept, input_id};
 pub(crate) use local_store::{Stores, StoresSettings};
 pub(crate) use supervisor::{Supervisor, TaskParts};

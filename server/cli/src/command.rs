@@ -27,7 +27,7 @@ impl Command {
             Command::Group(verb) => Box::pin(group::run(options, verb)),
             Command::Health(args) => Box::pin(health::run(timeout, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
-            Command::Wasm(args) => Box::pin(wasm::run(timeout, args)),
+            Command::Wasm(args) => Box::pin(wasm::run(options, args)),
         }
     }
 }

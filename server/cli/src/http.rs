@@ -16,6 +16,8 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
+use crate::options::{BOOTSTRAP_DEFAULT, ClusterArgs, Session};
+
 /// Maximum size of a response body.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of errors shown from one problem document.
@@ -26,16 +28,32 @@ pub(crate) const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 /// HTTP connection options.
 #[derive(Args, Debug, Clone)]
 pub(crate) struct HttpArgs {
-    /// Base URL of a node's HTTP API.
-    #[arg(
-        long,
-        global = true,
-        value_name = "URL",
-        env = "MILLSTREAM_URL",
-        default_value = URL_DEFAULT,
-        value_parser = base_url
-    )]
-    pub(crate) http: Uri,
+    /// Base URL of a node's HTTP API. Default: http://127.0.0.1:8080, or that of a broker of --bootstrap if you give one.
+    #[arg(long, global = true, value_name = "URL", env = "MILLSTREAM_URL", value_parser = base_url)]
+    http: Option<Uri>,
+}
+
+impl HttpArgs {
+    pub(crate) async fn client(self, cluster: &ClusterArgs) -> anyhow::Result<HttpClient> {
+        let url = match self.http {
+            Some(url) => url,
+            None if cluster.bootstrap == [BOOTSTRAP_DEFAULT] => Uri::from_static(URL_DEFAULT),
+            None => url_of(&cluster.connect().await?).await?,
+        };
+        Ok(HttpClient::new(url, Duration::from_secs(cluster.timeout)))
+    }
+}
+
+async fn url_of(Session { client, context }: &Session) -> anyhow::Result<Uri> {
+    for node in client.describe_cluster(context).await?.brokers {
+        // Another broker may answer if this one does not.
+        if let Some(address) = client.http_addresses(context, &node).await.unwrap_or_default().first() {
+            return base_url(&format!("http://{address}")).map_err(anyhow::Error::msg);
+        }
+    }
+    anyhow::bail!(
+        "no broker of --bootstrap has an HTTP listener that can be reached from here; give its URL with --http"
+    )
 }
 
 /// Why a request failed.

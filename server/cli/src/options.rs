@@ -8,6 +8,7 @@ use client::{CallContext, Client, Options};
 
 use crate::duration::duration_ms;
 
+pub(crate) const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 const TIMEOUT_SECONDS_MAX: u64 = 3600;
 
 /// Connection options.
@@ -22,7 +23,7 @@ pub struct ClusterArgs {
         value_name = "HOST:PORT",
         value_delimiter = ',',
         env = "MILLSTREAM_BOOTSTRAP",
-        default_value = "127.0.0.1:9092"
+        default_value = BOOTSTRAP_DEFAULT
     )]
     pub bootstrap: Vec<String>,
     /// Timeout for each operation, in seconds or with a unit, such as 2m.

@@ -3,7 +3,6 @@
 mod compaction;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -284,7 +283,7 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
         .await?;
     configs.retain(|entry| all || is_set(entry));
     let compaction = match args.compaction {
-        true => Some(Compaction::ask(args.api, Duration::from_secs(cluster.timeout), name).await?),
+        true => Some(Compaction::ask(&args.api.client(cluster).await?, name).await?),
         false => None,
     };
     if output.is_json() {

@@ -14,7 +14,6 @@ mod show;
 mod test;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use hyper::Method;
@@ -24,7 +23,7 @@ use serde_json::json;
 
 use crate::digest;
 use crate::http::{HttpArgs, HttpClient, Payload};
-use crate::options::{ConfirmArgs, OutputArgs};
+use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{print_json, print_line, tell};
 
 #[derive(Args, Debug)]
@@ -168,12 +167,15 @@ impl Named {
     }
 }
 
-pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()> {
-    let api = HttpClient::new(args.api.http, timeout);
+pub(crate) async fn run(cluster: &ClusterArgs, args: WasmArgs) -> anyhow::Result<()> {
+    let api = match &args.verb {
+        Verb::Init(args) => return init::run(args),
+        Verb::Build(args) => return build::run(args),
+        Verb::Test(args) => return test::run(args),
+        _ => args.api.client(cluster).await?,
+    };
     match args.verb {
-        Verb::Init(args) => init::run(&args),
-        Verb::Build(args) => build::run(&args),
-        Verb::Test(args) => test::run(&args),
+        Verb::Init(_) | Verb::Build(_) | Verb::Test(_) => unreachable!("they need no node and have run above"),
         Verb::Upload { module, output } => {
             let uploaded = deploy::upload(&api, &module).await?;
             if output.is_json() {
@@ -198,7 +200,7 @@ pub(crate) async fn run(timeout: Duration, args: WasmArgs) -> anyhow::Result<()>
                 show::text(&status, "state")
             ))?;
             show::tasks(&status).print()?;
-            for line in show::rejections(&status) {
+            for line in show::notes(&status) {
                 print_line(&line)?;
             }
             Ok(())

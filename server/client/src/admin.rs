@@ -11,6 +11,7 @@ mod directories;
 mod elections;
 mod groups;
 mod health;
+mod http_listeners;
 mod moves;
 mod node_report;
 mod offsets;

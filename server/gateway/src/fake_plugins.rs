@@ -324,6 +324,7 @@ pub(crate) fn task(partition: i32, phase: TaskPhase) -> TaskStatus {
         last_rejection: None,
         guest_calls: 5,
         traps: 4,
+        tally: plugin::tally::Tally::estimate(40, 3, 2, 1),
         phase,
     }
 }

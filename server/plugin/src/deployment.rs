@@ -24,6 +24,7 @@ use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
+use crate::faults::Allowance;
 use crate::host::Digest;
 use crate::operation::Operation;
 use crate::string_encoded::{optional_text, text, texts};
@@ -186,6 +187,9 @@ pub struct Deployment {
     /// predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub first_partitions: Option<u32>,
+    /// What is intended, and therefore neither refused nor a fault.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub allow: Vec<Allowance>,
 }
 
 /// The module and configuration of a processor before their last change.
@@ -420,6 +424,7 @@ mod tests {
             previous: None,
             is_shadow: false,
             first_partitions: None,
+            allow: Vec::new(),
         }
     }
 

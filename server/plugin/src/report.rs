@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::deployment::{ProcessorName, decode_value, encode_value};
 use crate::running::{TaskPhase, TaskStatus};
+use crate::tally::Tally;
 
 /// The topic of task reports. It exists only in a cluster of several brokers.
 pub const TASKS_TOPIC: &str = "__millstream_tasks";
@@ -60,6 +61,8 @@ struct Stored {
     last_rejection: Option<String>,
     guest_calls: u64,
     traps: u64,
+    /// Release 0.2.0 writes none.
+    tally: Option<Vec<u64>>,
     phase: TaskPhase,
 }
 
@@ -104,6 +107,7 @@ impl TaskReport {
             last_rejection: status.last_rejection,
             guest_calls: status.guest_calls,
             traps: status.traps,
+            tally: Some(status.tally.numbers()),
             phase: status.phase,
         })
     }
@@ -137,6 +141,10 @@ impl TaskReport {
             last_rejection: stored.last_rejection,
             guest_calls: stored.guest_calls,
             traps: stored.traps,
+            tally: stored
+                .tally
+                .and_then(|it| Tally::from_numbers(it.into_iter()))
+                .unwrap_or_else(|| Tally::estimate(stored.processed, stored.late, stored.null_keys, stored.rejected)),
             phase: stored.phase,
         };
         Some(TaskReport { assignment, status })

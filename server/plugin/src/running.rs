@@ -7,6 +7,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +19,7 @@ use crate::logs::Logs;
 use crate::measurements::Measurements;
 use crate::operation::FieldError;
 use crate::state::{QueryError, StatePage, StateQuery};
+use crate::tally::Tally;
 use crate::trial::TrialReport;
 
 /// A named deployment and the time of its record.
@@ -84,6 +86,7 @@ pub struct TaskStatus {
     pub guest_calls: u64,
     /// Module calls that trapped (crashed or exceeded a limit) since the task started.
     pub traps: u64,
+    pub tally: Tally,
     pub phase: TaskPhase,
 }
 
@@ -111,6 +114,7 @@ impl TaskStatus {
             last_rejection: None,
             guest_calls: 0,
             traps: 0,
+            tally: Tally::default(),
             phase,
         }
     }
@@ -241,6 +245,12 @@ pub trait RunningPlugins: Send + Sync {
 
     /// Whether `key` is a valid changelog key.
     fn is_changelog_key(&self, key: &[u8]) -> bool;
+
+    /// Whether a deployment can take over the kept state that `record` belongs to. `None` if the record does not tell: only the
+    /// first record of each commit does.
+    fn check_kept_state(&self, _deployment: &Deployment, _record: &Record) -> Option<Result<(), DeploymentError>> {
+        None
+    }
 
     /// The processors and topics that use a module.
     fn users(&self, digest: &Digest) -> Vec<ModuleUser>;

@@ -13,6 +13,7 @@
 //! Results do not depend on how rows are batched, apart from what follows the clock. Invariants:
 //! - Stream time and positions never decrease, and every commit includes them.
 //! - A commit follows the output of the changes that it holds, so one transaction could cover both.
+//! - Output never follows a flush without a commit in between, so a restored task knows whether it repeats any.
 //! - A closed window is deleted in the first commit after its final result and never reopens.
 //! - A failed plugin call has no effect, nor has a row that a transform rejects.
 
@@ -40,9 +41,12 @@ pub use operator::Plugin;
 pub use options::{InvalidTimestamps, Limits, TaskOptions};
 pub use restore::{Restoration, RestoreError};
 
+use std::ops::Range;
+
 use model::{Monotonic, Offset, Timestamp};
 use plugin::Batch;
 use plugin::state::{StatePage, StateQuery};
+use plugin::tally::Tally;
 
 use crate::changelog::ChangelogRecord;
 use crate::definition::Definition;
@@ -185,6 +189,14 @@ impl Task {
         });
     }
 
+    /// Reports that the rows at these offsets were deleted before they could be read. Call it before the batch that skips them.
+    pub fn note_deleted(&mut self, input: usize, offsets: Range<Offset>) {
+        let gaps = &mut self.operator.core_mut().gaps;
+        // A reader that has gone back to the position finds the same gap again, perhaps larger.
+        gaps.retain(|(other, gap)| *other != input || gap.end <= offsets.start);
+        gaps.push((input, offsets));
+    }
+
     /// Emits and commits what is due. Call it after a restore and after each back-off.
     pub fn resume(&mut self, effects: &mut Vec<Effect>) {
         self.advance(effects, |operator, step| {
@@ -209,7 +221,7 @@ impl Task {
     pub fn flush(&mut self, effects: &mut Vec<Effect>) {
         self.advance(effects, |operator, step| {
             operator.emit_outstanding(step)?;
-            operator.core_mut().commit(step);
+            operator.core_mut().flush(step);
             step.wants_checkpoint = true;
             Ok(())
         });
@@ -310,6 +322,11 @@ impl Task {
         self.core().counters
     }
 
+    #[must_use]
+    pub fn tally(&self) -> &Tally {
+        &self.core().tally
+    }
+
     /// The most recent rows that went to the dead-letter topic or had no key.
     #[must_use]
     pub fn rejections(&self) -> &Rejections {
@@ -350,7 +367,7 @@ impl Task {
         if matches!(self.state, TaskState::Stopped { .. }) {
             return;
         }
-        let before = self.counters();
+        let (before, first, reopening) = (self.counters(), effects.len(), self.core().reopening.clone());
         let mut step = Step::new(effects, &self.options().limits, self.calls().guest_calls);
         let outcome = work(self.operator.as_mut(), &mut step);
         // A failed store may have interrupted a change.
@@ -359,6 +376,9 @@ impl Task {
             self.operator.core_mut().commit_if_due(is_halting, &mut step);
         }
         step.deliver();
+        if let Some(reopening) = reopening {
+            self.operator.core_mut().reopen(reopening, effects, first);
+        }
         if matches!(outcome, Ok(()) | Err(Halt::Yield)) {
             (self.attempt, self.state) = (0, TaskState::Running);
         }

@@ -1373,7 +1373,7 @@ export interface components {
              * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
-             *     `uncleanable_partitions` or `stray_partitions`.
+             *     `uncleanable_partitions`, `stray_partitions` or `processor_fault`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -1712,8 +1712,8 @@ export interface components {
         /** @description Something that needs an operator's attention. */
         Fault: {
             /**
-             * @description A code of `/api/v1/cluster/health`, or `disk_filling`, `group_beyond_end`, `groups_behind`, `processor_failed`,
-             *     `processor_rejecting` or `processor_retrying`.
+             * @description A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
+             *     `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
              */
             code: string;
             /** @description The cause, as far as it is known. */
@@ -2307,6 +2307,8 @@ export interface components {
          *     an aggregation, `window.type` is `none` and `emit` is `update`.
          */
         Processor: {
+            /** @description What is intended, and therefore neither refused nor a fault. */
+            allow?: components["schemas"]["ProcessorAllowance"][];
             /**
              * Format: int64
              * @description The memory of each task for its state.
@@ -2382,6 +2384,23 @@ export interface components {
             version: number;
             window: components["schemas"]["ProcessorWindow"];
         };
+        /**
+         * @description A high share of `late`, `unmatched`, `without_key` or `rejected` records, one key in several partitions, or a `loop` of
+         *     processors.
+         * @enum {string}
+         */
+        ProcessorAllowance: "late" | "unmatched" | "without_key" | "rejected" | "split_keys" | "loop";
+        /** @description A reason why the results of a processor lack records. */
+        ProcessorFault: {
+            /** @description `deleted_unread`, `split_keys`, `late_records`, `unmatched_records`, `keyless_records` or `rejected_records`. */
+            code: string;
+            /** @description The evidence, and the likely causes. */
+            detail: string;
+            /** @description What to do. */
+            remedy: string;
+            /** @description What is wrong. */
+            title: string;
+        };
         /** @description A join of the input, which is the left side, with a second topic. Both need the same number of partitions. */
         ProcessorJoin: {
             /**
@@ -2436,6 +2455,45 @@ export interface components {
              */
             time: number;
         };
+        /** @description What has become of the input records, up to the last commit. `read` is the sum of the other counts. */
+        ProcessorRecords: {
+            /**
+             * Format: int64
+             * @description Offsets that were deleted before the processor reached them.
+             */
+            deleted_unread: number;
+            /**
+             * Format: int64
+             * @description A transform gave no result for it, or it is a tombstone that the processor has no use for.
+             */
+            filtered: number;
+            /**
+             * Format: int64
+             * @description It came too late for all its windows, or for any partner.
+             */
+            late: number;
+            /** Format: int64 */
+            read: number;
+            /**
+             * Format: int64
+             * @description It went to the dead-letter topic.
+             */
+            rejected: number;
+            /**
+             * Format: int64
+             * @description A stream record of a join found no partner. A left or outer join has written it alone.
+             */
+            unmatched: number;
+            /** Format: int64 */
+            used: number;
+            /**
+             * Format: int64
+             * @description A stream record of a join may still find a partner.
+             */
+            waiting: number;
+            /** Format: int64 */
+            without_key: number;
+        };
         /** @description Copies each record with a new key, so that the output is partitioned by that key. */
         ProcessorRekey: {
             /** @description The JSON field that holds the key, such as `order.customer`. If it is empty, each record keeps its own key. */
@@ -2446,6 +2504,8 @@ export interface components {
          *     the processor is a transform.
          */
         ProcessorSpec: {
+            /** @description What is intended, and therefore neither refused nor a fault. If omitted, an existing processor keeps its list. */
+            allow?: components["schemas"]["ProcessorAllowance"][] | null;
             /**
              * Format: int64
              * @description The memory of each task for its state. What does not fit moves to disk. If omitted, a new
@@ -2517,10 +2577,10 @@ export interface components {
         };
         /**
          * @description The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent
-         *     records.
+         *     records. `backing_off`: a task waits to retry after an error.
          * @enum {string}
          */
-        ProcessorState: "running" | "paused" | "failed" | "rejecting";
+        ProcessorState: "running" | "paused" | "failed" | "rejecting" | "backing_off";
         /** @description A processor with the totals of its tasks. Null means unknown. */
         ProcessorStats: {
             /**
@@ -2568,6 +2628,8 @@ export interface components {
         };
         /** @description The status of a processor. */
         ProcessorStatus: {
+            /** @description The reasons why the results lack records. */
+            faults: components["schemas"]["ProcessorFault"][];
             /**
              * Format: int64
              * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
@@ -2575,6 +2637,7 @@ export interface components {
             future_rows: number;
             /** @description The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence. */
             last_rejection: string | null;
+            records: components["schemas"]["ProcessorRecords"];
             state: components["schemas"]["ProcessorState"];
             /** @description The tasks, sorted by input partition. */
             tasks: components["schemas"]["ProcessorTask"][];
@@ -2654,11 +2717,17 @@ export interface components {
             processed: number;
             /** @description The reason the task is backing off or has stopped. */
             reason?: string | null;
+            records: components["schemas"]["ProcessorRecords"];
             /**
              * Format: int64
              * @description Input records and results sent to the dead-letter topic.
              */
             rejected: number;
+            /**
+             * @description Where the task resumed after its last crash or failover: an offset of the input, and in a join one of the right side.
+             *     It may have written the results from there on twice.
+             */
+            repeated_from?: number[];
             /**
              * Format: double
              * @description While the task reads its changelog: the share of the offsets that it has passed, from 0 to 1.
@@ -4848,7 +4917,7 @@ export interface operations {
     read_processor_state: {
         parameters: {
             query?: {
-                /** @description The task. By default, the partition that Kafka producers choose for `key`, or 0. */
+                /** @description The task. By default, the one that has `key`, or 0 without a key. */
                 partition?: number;
                 /** @description One of the processor's `stores`. By default, the first. */
                 store?: string;

@@ -243,6 +243,13 @@ function TimeFields({ form }: FormProps) {
         placeholder={applies(form.draft, "grace") ? "grace period + 1 min" : "1 min"}
         hint="Records further ahead of the clock are rejected. Enter “none” for no limit."
       />
+      <TextField
+        form={form}
+        field="allow"
+        label="Allow"
+        placeholder="nothing"
+        hint="What is intended and therefore no fault: late, unmatched, without_key, rejected, split_keys, loop"
+      />
     </div>
   );
 }

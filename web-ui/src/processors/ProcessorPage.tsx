@@ -71,6 +71,12 @@ export function ProcessorPage() {
       {primary !== undefined && <ShadowNote primary={primary} />}
       {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the processor`} />}
       {status !== undefined && <TroubleNote status={status} />}
+      {status?.faults.map(({ code, title, detail, remedy }) => (
+        <Note key={code} tone="warn" role="alert">
+          <b data-fault={code}>{title}:</b> <span className="wrap">{detail}</span>
+          <p className="wrap">{remedy}</p>
+        </Note>
+      ))}
       <QueryState query={query} what="the processor">
         <Link className="button" to="/processors">
           All processors

@@ -7,6 +7,7 @@ import { Choice, Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
 import { NameList, TopicLink } from "../parts/Links";
+import { Marked } from "../parts/Mark";
 import { Empty, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
@@ -24,7 +25,7 @@ import { Topology } from "./Topology";
 const route = getRouteApi("/processors");
 
 /** The worst first. */
-const STATES = ["failed", "rejecting", "running", "paused"] as const;
+const STATES = ["failed", "rejecting", "backing_off", "running", "paused"] as const;
 const VIEWS = [
   [undefined, "List"],
   ["topology", "Topology"],
@@ -68,7 +69,7 @@ export function ProcessorsPage() {
 function summaryOf(processors: ProcessorStats[]): string {
   const counts = STATES.flatMap((state) => {
     const count = processors.filter(({ status }) => status.state === state).length;
-    return count === 0 ? [] : `${formatCount(count)} ${state}`;
+    return count === 0 ? [] : `${formatCount(count)} ${state.replace("_", " ")}`;
   });
   return `${counts.join(", ") || "No processors yet"}.`;
 }
@@ -147,7 +148,8 @@ function rejectedCell({ status, rejected_day: rejected }: ProcessorStats) {
 
 function explanationOf({ processor, status }: ProcessorStats) {
   const trouble = troubleOf(status);
-  if (trouble === null) return null;
+  if (trouble === null && status.faults.length === 0) return null;
+  if (trouble === null) return <Marked tone="warn">{status.faults.map(({ title }) => `${title}.`).join(" ")}</Marked>;
   return (
     <span className="wrap">
       {trouble.title}: <Reason text={trouble.reason} />. {trouble.remedy}{" "}

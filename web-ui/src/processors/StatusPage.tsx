@@ -8,12 +8,19 @@ import { QueryState } from "../parts/Notice";
 import { useProcessor } from "./current";
 import { emitText, operationText } from "./describe";
 import { LatestResults } from "./LatestResults";
-import { processorStatsQuery, statusQuery, type Task, useModule } from "./queries";
+import { processorStatsQuery, type Status, statusQuery, useModule } from "./queries";
 import { Rejections } from "./Rejections";
 import { Tasks } from "./Tasks";
 
 const PIPE_PIXELS_MIN = 2;
 const PIPE_PIXELS_MAX = 8;
+const OTHER_OUTCOMES = [
+  ["filtered", "filtered out"],
+  ["unmatched", "without a partner"],
+  ["waiting", "waiting for a partner"],
+  ["without_key", "without a key"],
+  ["deleted_unread", "deleted unread"],
+] as const;
 
 export function StatusPage() {
   const query = useQuery(statusQuery(useProcessor().name));
@@ -23,7 +30,7 @@ export function StatusPage() {
       <QueryState query={query} what="the status" />
       {status !== undefined && (
         <>
-          <Flow tasks={status.tasks} />
+          <Flow status={status} />
           <LatestResults tasks={status.tasks} />
           <Rejections />
           <Tasks status={status} />
@@ -33,7 +40,7 @@ export function StatusPage() {
   );
 }
 
-function Flow({ tasks }: { tasks: Task[] }) {
+function Flow({ status: { tasks, records } }: { status: Status }) {
   const processor = useProcessor();
   const { name, input, output, module, kind, join, extra_outputs: extraOutputs = [], late_topic: lateTopic } = processor;
   const moduleName = useModule(module)?.name ?? kind;
@@ -55,6 +62,11 @@ function Flow({ tasks }: { tasks: Task[] }) {
         <p>
           {total("processed")} processed, {total("rejected")} rejected, {total("late")} late
         </p>
+        {OTHER_OUTCOMES.filter(([count]) => records[count] > 0).map(([count, label]) => (
+          <p key={count} data-records={count}>
+            {formatCount(records[count])} {label}
+          </p>
+        ))}
         <p>
           <Link to="/processors" search={{ view: "topology", filter: name }}>
             Show in the topology

@@ -90,6 +90,9 @@ const TaskRow = memo(function TaskRow({ task, numbers }: { task: Task; numbers: 
             <Level share={task.restore_progress} /> {Math.floor(task.restore_progress * 100)}% of the changelog
           </div>
         )}
+        {task.repeated_from !== undefined && (
+          <div className="quiet">May have repeated results from offset {formatCount(task.repeated_from[0] ?? null)}</div>
+        )}
         {reason && (
           <div className="task-reason wrap">
             <Reason text={reason} />

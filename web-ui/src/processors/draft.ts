@@ -34,6 +34,8 @@ const TEXTS = {
   idleAfter: "",
   /** Empty means the default, and `none` means no limit. */
   maxFuture: "",
+  /** What is intended and therefore no fault, separated by commas or spaces. */
+  allow: "",
 };
 
 export type TextName = keyof typeof TEXTS;
@@ -114,6 +116,7 @@ export function draftOf(module: Module | undefined, processor: Processor): Draft
     timeField,
     idleAfter: durationText(processor.idle_after_ms),
     maxFuture: processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms),
+    allow: processor.allow?.join(", ") ?? "",
     config,
   };
 }

@@ -44,6 +44,7 @@ const FIELD_NAMES: Record<Exclude<FieldName, "grace" | "history">, string> = {
   timeField: "time",
   idleAfter: "idle_after_ms",
   maxFuture: "max_future_ms",
+  allow: "allow",
 };
 
 /** The server's name for a control of the form. */
@@ -71,6 +72,7 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
     time: draft.time === "field" ? `field:${read.text("timeField", "Enter a field") ?? ""}` : draft.time,
     idle_after_ms: read.optionalDuration("idleAfter", 1),
     max_future_ms: hasNoLimit ? null : (read.optionalDuration("maxFuture") ?? (grace ?? 0) + CLOCK_SKEW_MS),
+    allow: (draft.allow.match(/[^\s,]+/g) ?? []) as Spec["allow"],
     config: withoutEmpty(draft.config),
   };
   return { spec, errors: read.errors };

@@ -1,10 +1,12 @@
 //! Validates a processor deployment against its module, its previous version and the other deployments.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::TopicName;
 use model::spelling;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
+use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
 use plugin::operation::FieldError;
 use plugin::running::{Deployed, DeploymentError};
@@ -31,10 +33,43 @@ pub(super) fn check(
         None => return Err(field("config", "a processor without a module takes no configuration")),
     }
     check_topics(name, deployment, deployed)?;
-    match deployed.iter().find(|known| known.name == *name) {
-        Some(known) => check_state(&known.deployment, deployment),
-        None => Ok(()),
+    let known = deployed.iter().find(|known| known.name == *name);
+    // A loop that exists already may go on.
+    let adds_outputs = known.is_none_or(|known| !known.deployment.written_topics().eq(deployment.written_topics()));
+    if adds_outputs && !deployment.allow.contains(&Allowance::Loop) {
+        check_no_loop(name, deployment, deployed)?;
     }
+    known.map_or(Ok(()), |known| check_state(&known.deployment, deployment))
+}
+
+/// Refuses a deployment whose results or dead letters would come back to it through other processors.
+fn check_no_loop(name: &ProcessorName, deployment: &Deployment, deployed: &[Deployed]) -> Result<(), DeploymentError> {
+    let written = |name: &ProcessorName, deployment: &Deployment| {
+        let topics = deployment.written_topics().map(|(field, topic)| (field, topic.clone()));
+        Vec::from_iter(topics.chain([("name", name.dead_letter_topic())]))
+    };
+    let mut visited = BTreeSet::new();
+    visited.insert(name);
+    for (output, first) in written(name, deployment) {
+        let mut paths = vec![(first.to_string(), first)];
+        // Each processor adds its topics once.
+        while let Some((path, topic)) = paths.pop() {
+            if deployment.inputs().any(|input| *input == topic) {
+                let reason = format!(
+                    "records would go round in a loop: {topic} -> processor {name} -> {path}; if a module ends the loop, \
+                     deploy with `--allow loop`"
+                );
+                return Err(field(output, reason));
+            }
+            for Deployed { name, deployment, .. } in deployed {
+                if deployment.inputs().any(|input| *input == topic) && visited.insert(name) {
+                    let next = written(name, deployment).into_iter();
+                    paths.extend(next.map(|(_, next)| (format!("{path} -> processor {name} -> {next}"), next)));
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the options for the deployment's tasks.
@@ -245,6 +280,7 @@ mod tests {
             previous: None,
             is_shadow: false,
             first_partitions: None,
+            allow: Vec::new(),
         }
     }
 
@@ -279,6 +315,24 @@ mod tests {
             deployment.config.insert("value_field".into(), "delay".into());
         };
         assert_eq!(verdict("a", anew), "fine");
+    }
+
+    #[test]
+    fn a_loop_is_refused_unless_it_is_allowed_or_exists_already() {
+        let back = |deployment: &mut Deployment| (deployment.input, deployment.output) = (topic("out"), topic("in"));
+        assert!(verdict("b", back).contains("out -> processor b -> in -> processor a -> out"));
+        let retry = verdict("b", |it| (it.input, it.output) = (topic("a-dead-letter"), topic("in")));
+        assert!(retry.starts_with("`output`: records would go round"), "{retry}");
+        let mut looping = deployment();
+        back(&mut looping);
+        let allowed = |it: &mut Deployment| {
+            back(it);
+            it.allow.push(Allowance::Loop);
+        };
+        assert_eq!(verdict("b", allowed), "fine");
+        let stored = [deployed("a", deployment()), deployed("b", looping.clone())];
+        let module = module(World::KeyedAggregator);
+        assert_eq!(check(&stored[1].name, &looping, Some(&module), &stored), Ok(()));
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub(crate) struct Processor {
     /// The offset of its latest record.
     pub(crate) offset: Offset,
     pub(crate) logs: Arc<Logs>,
+    /// The codes of its current faults that are in `logs`.
+    pub(super) logged_faults: Arc<std::sync::Mutex<Vec<&'static str>>>,
     pub(crate) measurements: Arc<Measurements>,
 }
 
@@ -179,6 +181,7 @@ impl State {
                             deployed,
                             offset: record.offset,
                             logs: Arc::default(),
+                            logged_faults: Arc::default(),
                             measurements: Arc::default(),
                         });
                     }

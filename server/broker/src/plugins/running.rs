@@ -1,17 +1,22 @@
 //! Exposes the state of the node's plugins to the HTTP API.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
+use client::admin::{ClusterFault, FaultKind};
+use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
 use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::descriptor::Task;
+use plugin::faults::{Fault, Impact};
+use plugin::logs::Level;
 use plugin::running::{Deployed, DeploymentError, Followed, ModuleUser, NextChange, ProcessorStatus, Queried};
 use plugin::state::StateQuery;
 use plugin::trial::TrialReport;
 use plugin::{Batch, Digest, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleInfo, RunningPlugins};
+use tracing::warn;
 
 use streams::Plugin;
 use streams::changelog::ChangelogKey;
@@ -19,9 +24,9 @@ use tokio::sync::watch;
 
 use super::check;
 use super::reports::{Reports, has_several_brokers};
-use super::{Deployments, Modules};
+use super::{Deployments, Modules, Processor};
 use crate::node::Broker;
-use crate::stream_tasks::TaskBoard;
+use crate::stream_tasks::{TaskBoard, check_kept, input_id};
 
 pub(super) struct NodePlugins {
     pub(super) broker: Arc<Broker>,
@@ -62,6 +67,63 @@ pub(crate) fn instance_settings(
 }
 
 impl NodePlugins {
+    /// The faults for `cluster health`. A processor's are reported by one broker: the first that is up and has a task of it.
+    pub(super) fn faults(&self) -> Vec<ClusterFault> {
+        let (id, view, mut found) = (self.broker.id(), self.broker.view(), Vec::new());
+        let is_up = |broker| view.image.cluster.broker(broker).is_some_and(|it| !it.fenced);
+        for processor in self.deployments.processors() {
+            let deployed = &processor.deployed;
+            let (status, faults) = self.examine(&processor);
+            // Each broker has an entry of its own for a processor whose input is missing.
+            let reporter = match view.image.topics.by_name(deployed.deployment.input.as_str()) {
+                Some(_) => status
+                    .tasks
+                    .iter()
+                    .map(|task| task.broker)
+                    .find(|broker| is_up(*broker)),
+                None => view.image.cluster.brokers.keys().copied().find(|broker| is_up(*broker)),
+            };
+            let lasting = faults
+                .into_iter()
+                .filter(|it| reporter == Some(id) && it.impact != Impact::Delayed);
+            found.extend(lasting.map(|fault| ClusterFault {
+                kind: FaultKind::Processor,
+                detail: format!("Processor {} {}. {}", deployed.name, fault.condition, fault.detail),
+                remedy: fault.remedy,
+                nodes: vec![id],
+                partitions: Vec::new(),
+            }));
+        }
+        found
+    }
+
+    /// Finds a processor's faults, and logs those of its records that are new. No single task can see them.
+    fn examine(&self, processor: &Processor) -> (ProcessorStatus, Vec<Fault>) {
+        let (status, now) = (self.status_of(processor.deployed.clone()), self.broker.clock().now());
+        let faults = status.faults(now);
+        let mut logged = processor.logged_faults.lock().unwrap_or_else(PoisonError::into_inner);
+        for fault in faults
+            .iter()
+            .filter(|it| it.impact == Impact::Incomplete && !logged.contains(&it.code))
+        {
+            warn!(plugin = %status.deployed.name, fault = fault.code, detail = fault.detail, "processor gives incomplete results");
+            let message = format!("the processor {}. {} {}", fault.condition, fault.detail, fault.remedy);
+            processor
+                .logs
+                .push(now, PartitionIndex::new(0), Level::Warn, message, Vec::new());
+        }
+        *logged = faults.iter().map(|it| it.code).collect();
+        (status, faults)
+    }
+
+    fn status_of(&self, deployed: Deployed) -> ProcessorStatus {
+        let local = self.board.of(&deployed.name);
+        let tasks = self
+            .reports
+            .all_tasks(&self.broker.view(), &deployed, self.broker.id(), local);
+        ProcessorStatus { deployed, tasks }
+    }
+
     /// Whether the topic is the one that the plugins were bound to.
     fn is_bound_still(&self, topic: &TopicName, plugins: &TopicPlugins) -> bool {
         let view = self.broker.view();
@@ -150,11 +212,7 @@ impl RunningPlugins for NodePlugins {
     }
 
     fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
-        let deployed = self.processor(name)?;
-        let tasks = self
-            .reports
-            .all_tasks(&self.broker.view(), &deployed, self.broker.id(), self.board.of(name));
-        Some(ProcessorStatus { deployed, tasks })
+        Some(self.status_of(self.processor(name)?))
     }
 
     fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
@@ -162,7 +220,9 @@ impl RunningPlugins for NodePlugins {
     }
 
     fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>> {
-        self.deployments.processor(name).map(|processor| processor.logs)
+        let processor = self.deployments.processor(name)?;
+        self.examine(&processor);
+        Some(processor.logs)
     }
 
     fn measurements(&self, name: &ProcessorName) -> Option<Arc<Measurements>> {
@@ -177,6 +237,16 @@ impl RunningPlugins for NodePlugins {
 
     fn is_changelog_key(&self, key: &[u8]) -> bool {
         ChangelogKey::decode(Bytes::copy_from_slice(key)).is_ok()
+    }
+
+    fn check_kept_state(&self, deployment: &Deployment, record: &Record) -> Option<Result<(), DeploymentError>> {
+        let view = self.broker.view();
+        let mut ids = deployment
+            .inputs()
+            .map(|name| Some(view.image.topics.by_name(name.as_str())?.id));
+        let input = input_id(ids.next()??, ids.next().map_or(Some(None), |id| id.map(Some))?);
+        let checked = check_kept(record.clone(), &check::options(deployment).ok()?.definition, input)?;
+        Some(checked.map_err(|reason| DeploymentError::OrphansState(reason.to_owned())))
     }
 
     fn users(&self, digest: &Digest) -> Vec<ModuleUser> {

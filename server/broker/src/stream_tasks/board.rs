@@ -115,6 +115,7 @@ impl TaskEntry {
         (status.is_rejecting, status.last_rejection) = rejecting;
         status.guest_calls = calls.guest_calls;
         status.traps = calls.traps;
+        status.tally.clone_from(task.tally());
     }
 }
 

@@ -3,6 +3,8 @@
 //! A header of the progress record holds the id of the input topic. The position is valid only for that id, because a
 //! recreated topic has different records at the same offsets. For a join, the id is derived from those of both inputs.
 //!
+//! Another header of that record holds its tally, because release 0.2.0 refuses a longer value.
+//!
 //! A header of a commit's last record holds the latest leader epoch that the task has seen in each input, or -1. It shows
 //! whether an input has lost records that the task has read.
 //!
@@ -12,10 +14,11 @@
 use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchOptions, Record};
 use model::{LeaderEpoch, Timestamp, TopicId};
-use streams::ChangelogRecord;
-use streams::changelog::{ChangelogError, ChangelogKey};
+use streams::changelog::{ChangelogError, ChangelogKey, Progress};
+use streams::{ChangelogRecord, Definition};
 
 const INPUT_TOPIC_ID: &str = "input.topic.id";
+const TALLY: &str = "tally";
 const INPUT_EPOCHS: &str = "input.leader.epochs";
 
 /// The latest leader epoch seen in the input, and in the right side of a join.
@@ -29,7 +32,7 @@ pub(super) struct Ids {
 }
 
 /// One id for the inputs of a task. It is the topic's own if there is only one.
-pub(super) fn input_id(left: TopicId, right: Option<TopicId>) -> TopicId {
+pub(crate) fn input_id(left: TopicId, right: Option<TopicId>) -> TopicId {
     let number = |id: TopicId| u128::from_be_bytes(*id.as_bytes());
     // The rotation tells the sides apart, also in a join of a topic with itself.
     TopicId::from_bytes((number(left) ^ right.map_or(0, number).rotate_left(1)).to_be_bytes())
@@ -48,31 +51,43 @@ pub(super) fn batch(
     let epochs = epochs
         .map(|epoch| epoch.map_or(-1, LeaderEpoch::get).to_string())
         .join(",");
-    let both = [
-        (INPUT_TOPIC_ID, Some(id.as_bytes())),
-        (INPUT_EPOCHS, Some(epochs.as_bytes())),
-    ];
     for (index, record) in records.iter().enumerate() {
-        let headers = match (record.key == progress, index + 1 == records.len()) {
-            (true, true) => &both[..],
-            (true, false) => &both[..1],
-            (false, true) => &both[1..],
-            (false, false) => &[],
-        };
-        builder.append(now, Some(&record.key), record.value.as_deref(), headers)?;
+        let epochs = (index + 1 == records.len()).then_some((INPUT_EPOCHS, Some(epochs.as_bytes())));
+        if record.key == progress {
+            let mut value = record.value.clone();
+            let tally = value.as_mut().and_then(Progress::split_off_tally);
+            let mut headers = vec![(INPUT_TOPIC_ID, Some(id.as_bytes()))];
+            headers.extend(
+                tally
+                    .as_deref()
+                    .map(|tally| (TALLY, Some(tally)))
+                    .into_iter()
+                    .chain(epochs),
+            );
+            builder.append(now, Some(&record.key), value.as_deref(), &headers)?;
+        } else {
+            builder.append(now, Some(&record.key), record.value.as_deref(), epochs.as_slice())?;
+        }
     }
     builder.build()
 }
 
 /// Decodes a changelog record and the input topic id in its header.
 pub(super) fn read(record: Record) -> Result<(ChangelogRecord, Option<Bytes>), ChangelogError> {
-    let named = record
-        .headers
-        .into_iter()
-        .find(|header| header.key == INPUT_TOPIC_ID.as_bytes());
+    let header = |name: &str| {
+        record
+            .headers
+            .iter()
+            .find(|it| it.key == name.as_bytes())?
+            .value
+            .clone()
+    };
     let key = record.key.ok_or(ChangelogError::NoKey)?;
-    let value = record.value;
-    Ok((ChangelogRecord { key, value }, named.and_then(|header| header.value)))
+    let value = match (record.value, header(TALLY)) {
+        (Some(value), Some(tally)) => Some([value, tally].concat().into()),
+        (value, _) => value,
+    };
+    Ok((ChangelogRecord { key, value }, header(INPUT_TOPIC_ID)))
 }
 
 /// Decodes the epochs in the last record of a commit. Releases before 0.3.0 wrote none.
@@ -88,4 +103,17 @@ pub(super) fn epochs(last: &Record) -> Option<Epochs> {
 /// Whether the topic id in a progress record matches `input`.
 pub(super) fn is_of(named: &[u8], input: TopicId) -> bool {
     named == input.to_string().as_bytes()
+}
+
+/// Whether a task with this definition and input can take over kept state. `None` unless `record` is a progress record.
+pub(crate) fn check_kept(record: Record, definition: &Definition, input: TopicId) -> Option<Result<(), &'static str>> {
+    let (record, named) = read(record).ok()?;
+    let value = record.value.filter(|_| record.key == ChangelogKey::Progress.encode())?;
+    Some(if !Progress::decode(value).ok()?.fits(definition) {
+        Err("the kept state is for another kind of processor, or for other window, join, table or emit settings")
+    } else if named.is_some_and(|named| !is_of(&named, input)) {
+        Err("the kept state is for another input, or the input was deleted and recreated")
+    } else {
+        Ok(())
+    })
 }

@@ -3,6 +3,7 @@
 //! A join merges two inputs by event time. It goes on with one alone only if the other was found at its end after those
 //! rows had been fetched. A record therefore never overtakes an earlier one that was acknowledged before it was sent.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
@@ -35,6 +36,8 @@ struct Reader {
     epoch: Option<LeaderEpoch>,
     /// Its last fetch found nothing, and no input has had new rows since.
     is_at_end: bool,
+    /// The offsets that were deleted unread, of which the task does not know yet.
+    gaps: Vec<Range<Offset>>,
 }
 
 pub(super) enum Read {
@@ -54,6 +57,7 @@ impl Inputs {
             step: None,
             epoch: epochs[input as usize],
             is_at_end: false,
+            gaps: Vec::new(),
         };
         let mut readers: Vec<_> = (0..).zip(task.positions()).map(reader).collect();
         if readers.len() > 1 && matches!(task.options().time, TimeSource::Field(_)) {
@@ -64,6 +68,12 @@ impl Inputs {
 
     pub(super) fn epochs(&self) -> Epochs {
         [0, 1].map(|input| self.0.get(input)?.epoch)
+    }
+
+    pub(super) fn report_gaps(&mut self, task: &mut Task) {
+        for (input, reader) in self.0.iter_mut().enumerate() {
+            reader.gaps.drain(..).for_each(|gap| task.note_deleted(input, gap));
+        }
     }
 
     /// Keeps the steps that the task has not finished.
@@ -182,6 +192,7 @@ impl Job {
             }
             Err(client::Error::OutOfRange { log_start, .. }) if position < log_start => {
                 readers[input].epoch = None;
+                readers[input].gaps.push(position..log_start);
                 self.report_deleted(&self.inputs[input], position, log_start);
                 (Vec::new(), log_start, log_start)
             }

@@ -78,7 +78,7 @@ impl Job {
             self.input_epochs = self.last_epochs().await?;
         } else {
             let (record, end) = self.begin(&options).await?;
-            restoration.apply(record).map_err(halt)?;
+            restoration.begin(record).map_err(halt)?;
             restoration.committed(end).map_err(halt)?;
         }
         // The module comes last, so that compiling it does not delay the choice of the start offset.
@@ -201,6 +201,8 @@ impl Job {
         let random = RandomState::new();
         options.hash_key = [0, 1].map(|part| random.hash_one(part));
         options.limits.commit_bytes = self.commit_bytes_max().max(COMMIT_BYTES_MIN);
+        options.limits.result_bytes = self.result_bytes;
+        options.limits.pane_bytes = self.result_bytes.min(options.limits.commit_bytes);
         Ok(options)
     }
 

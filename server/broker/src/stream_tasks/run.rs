@@ -34,6 +34,9 @@ use crate::errors::describe;
 /// The interval at which a paused task refreshes the end offset of its input.
 const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
+const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// Seconds that are read as milliseconds are below this.
 const FIRST_YEAR_MS: i64 = 365 * 86_400_000;
 
@@ -99,6 +102,9 @@ pub(super) struct Job {
     pub(super) commands: watch::Receiver<Command>,
     /// The results that the output topic has rejected since the last restore.
     pub(super) refused: u64,
+    pub(super) append_wait_max: Option<Duration>,
+    /// See [`Limits::result_bytes`](streams::Limits::result_bytes).
+    pub(super) result_bytes: usize,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
     pub(super) has_warned_of_time_unit: bool,
@@ -166,6 +172,11 @@ impl Job {
             format!("restored, resuming at offset {position}"),
             Vec::new(),
         );
+        if !task.tally().is_flushed && task.tally().repeated_from.first() == Some(&position.get()) {
+            let message =
+                format!("the last run did not end cleanly; results from offset {position} on may be repeated");
+            self.log(Level::Info, message, Vec::new());
+        }
         match self.work(task, back_off).await {
             Ok(never) => match never {},
             Err(halt) => halt,
@@ -213,6 +224,7 @@ impl Job {
             }
             let read = self.read(&mut inputs, task.deadline(), &size).await?;
             self.input_epochs = inputs.epochs();
+            inputs.report_gaps(&mut task);
             match read {
                 Read::Rows(steps) => {
                     let steps = Arc::new(steps);
@@ -232,10 +244,12 @@ impl Job {
 
     /// Commits before a pause or a stop, so that no result is repeated afterwards.
     async fn flush(&mut self, task: Task, size: &mut StepSize) -> Result<Task, Halt> {
+        let has_changes = !task.is_committed();
+        self.append_wait_max = (!has_changes && self.check_commands().is_err()).then_some(LAST_COMMIT_WAIT_MAX);
         let flushed = self.advance(task, Call::Flush, size).await;
         if let (Err(Halt::Again(reason)), Err(stop)) = (&flushed, self.check_commands()) {
             let deployed = self.parts.deployments.all().unwrap_or_default();
-            if deployed.iter().any(|it| it.deployed.name == self.name) {
+            if has_changes && deployed.iter().any(|it| it.deployed.name == self.name) {
                 warn!(plugin = %self.name, partition = %self.partition(), reason, "cannot commit before stopping; the latest results will be repeated");
             }
             return Err(stop);
@@ -365,7 +379,9 @@ impl Job {
                     if view.image.topics.by_id(self.ids.changelog).is_none() {
                         self.check_commands()?;
                     }
-                    self.append(commit.changelog).await?;
+                    let wait_max = self.append_wait_max.unwrap_or(Duration::MAX);
+                    let appended = tokio::time::timeout(wait_max, self.append(commit.changelog)).await;
+                    appended.map_err(|_| Halt::Again("the last commit timed out".to_owned()))??;
                 }
                 Effect::Checkpoint => task = self.checkpoint(task).await?,
                 Effect::Yield => next = Next::Repeat,

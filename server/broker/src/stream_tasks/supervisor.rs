@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
+use metadata::image::ConfigResource;
 use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
 use plugin::report::TaskAssignment;
 use plugin::running::{Deployed, TaskPhase};
 use plugin::{Deployment, ProcessorName};
+use streams::Limits;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
 use tracing::{error, warn};
@@ -109,6 +111,7 @@ struct Identity {
     right: Option<(TopicId, [usize; 2])>,
     changelog: Option<TopicId>,
     leader_epoch: LeaderEpoch,
+    result_bytes: usize,
 }
 
 #[derive(Clone)]
@@ -294,6 +297,8 @@ impl Supervision {
             place: place.clone(),
             commands: heard,
             refused: 0,
+            append_wait_max: None,
+            result_bytes: wanted.identity.result_bytes,
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
             has_warned_of_time_unit: false,
@@ -343,6 +348,7 @@ impl Supervision {
                 .nth(1)
                 .and_then(|right| topics.by_name(right.as_str()));
             let right = right.map(|right| (right.id, [input.partitions.len(), right.partitions.len()]));
+            let result_bytes = self.result_bytes(deployment, view);
             for (index, partition) in &input.partitions {
                 if partition.leader != Some(self.parts.broker.id()) {
                     continue;
@@ -356,12 +362,23 @@ impl Supervision {
                     right,
                     changelog,
                     leader_epoch: partition.leader_epoch,
+                    result_bytes,
                 };
                 let processor = processor.clone();
                 wanted.insert((name.clone(), *index), Wanted { processor, identity });
             }
         }
         wanted
+    }
+
+    /// The largest result that one of the outputs may accept.
+    fn result_bytes(&self, deployment: &Deployment, view: &View) -> usize {
+        let limits = deployment.outputs().map(|output| {
+            let configs = view.image.configs.of(&ConfigResource::topic(output.as_str()));
+            self.parts.broker.topic_settings(configs).max_message_bytes as usize
+        });
+        let largest = limits.max().unwrap_or(0);
+        largest.clamp(Limits::PANE_BYTES, Limits::default().call_bytes)
     }
 
     /// Publishes a stopped status for a processor whose input topic is missing, since it has no task to report that.

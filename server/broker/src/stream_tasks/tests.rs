@@ -52,6 +52,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         previous: None,
         is_shadow: false,
         first_partitions: None,
+        allow: Vec::new(),
     }
 }
 

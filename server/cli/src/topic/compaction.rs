@@ -1,23 +1,20 @@
 //! `topic describe --compaction`: shows the compaction progress that a node's HTTP API reports.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use model::TopicName;
 use serde_json::Value;
 
 use crate::duration::shown;
-use crate::http::{HttpArgs, HttpClient};
+use crate::http::HttpClient;
 use crate::output::{Table, print_line, tell};
 
 /// The compaction status of each compacted partition.
 pub(super) struct Compaction(BTreeMap<i64, Value>);
 
 impl Compaction {
-    pub(super) async fn ask(api: HttpArgs, timeout: Duration, topic: &TopicName) -> anyhow::Result<Self> {
-        let topic = HttpClient::new(api.http, timeout)
-            .get(&format!("/api/v1/topics/{topic}"))
-            .await?;
+    pub(super) async fn ask(api: &HttpClient, topic: &TopicName) -> anyhow::Result<Self> {
+        let topic = api.get(&format!("/api/v1/topics/{topic}")).await?;
         let partitions = topic["partitions"].as_array().map_or(&[][..], Vec::as_slice);
         let compacted = partitions
             .iter()

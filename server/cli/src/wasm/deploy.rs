@@ -35,6 +35,16 @@ Examples:
   millstream wasm deploy enrich --input orders --join stream-table --with customers \\
       --output-topic enriched-orders";
 
+const ALLOWANCES: [&str; 7] = [
+    "late",
+    "unmatched",
+    "without_key",
+    "rejected",
+    "split_keys",
+    "loop",
+    "none",
+];
+
 /// Create or update a processor.
 ///
 /// Without --window, --join, --table, --rekey or --repartition, the module must be a transform. The topics that the processor writes to are created if they do not exist.
@@ -85,6 +95,12 @@ pub(crate) struct DeployArgs {
     /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
     #[arg(short, long, default_value = "earliest", value_name = "POSITION", allow_hyphen_values = true, value_parser = begin)]
     from: From,
+    /// What is intended, and therefore neither refused nor a fault. Separate several with commas.
+    ///
+    /// A high share of late, unmatched, without_key or rejected records, one key in several partitions (split_keys), or a loop
+    /// of processors. An existing processor keeps its list unless you give one, or `none`.
+    #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = ALLOWANCES)]
+    allow: Vec<String>,
     /// Module setting (repeatable).
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
@@ -204,6 +220,7 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
         "commit_interval_ms": args.commit_interval,
         "commit_bytes": args.commit_bytes,
         "cache_bytes": args.cache_bytes,
+        "allow": (!args.allow.is_empty()).then(|| Vec::from_iter(args.allow.iter().filter(|it| *it != "none"))),
         "config": config,
     }));
     body.extend(args.operation.fields()?);

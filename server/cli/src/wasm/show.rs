@@ -175,6 +175,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
         ("dead letters", cell(processor, "dead_letter_topic")),
         ("changelog", cell(processor, "changelog_topic")),
         ("stores", list("stores")),
+        ("allowed", list("allow")),
         ("window", summary(&windowed(processor)["window"])),
         ("join", summary(&processor["join"])),
         ("count by", cell(&processor["table"], "count_by")),
@@ -257,8 +258,47 @@ pub(super) fn tasks(status: &Value) -> Table {
     table
 }
 
+/// The lines below the table of tasks. A node of an earlier release reports only the rejections.
+pub(super) fn notes(status: &Value) -> Vec<String> {
+    let (records, mut lines) = (&status["records"], Vec::new());
+    if records["read"].as_u64().is_some_and(|read| read > 0) {
+        let names = [
+            "read",
+            "used",
+            "filtered",
+            "unmatched",
+            "waiting",
+            "late",
+            "rejected",
+            "without_key",
+            "deleted_unread",
+        ];
+        let counts = names.into_iter().filter(|name| records[name] != 0);
+        let counts = Vec::from_iter(counts.map(|name| format!("{} {}", records[name], name.replace('_', " "))));
+        lines.push(format!("\nrecords: {}", counts.join(", ")));
+    }
+    lines.extend(rejections(status));
+    for task in status["tasks"].as_array().into_iter().flatten() {
+        if let [left, right @ ..] = task["repeated_from"].as_array().map_or(&[][..], Vec::as_slice) {
+            let right = right
+                .first()
+                .map(|it| format!(" ({it} on the right side)"))
+                .unwrap_or_default();
+            let partition = &task["partition"];
+            lines.push(format!(
+                "partition {partition} may have repeated results from offset {left}{right}"
+            ));
+        }
+    }
+    for fault in status["faults"].as_array().into_iter().flatten() {
+        let [code, title, detail, remedy] = ["code", "title", "detail", "remedy"].map(|name| cell(fault, name));
+        lines.push(format!("\n{code}: {title}. {detail}\n  {remedy}"));
+    }
+    lines
+}
+
 /// One line for each task that has rejected a row.
-pub(super) fn rejections(status: &Value) -> Vec<String> {
+fn rejections(status: &Value) -> Vec<String> {
     let tasks = status["tasks"].as_array().into_iter().flatten();
     tasks
         .filter(|task| task["last_rejection"].is_string())

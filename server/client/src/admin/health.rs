@@ -30,6 +30,7 @@ pub enum FaultKind {
     StandaloneConfiguration,
     Uncleanable,
     StrayPartitions,
+    Processor,
 }
 
 impl FaultKind {
@@ -53,6 +54,7 @@ impl FaultKind {
             FaultKind::StandaloneConfiguration => "standalone_configuration",
             FaultKind::Uncleanable => "uncleanable_partitions",
             FaultKind::StrayPartitions => "stray_partitions",
+            FaultKind::Processor => "processor_fault",
         }
     }
 

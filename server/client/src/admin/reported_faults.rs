@@ -17,13 +17,14 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 6] = [
+const KINDS: [FaultKind; 7] = [
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,
     FaultKind::StrayPartitions,
     FaultKind::CorruptRecords,
     FaultKind::Uncleanable,
+    FaultKind::Processor,
 ];
 
 impl ClusterFault {

@@ -4,20 +4,19 @@
 //! id. The receiver checks [`FORWARDED_TO`] and never forwards again.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::http::header::HOST;
 use axum::http::{HeaderName, HeaderValue, Request, Response, StatusCode};
 use bytes::Bytes;
-use client::admin::ConfigResource;
 use client::{CallContext, Client, Node};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use model::BrokerId;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -27,7 +26,6 @@ use crate::problem::Problem;
 
 /// The cluster and broker that a forwarded request is meant for.
 pub(crate) const FORWARDED_TO: HeaderName = HeaderName::from_static("x-millstream-forwarded-to");
-const LISTENERS_KEY: &str = "millstream.http.listeners";
 const CONNECT_WAIT_MAX: Duration = Duration::from_secs(5);
 const PROBE_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Longer than any read.
@@ -219,17 +217,7 @@ impl Peers {
 
     /// `None` if the broker has no HTTP listener that other nodes can use.
     async fn connect(&self, node: &Node) -> Result<Option<Connection>, Failure> {
-        let (resource, keys) = (ConfigResource::Broker(node.id), [LISTENERS_KEY.to_owned()]);
-        let entries = self
-            .client
-            .describe_configs(&CallContext::anonymous(), &resource, Some(&keys))
-            .await?;
-        let listeners = entries
-            .into_iter()
-            .find(|entry| entry.name == LISTENERS_KEY)
-            .and_then(|entry| entry.value);
-        let hosts: Vec<IpAddr> = lookup_host(node.address()).await?.map(|address| address.ip()).collect();
-        let addresses = reachable(&listeners.unwrap_or_default(), &hosts);
+        let addresses = self.client.http_addresses(&CallContext::anonymous(), node).await?;
         if addresses.is_empty() {
             return Ok(None);
         }
@@ -247,51 +235,5 @@ impl Peers {
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The addresses of a broker's HTTP listeners as seen from here. `hosts` are the addresses of its Kafka listener.
-fn reachable(listeners: &str, hosts: &[IpAddr]) -> Vec<SocketAddr> {
-    let bound = listeners.split(',').filter_map(|entry| {
-        let address = entry.trim().strip_prefix("http://")?.trim_end_matches('/');
-        address.replace("localhost", "127.0.0.1").parse::<SocketAddr>().ok()
-    });
-    let mut addresses = Vec::new();
-    for address in bound.filter(|address| address.port() != 0) {
-        if address.ip().is_unspecified() {
-            let served = hosts.iter().filter(|host| host.is_ipv4() || address.is_ipv6());
-            addresses.extend(served.map(|host| SocketAddr::new(*host, address.port())));
-        } else if !address.ip().is_loopback() || hosts.iter().any(IpAddr::is_loopback) {
-            // The loopback address of another machine would lead to some program on this one.
-            addresses.push(address);
-        }
-    }
-    addresses
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_listener_is_used_only_where_it_leads_to_its_broker() {
-        for (listeners, host, expected) in [
-            ("http://0.0.0.0:8080", "192.0.2.7", "[192.0.2.7:8080]"),
-            ("http://[::]:8080/", "2001:db8::7", "[[2001:db8::7]:8080]"),
-            ("http://0.0.0.0:8080", "2001:db8::7", "[]"),
-            (
-                "http://127.0.0.1:8080, http://192.0.2.8:80",
-                "192.0.2.7",
-                "[192.0.2.8:80]",
-            ),
-            ("http://localhost:8081", "127.0.0.1", "[127.0.0.1:8081]"),
-            ("http://127.0.0.1:0", "127.0.0.1", "[]"),
-            ("", "127.0.0.1", "[]"),
-        ] {
-            assert_eq!(
-                format!("{:?}", reachable(listeners, &[host.parse().unwrap()])),
-                expected
-            );
-        }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use client::admin::{ConfigResource, NewTopic};
 use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
-use model::{ErrorCode, TopicName};
+use model::{ErrorCode, Offset, TopicName};
 use plugin::deployment::{CHANGELOG_SUFFIX, StateSettings};
 use plugin::operation::TimeSource;
 use plugin::running::DeploymentError;
@@ -30,6 +30,8 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
     wait: Duration::ZERO,
     isolation: Isolation::ReadUncommitted,
 };
+/// Each look back into a changelog goes this many times as far as the last.
+const KEPT_STATE_STRIDE: i64 = 16;
 const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
 const MESSAGE_BYTES_DEFAULT: i32 = 1_048_588;
 /// Room for the headers of a dead letter or a late record.
@@ -132,9 +134,15 @@ pub(crate) async fn prepare_topics(
                     format!("the kept state is for {kept} partitions, but the topics of the join have {count}");
                 return Err(DeploymentError::OrphansState(reason).into());
             }
+            if is_first {
+                check_kept_state(writer, deployment, &there).await?;
+            }
         }
         Some(there) => {
             check_changelog(writer, name, &there, is_first).await?;
+            if is_first {
+                check_kept_state(writer, deployment, &there).await?;
+            }
             ensure_partitions(writer, &changelog).await?;
         }
         None => create(writer, &changelog).await?,
@@ -231,6 +239,37 @@ async fn check_changelog(
             there.name
         );
         return Err(Problem::new(StatusCode::CONFLICT, "changelog_exists", detail));
+    }
+    Ok(())
+}
+
+/// All tasks have written the same kind of state, so one commit is enough to check it.
+async fn check_kept_state(writer: &Writer<'_>, deployment: &Deployment, changelog: &Topic) -> Result<(), Problem> {
+    let (client, context) = (&writer.gateway.client, writer.context);
+    let limits = FetchLimits {
+        records_max: usize::MAX,
+        ..FIRST_RECORDS
+    };
+    for partition in partitions_of(changelog) {
+        let bound = |start| client.position(context, &partition, start, Isolation::ReadUncommitted);
+        let (start, end) = (bound(Start::Earliest).await?, bound(Start::Latest).await?);
+        // The record that tells is the first of the last commit. Compaction removes those of earlier ones.
+        let (mut until, mut distance) = (end, 1);
+        while start < until {
+            let from = Offset::new(until.get().saturating_sub(distance).max(start.get()));
+            let mut position = from;
+            while position < until {
+                let found = client
+                    .fetch(context, &partition, Start::Offset(position), &limits)
+                    .await?;
+                let mut records = found.records.iter();
+                if let Some(checked) = records.find_map(|it| writer.gateway.plugins.check_kept_state(deployment, it)) {
+                    return Ok(checked?);
+                }
+                position = found.next.max(position.plus(1));
+            }
+            (until, distance) = (from, distance.saturating_mul(KEPT_STATE_STRIDE));
+        }
     }
     Ok(())
 }

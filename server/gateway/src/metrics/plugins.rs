@@ -25,7 +25,13 @@ const OWN_LABEL: &str = "label_";
 /// A metric family with one value per processor.
 type Family = (&'static str, &'static str, &'static str, fn(&ProcessorStatus) -> i64);
 
-const FAMILIES: [Family; 8] = [
+const FAMILIES: [Family; 9] = [
+    (
+        "millstream_processor_waiting_records",
+        "gauge",
+        "Stream records of a join that may still find a partner.",
+        |status| sum(status, |task| task.tally.counts.waiting),
+    ),
     (
         "millstream_processor_lag_records",
         "gauge",
@@ -121,6 +127,25 @@ fn write_statuses(text: &mut String, statuses: &[ProcessorStatus]) {
                 text,
                 &format!("{name}{{processor=\"{processor}\"}}"),
                 as_f64(value(status)),
+            );
+        }
+    }
+    let name = "millstream_processor_records_total";
+    describe(text, name, "counter", "Input records by what has become of them.");
+    for status in statuses {
+        let (processor, counts) = (escaped(status.deployed.name.as_str()), status.records());
+        for (outcome, count) in [
+            ("used", counts.used),
+            ("filtered", counts.filtered),
+            ("unmatched", counts.unmatched),
+            ("late", counts.late),
+            ("rejected", counts.rejected),
+            ("without_key", counts.without_key),
+            ("deleted_unread", counts.deleted_unread),
+        ] {
+            let _ = writeln!(
+                text,
+                "{name}{{processor=\"{processor}\",outcome=\"{outcome}\"}} {count}"
             );
         }
     }

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use model::TopicName;
 use plugin::deployment::{Deployment, EXTRA_OUTPUTS_MAX, From, StateSettings};
+use plugin::faults::Allowance;
 use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -97,6 +98,10 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default, deserialize_with = "keep_null")]
     #[schema(value_type = Option<i64>, minimum = 0)]
     max_future_ms: Option<&'a RawValue>,
+    /// What is intended, and therefore neither refused nor a fault. If omitted, an existing processor keeps its list.
+    #[serde(borrow, default)]
+    #[schema(value_type = Option<Vec<ProcessorAllowance>>)]
+    allow: Option<&'a RawValue>,
     /// Values for the module's parameters, by name.
     #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
@@ -110,6 +115,20 @@ pub(crate) enum Emit {
     Update,
     Final,
     Interval,
+}
+
+/// A high share of `late`, `unmatched`, `without_key` or `rejected` records, one key in several partitions, or a `loop` of
+/// processors.
+#[derive(ToSchema)]
+#[schema(rename_all = "snake_case")]
+#[allow(dead_code, reason = "it only describes `Allowance` in the OpenAPI document")]
+pub(crate) enum ProcessorAllowance {
+    Late,
+    Unmatched,
+    WithoutKey,
+    Rejected,
+    SplitKeys,
+    Loop,
 }
 
 impl ProcessorSpec<'_> {
@@ -144,6 +163,7 @@ impl ProcessorSpec<'_> {
             previous: None,
             is_shadow: false,
             first_partitions: None,
+            allow: self.allow()?.unwrap_or_default(),
         };
         check_outputs(&deployment)?;
         Ok(deployment)
@@ -166,6 +186,10 @@ impl ProcessorSpec<'_> {
         };
         operation.check()?;
         Ok(operation)
+    }
+
+    pub(super) fn allow(&self) -> Result<Option<Vec<Allowance>>, Problem> {
+        optional("allow", self.allow)
     }
 
     pub(super) fn sets_max_future(&self) -> bool {

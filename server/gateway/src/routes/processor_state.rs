@@ -9,10 +9,10 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use model::{BrokerId, PartitionIndex, Timestamp};
-use plugin::Window;
 use plugin::builtin::partition_for_key;
-use plugin::running::{ProcessorStatus, TaskPhase};
+use plugin::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use plugin::state::{KeyRange, QueryError, StatePage, StateQuery};
+use plugin::{ProcessorName, Window};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
@@ -33,7 +33,7 @@ const KEY_BYTES_MAX: usize = 16 << 10;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct StateParameters {
-    /// The task. By default, the partition that Kafka producers choose for `key`, or 0.
+    /// The task. By default, the one that has `key`, or 0 without a key.
     #[param(minimum = 0)]
     partition: Option<u32>,
     /// One of the processor's `stores`. By default, the first.
@@ -154,39 +154,77 @@ pub(crate) async fn read(
     let partition = wanted
         .partition
         .map_or(by_key.map_or(0, |it| it.get().into()), i64::from);
-    let task = status
+    let first = status
         .tasks
         .iter()
-        .find(|task| i64::from(task.partition.get()) == partition)
-        .ok_or_else(|| {
-            Problem::new(
-                StatusCode::NOT_FOUND,
-                "unknown_partition",
-                format!("processor {name} has no task for partition {partition}"),
-            )
-        })?;
+        .find(|task| i64::from(task.partition.get()) == partition);
+    let first = first.ok_or_else(|| {
+        let detail = format!("processor {name} has no task for partition {partition}");
+        Problem::new(StatusCode::NOT_FOUND, "unknown_partition", detail)
+    })?;
+    let target = uri.path_and_query().map_or("/", |target| target.as_str());
+    let is_forwarded = headers.contains_key(FORWARDED_TO);
+    let ask = |task| {
+        let &TaskStatus { partition, .. } = task;
+        let target = match (wanted.partition, by_key) {
+            (None, Some(_)) => format!("{target}&partition={}", partition),
+            _ => target.to_owned(),
+        };
+        Box::pin(ask(
+            &gateway,
+            &name,
+            task,
+            query.clone(),
+            Some(target).filter(|_| !is_forwarded),
+        ))
+    };
+    let answer = ask(first).await?;
+    if !answer.is_empty || by_key.is_none() || wanted.partition.is_some() || is_forwarded {
+        return Ok(answer.response);
+    }
+    // Other clients place keys differently, and keys move when partitions are added.
+    let mut failure = None;
+    for task in status.tasks.iter().filter(|task| task.partition != first.partition) {
+        match ask(task).await {
+            Ok(other) if other.is_empty => {}
+            Ok(other) if other.response.status().is_success() => return Ok(other.response),
+            failed => failure = failure.or(Some(failed.map(|it| it.response))),
+        }
+    }
+    failure.unwrap_or(Ok(answer.response))
+}
+
+struct Answer {
+    response: Response,
+    /// Whether the task has looked at all its entries and found none.
+    is_empty: bool,
+}
+
+/// Queries one task. `target` is the request for the broker that runs it, if this one may forward.
+async fn ask(
+    gateway: &Gateway,
+    name: &ProcessorName,
+    task: &TaskStatus,
+    query: StateQuery,
+    target: Option<String>,
+) -> Result<Answer, Problem> {
     if let TaskPhase::Stopped { reason } = &task.phase {
         let detail = format!("the task has stopped: {reason}");
         return Err(Problem::new(StatusCode::CONFLICT, "task_failed", detail));
     }
-    if gateway.client.local_id().is_some_and(|own| own != task.broker) && !headers.contains_key(FORWARDED_TO) {
-        return forward(
-            &gateway,
-            task.broker,
-            uri.path_and_query().map_or("/", |target| target.as_str()),
-        )
-        .await;
+    if let Some(target) = target.filter(|_| gateway.client.local_id().is_some_and(|own| own != task.broker)) {
+        return forward(gateway, task.broker, &target).await;
     }
     let store = query.store.clone();
-    let page = gateway
-        .plugins
-        .query(&name, task.partition, query)
-        .await
-        .map_err(|error| match error {
-            QueryError::Invalid(reason) => Problem::invalid(reason),
-            QueryError::Unavailable(reason) => unavailable(reason),
-        })?;
-    Ok(Json(ProcessorStore::show(store, task.partition, &page)).into_response())
+    let page = gateway.plugins.query(name, task.partition, query).await;
+    let page = page.map_err(|error| match error {
+        QueryError::Invalid(reason) => Problem::invalid(reason),
+        QueryError::Unavailable(reason) => unavailable(reason),
+    })?;
+    Ok(Answer {
+        is_empty: page.entries.is_empty() && page.next.is_none(),
+        response: Json(ProcessorStore::show(store, task.partition, &page)).into_response(),
+    })
 }
 
 impl StateParameters {
@@ -254,7 +292,7 @@ impl StateParameters {
     }
 }
 
-async fn forward(gateway: &Gateway, broker: BrokerId, target: &str) -> Result<Response, Problem> {
+async fn forward(gateway: &Gateway, broker: BrokerId, target: &str) -> Result<Answer, Problem> {
     let request = Request::get(target)
         .body(Bytes::new())
         .expect("the target comes from a request");
@@ -262,7 +300,10 @@ async fn forward(gateway: &Gateway, broker: BrokerId, target: &str) -> Result<Re
         Forwarded::Answered(answer) => {
             let content_type = answer.headers().get(CONTENT_TYPE).cloned();
             let headers = HeaderMap::from_iter(content_type.map(|value| (CONTENT_TYPE, value)));
-            Ok((answer.status(), headers, answer.into_body()).into_response())
+            Ok(Answer {
+                is_empty: answer.status().is_success() && answer.body().ends_with(br#""entries":[],"cursor":null}"#),
+                response: (answer.status(), headers, answer.into_body()).into_response(),
+            })
         }
         Forwarded::NotThere | Forwarded::Failed(_) => Err(unavailable(format!(
             "cannot reach the HTTP listener of broker {broker}, which has the task"

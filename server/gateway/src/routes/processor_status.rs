@@ -3,13 +3,15 @@
 use axum::Json;
 use axum::extract::State;
 use plugin::Deployment;
+use plugin::faults::Fault;
 use plugin::running::{self, TaskPhase, TaskStatus};
+use plugin::tally::RecordCounts;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::parameters::NamedProcessor;
 use super::processors::unknown;
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, now};
 use crate::problem::{Document, Problem};
 
 /// The status of a processor.
@@ -23,31 +25,98 @@ pub(crate) struct ProcessorStatus {
     /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
     last_rejection: Option<String>,
+    records: ProcessorRecords,
+    /// The reasons why the results lack records.
+    faults: Vec<ProcessorFault>,
     /// The tasks, sorted by input partition.
     tasks: Vec<ProcessorTask>,
 }
 
 impl ProcessorStatus {
     pub(super) fn show(status: &running::ProcessorStatus) -> Self {
+        let faults = status.record_faults(now());
         ProcessorStatus {
             state: ProcessorState::of(&status.deployed.deployment, &status.tasks),
             version: status.deployed.deployment.version,
             future_rows: future_rows(&status.tasks),
             last_rejection: last_rejection(&status.tasks),
+            records: ProcessorRecords::show(status.records()),
+            faults: faults.into_iter().map(ProcessorFault::show).collect(),
             tasks: status.tasks.iter().map(ProcessorTask::show).collect(),
         }
     }
 }
 
+/// What has become of the input records, up to the last commit. `read` is the sum of the other counts.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ProcessorRecords {
+    read: u64,
+    used: u64,
+    /// A transform gave no result for it, or it is a tombstone that the processor has no use for.
+    filtered: u64,
+    /// A stream record of a join found no partner. A left or outer join has written it alone.
+    unmatched: u64,
+    /// A stream record of a join may still find a partner.
+    waiting: u64,
+    /// It came too late for all its windows, or for any partner.
+    late: u64,
+    /// It went to the dead-letter topic.
+    rejected: u64,
+    without_key: u64,
+    /// Offsets that were deleted before the processor reached them.
+    deleted_unread: u64,
+}
+
+impl ProcessorRecords {
+    fn show(counts: RecordCounts) -> Self {
+        ProcessorRecords {
+            read: counts.read(),
+            used: counts.used,
+            filtered: counts.filtered,
+            unmatched: counts.unmatched,
+            waiting: counts.waiting,
+            late: counts.late,
+            rejected: counts.rejected,
+            without_key: counts.without_key,
+            deleted_unread: counts.deleted_unread,
+        }
+    }
+}
+
+/// A reason why the results of a processor lack records.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ProcessorFault {
+    /// `deleted_unread`, `split_keys`, `late_records`, `unmatched_records`, `keyless_records` or `rejected_records`.
+    code: &'static str,
+    /// What is wrong.
+    title: String,
+    /// The evidence, and the likely causes.
+    detail: String,
+    /// What to do.
+    remedy: String,
+}
+
+impl ProcessorFault {
+    fn show(fault: Fault) -> Self {
+        ProcessorFault {
+            code: fault.code,
+            title: format!("The processor {}", fault.condition),
+            detail: fault.detail,
+            remedy: fault.remedy,
+        }
+    }
+}
+
 /// The state of a processor. `failed`: a task has stopped. `rejecting`: a task is running but rejected all recent
-/// records.
+/// records. `backing_off`: a task waits to retry after an error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum ProcessorState {
     Running,
     Paused,
     Failed,
     Rejecting,
+    BackingOff,
 }
 
 impl ProcessorState {
@@ -59,6 +128,8 @@ impl ProcessorState {
             ProcessorState::Paused
         } else if any_is(TaskState::Rejecting) {
             ProcessorState::Rejecting
+        } else if any_is(TaskState::BackingOff) {
+            ProcessorState::BackingOff
         } else {
             ProcessorState::Running
         }
@@ -116,6 +187,11 @@ pub(crate) struct ProcessorTask {
     guest_calls: u64,
     /// Module calls that trapped (crashed or exceeded a limit) since the task started.
     traps: u64,
+    records: ProcessorRecords,
+    /// Where the task resumed after its last crash or failover: an offset of the input, and in a join one of the right side.
+    /// It may have written the results from there on twice.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    repeated_from: Vec<i64>,
 }
 
 /// The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
@@ -182,6 +258,8 @@ impl ProcessorTask {
             null_keys: task.null_keys,
             guest_calls: task.guest_calls,
             traps: task.traps,
+            records: ProcessorRecords::show(task.tally.counts),
+            repeated_from: task.tally.repeated_from.clone(),
         }
     }
 }

@@ -11,6 +11,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use client::CallContext;
 use plugin::deployment::PreviousVersion;
+use plugin::faults::Allowance;
 use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec};
 use plugin::running::Deployed;
 use plugin::{Deployment, ProcessorName};
@@ -19,7 +20,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedProcessor, Parameters};
 use super::processor_operation::{ProcessorJoin, ProcessorRekey, ProcessorTable, ProcessorWindow};
-use super::processor_spec::{Emit, ProcessorSpec};
+use super::processor_spec::{Emit, ProcessorAllowance, ProcessorSpec};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
 use crate::dead_letters::redrive::dismiss_inherited;
@@ -89,6 +90,10 @@ pub(crate) struct Processor {
     /// How far a record's event time may be ahead of the node's clock; null for no limit.
     #[schema(required)]
     max_future_ms: Option<i64>,
+    /// What is intended, and therefore neither refused nor a fault.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<ProcessorAllowance>)]
+    allow: Vec<Allowance>,
     /// The configuration, without secret parameters.
     config: BTreeMap<String, String>,
     /// The topic for records that are rejected or that crash the plugin.
@@ -185,6 +190,7 @@ impl Processor {
             commit_bytes: deployment.state.commit_bytes,
             cache_bytes: deployment.state.cache_bytes,
             max_future_ms: deployment.max_future_ms,
+            allow: deployment.allow.clone(),
             config: shown_config(&deployment.config, module),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
@@ -233,6 +239,7 @@ pub(crate) async fn deploy(
     if let Some(current) = &current {
         check_not_shadow(current)?;
         wanted.state = spec.state(current.deployment.state)?;
+        wanted.allow = spec.allow()?.unwrap_or_else(|| current.deployment.allow.clone());
         if !spec.sets_max_future() {
             wanted.max_future_ms = current.deployment.max_future_ms;
         }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use client::admin::{ClusterFault, ClusterState, FaultKind};
-use model::{BrokerId, TopicName};
-use plugin::running::{ProcessorStatus, TaskPhase};
+use model::{BrokerId, Timestamp, TopicName};
+use plugin::faults::Impact;
+use plugin::running::ProcessorStatus;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -24,8 +25,8 @@ const ABANDONED_AFTER_MS: i64 = DAY_MS;
 /// Something that needs an operator's attention.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(crate) struct Fault {
-    /// A code of `/api/v1/cluster/health`, or `disk_filling`, `group_beyond_end`, `groups_behind`, `processor_failed`,
-    /// `processor_rejecting` or `processor_retrying`.
+    /// A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
+    /// `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
     pub(crate) code: &'static str,
     #[schema(inline)]
     pub(crate) severity: Severity,
@@ -73,9 +74,11 @@ impl Faults {
         let mut faults: Vec<Fault> = state
             .faults()
             .into_iter()
+            // Those are added below, each with its own code.
+            .filter(|it| it.kind != FaultKind::Processor)
             .map(|it| of_cluster(it, state, brokers, now))
             .collect();
-        faults.extend(processors.iter().filter_map(of_processor));
+        faults.extend(processors.iter().flat_map(|it| of_processor(it, now)));
         for (id, broker) in &brokers.by_id {
             faults.extend(
                 broker
@@ -131,6 +134,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
         FaultKind::Uncleanable => format!("Broker {id} cannot compact {}", counted(count, "partition")),
         FaultKind::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
+        FaultKind::Processor => "A processor has a fault".to_owned(),
         FaultKind::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
         FaultKind::FullDisk => format!("A disk of broker {id} is full"),
         FaultKind::FencedBroker => format!("Broker {id} is down"),
@@ -182,47 +186,22 @@ fn of_disk(id: BrokerId, disk: &Disk, state: &ClusterState, now: i64) -> Option<
     })
 }
 
-fn of_processor(status: &ProcessorStatus) -> Option<Fault> {
+fn of_processor(status: &ProcessorStatus, now: i64) -> impl Iterator<Item = Fault> {
     let name = &status.deployed.name;
-    let faults = status.tasks.iter().filter_map(|task| {
-        let (code, severity, condition, reason, remedy) = match &task.phase {
-            TaskPhase::Stopped { reason } => (
-                "processor_failed",
-                Severity::Critical,
-                "has stopped",
-                reason.as_str(),
-                "Remove the cause, then resume the processor.",
-            ),
-            _ if status.deployed.deployment.paused => return None,
-            TaskPhase::BackingOff { reason } => (
-                "processor_retrying",
-                Severity::Recovering,
-                "is retrying",
-                reason.as_str(),
-                "It continues by itself when the cause is gone.",
-            ),
-            TaskPhase::Running if task.is_rejecting => (
-                "processor_rejecting",
-                Severity::Critical,
-                "rejects its rows",
-                task.last_rejection
-                    .as_deref()
-                    .unwrap_or("all recent rows were rejected"),
-                "Correct its configuration or its input, then redrive the dead letters.",
-            ),
-            _ => return None,
-        };
-        Some(Fault {
-            code,
-            severity,
-            title: format!("Processor {name} {condition}"),
-            detail: format!("Partition {}: {reason}.", task.partition),
-            remedy: remedy.to_owned(),
-            subject: SubjectKind::Processor.named(name),
-            partitions: Vec::new(),
-        })
-    });
-    faults.min_by_key(|fault| (fault.severity, fault.code))
+    let faults = status.faults(Timestamp::from_millis(now)).into_iter();
+    faults.map(move |fault| Fault {
+        code: fault.code,
+        severity: match fault.impact {
+            Impact::Stalled => Severity::Critical,
+            Impact::Incomplete => Severity::Warning,
+            Impact::Delayed => Severity::Recovering,
+        },
+        title: format!("Processor {name} {}", fault.condition),
+        detail: fault.detail,
+        remedy: fault.remedy,
+        subject: SubjectKind::Processor.named(name),
+        partitions: Vec::new(),
+    })
 }
 
 /// One fault for all groups whose offset is beyond the end of a partition. It explains the first.

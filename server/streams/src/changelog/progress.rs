@@ -12,11 +12,15 @@
 //!             | definition: text | emitted below i64 | the counters and all that follows them in version 2 |
 //! text        | length u32 | UTF-8 … |
 //! ```
+//!
+//! The [tally](plugin::tally) follows, with a u64 for each number. Release 0.2.0 cannot read such a value, so a topic keeps the tally in a header.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use model::{Offset, Timestamp};
+use plugin::tally::Tally;
 
 use super::{ChangelogError, TaskEpoch, VERSION, offset, time, version};
+use crate::definition::Definition;
 use crate::emit::Emit;
 use crate::rejections::Rejections;
 use crate::task::{Counters, TaskOptions};
@@ -41,7 +45,7 @@ pub enum Layout {
         grace_ms: i64,
         emit: Emit,
     },
-    /// The text of any other [`Definition`](crate::Definition).
+    /// The text of any other [`Definition`].
     Described(String),
 }
 
@@ -58,6 +62,8 @@ pub struct Progress {
     pub rejections: Rejections,
     /// The writer's [`revision`](crate::TaskOptions::revision). Version 1 does not store it.
     pub revision: u64,
+    /// Release 0.2.0 writes none.
+    pub tally: Option<Tally>,
 }
 
 impl Progress {
@@ -73,6 +79,7 @@ impl Progress {
             "each input has a position"
         );
         Progress {
+            tally: Some(Tally::default()),
             epoch: options.epoch,
             emitted_below: positions[0],
             positions,
@@ -84,6 +91,12 @@ impl Progress {
         }
     }
 
+    /// Whether a task with this definition can take over the state.
+    #[must_use]
+    pub fn fits(&self, definition: &Definition) -> bool {
+        self.layout == definition.layout() && self.positions.len() == definition.inputs()
+    }
+
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let version = match self.layout {
@@ -91,7 +104,7 @@ impl Progress {
             _ if self.counters.future_rows > 0 || self.rejections != Rejections::default() => VERSION_WITH_REJECTIONS,
             _ => VERSION,
         };
-        let mut bytes = BytesMut::new();
+        let mut bytes = BytesMut::with_capacity(512);
         bytes.put_u8(version);
         bytes.put_u32(self.epoch.get());
         if version == VERSION_DESCRIBED {
@@ -122,7 +135,19 @@ impl Progress {
             put_text(&mut bytes, self.rejections.last_reason.as_deref().unwrap_or_default());
             bytes.put_u64(self.revision);
         }
+        for number in self.tally.as_ref().map(Tally::numbers).unwrap_or_default() {
+            bytes.extend_from_slice(&number.to_be_bytes());
+        }
         bytes.freeze()
+    }
+
+    /// Removes the tally from the end of an encoded value, and returns it.
+    #[must_use]
+    pub fn split_off_tally(value: &mut Bytes) -> Option<Bytes> {
+        let mut rest = value.clone();
+        Self::read(version(&mut rest, VERSION_DESCRIBED).ok()?, &mut rest).ok()?;
+        value.truncate(value.len() - rest.len());
+        Some(rest).filter(|rest| !rest.is_empty())
     }
 
     /// # Errors
@@ -132,6 +157,12 @@ impl Progress {
         let version = version(&mut bytes, VERSION_DESCRIBED)?;
         match Self::read(version, &mut bytes) {
             Ok(progress) if bytes.is_empty() => Ok(progress),
+            Ok(progress) if let Some(tally) = Tally::from_numbers(std::iter::from_fn(|| bytes.try_get_u64().ok())) => {
+                Ok(Progress {
+                    tally: Some(tally),
+                    ..progress
+                })
+            }
             Ok(_) | Err(ChangelogError::Length(_)) => Err(ChangelogError::Length(length)),
             Err(error) => Err(error),
         }
@@ -176,6 +207,7 @@ impl Progress {
             },
             rejections: Rejections::default(),
             revision: 0,
+            tally: None,
         };
         if version > VERSION {
             progress.counters.future_rows = bytes.try_get_u64()?;
@@ -314,6 +346,7 @@ mod tests {
                     future_rows,
                 },
                 revision: future_rows ^ consecutive,
+                tally: None,
                 rejections: Rejections {
                     consecutive,
                     last_reason,
@@ -326,6 +359,15 @@ mod tests {
         #[test]
         fn progress_survives_its_bytes(progress in any_progress()) {
             prop_assert_eq!(Progress::decode(progress.encode()), Ok(progress));
+        }
+
+        #[test]
+        fn without_its_tally_a_value_is_that_of_earlier_releases(earlier in any_progress(), processed: u64) {
+            let progress = Progress { tally: Some(Tally::estimate(processed, 1, 2, 3)), ..earlier.clone() };
+            let mut value = progress.encode();
+            let tally = Progress::split_off_tally(&mut value).unwrap();
+            prop_assert_eq!(&value, &earlier.encode());
+            prop_assert_eq!(Progress::decode([value, tally].concat().into()), Ok(progress));
         }
 
         #[test]
@@ -362,6 +404,7 @@ mod tests {
             },
             rejections: Rejections::default(),
             revision: 0,
+            tally: None,
         };
         let number = |value: i64| value.to_be_bytes().to_vec();
         let expected = [

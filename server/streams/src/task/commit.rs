@@ -3,7 +3,7 @@
 //! A commit is one batch, so it also comes early when the next change would not fit. The store is written far less
 //! often, because a write to it costs several times as much as one to the changelog.
 
-use model::{Monotonic, Offset};
+use model::{Monotonic, Offset, Timestamp};
 
 use super::operator::Core;
 use super::schedule::Action;
@@ -32,7 +32,7 @@ impl Core {
     /// See [`Task::checkpoint`](super::Task::checkpoint).
     pub(super) fn checkpoint(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
         assert!(self.is_committed(), "a store holds only committed state");
-        let progress = self.progress_record();
+        let progress = self.progress_record(self.tally.is_flushed);
         self.entries.checkpoint()?;
         let store = self.entries.store.as_mut();
         self.cache.store(store)?;
@@ -114,8 +114,11 @@ impl Core {
         self.cache.uncommitted_bytes() + self.uncommitted.tombstone_bytes + self.entries.uncommitted_bytes()
     }
 
-    fn progress_record(&self) -> ChangelogRecord {
+    fn progress_record(&self, is_flushed: bool) -> ChangelogRecord {
+        let mut tally = self.tally.clone();
+        tally.is_flushed = is_flushed;
         let progress = Progress {
+            tally: Some(tally),
             stream_time: self.stream_time,
             emitted_below: self.emitted_below,
             counters: self.counters,
@@ -129,11 +132,52 @@ impl Core {
     }
 
     pub(super) fn commit(&mut self, step: &mut Step<'_>) {
-        let uncommitted = std::mem::take(&mut self.uncommitted);
-        if !uncommitted.is_changed {
-            return;
+        if !self.is_committed() {
+            self.commit_as(false, step);
         }
-        let mut changelog = vec![self.progress_record()];
+    }
+
+    /// Commits, and records that no output follows. The next run then knows that it repeats nothing.
+    pub(super) fn flush(&mut self, step: &mut Step<'_>) {
+        if !self.is_committed() || !self.tally.is_flushed {
+            self.commit_as(true, step);
+        }
+    }
+
+    /// Sets whether the last commit was a flush. Everything must be committed.
+    pub(super) fn set_flushed(&mut self, is_flushed: bool) {
+        self.tally.is_flushed = is_flushed;
+        self.reopening = is_flushed.then(|| Commit {
+            changelog: vec![self.progress_record(false)],
+            position: self.positions[0],
+        });
+    }
+
+    /// Puts `reopening` before the effects of a step if they begin with output.
+    pub(super) fn reopen(&mut self, reopening: Commit, effects: &mut Vec<Effect>, first: usize) {
+        if let Some(Effect::Deliver(_)) = effects.get(first) {
+            if !effects[first..].iter().any(|it| matches!(it, Effect::Commit(_))) {
+                (self.tally.is_flushed, self.reopening, self.schedule.is_store_behind) = (false, None, true);
+            }
+            effects.insert(first, Effect::Commit(reopening));
+        }
+    }
+
+    fn count_gaps(&mut self) {
+        for (_, gap) in self
+            .gaps
+            .extract_if(.., |(input, gap)| gap.end <= self.positions[*input])
+        {
+            self.tally.counts.deleted_unread += gap.end.since(gap.start).unsigned_abs();
+            self.tally.deleted_at_ms = Some(self.wall_clock.map_or(0, Timestamp::millis));
+        }
+    }
+
+    fn commit_as(&mut self, is_flush: bool, step: &mut Step<'_>) {
+        let uncommitted = std::mem::take(&mut self.uncommitted);
+        self.count_gaps();
+        self.set_flushed(is_flush);
+        let mut changelog = vec![self.progress_record(is_flush)];
         changelog.extend(uncommitted.tombstones);
         self.cache.commit(&mut changelog);
         self.entries.commit(&mut changelog);

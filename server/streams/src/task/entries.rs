@@ -84,11 +84,14 @@ impl Entries {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Stored>, StoreError> {
-        let value = match self.uncommitted.get(key).or_else(|| self.unstored.get(key)) {
-            Some(change) => change.value.clone(),
-            None => self.store.get(key)?,
-        };
-        Ok(value.map(Stored::decode).transpose()?)
+        Ok(self.get_bytes(key)?.map(Stored::decode).transpose()?)
+    }
+
+    fn get_bytes(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        match self.uncommitted.get(key).or_else(|| self.unstored.get(key)) {
+            Some(change) => Ok(change.value.clone()),
+            None => self.store.get(key),
+        }
     }
 
     /// The first entries from `from` (inclusive) to `to` (exclusive), within `limit`.
@@ -146,6 +149,10 @@ impl Entries {
     pub(super) fn set_timer_again(&mut self, clock: Clock, due: i64, entry: &[u8]) {
         self.cancel_timer(clock, due, entry);
         self.set_timer(clock, due, entry);
+    }
+
+    pub(super) fn has_timer(&self, clock: Clock, due: i64, entry: &[u8]) -> Result<bool, StoreError> {
+        Ok(self.get_bytes(&timer_key(clock, due, entry))?.is_some())
     }
 
     pub(super) fn cancel_timer(&mut self, clock: Clock, due: i64, entry: &[u8]) {

@@ -1,10 +1,12 @@
 //! The interface of operators, and the progress and state that every operator has.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use model::{Monotonic, Offset, Timestamp};
 use plugin::builtin::JsonPairs;
 use plugin::state::{StatePage, StateQuery};
+use plugin::tally::Tally;
 use plugin::{Batch, CallError, InstanceSettings, Joiner, Module, ModuleError, Transform, WindowAggregator};
 
 use super::cache::Cache;
@@ -13,7 +15,7 @@ use super::entries::Entries;
 use super::schedule::Schedule;
 use super::step::Step;
 use super::work::{Halt, Setback};
-use super::{Calls, Counters, QueryError, TaskOptions};
+use super::{Calls, Commit, Counters, QueryError, TaskOptions};
 use crate::definition::Definition;
 use crate::rejections::Rejections;
 use crate::store::StoreError;
@@ -115,6 +117,11 @@ pub(super) struct Core {
     /// Whether `entries` may have updates that wait for the next interval.
     pub has_unemitted_entries: bool,
     pub counters: Counters,
+    pub tally: Tally,
+    /// The offsets of an input that were deleted unread. They are counted once the position has passed them.
+    pub gaps: Vec<(usize, Range<Offset>)>,
+    /// After a flush: the commit that must precede the next output.
+    pub reopening: Option<Commit>,
     pub rejections: Rejections,
     pub has_changed_keys: bool,
     pub wall_clock: Option<Timestamp>,

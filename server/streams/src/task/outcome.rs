@@ -8,6 +8,7 @@ use model::{Offset, Timestamp};
 use plugin::calendar::unix_millis;
 use plugin::json_field::{JsonFields, split_unit};
 use plugin::operation::TimeSource;
+use plugin::tally::{RecordCounts, SampledKey};
 use plugin::{Batch, Header, Keys, Rejection, Row};
 
 use super::operator::Core;
@@ -28,6 +29,11 @@ pub(super) struct Outcome {
     late: Vec<DeadLetter>,
     refusals: Vec<Refusal>,
     pub counters: Counters,
+    /// The rows that are not simply used.
+    pub unused: RecordCounts,
+    /// The number of rows that wait no longer.
+    pub released: u64,
+    sampled_keys: Vec<SampledKey>,
     has_changed_keys: bool,
 }
 
@@ -78,17 +84,22 @@ impl Outcome {
     pub(super) fn bury(&mut self, mut letter: DeadLetter) {
         plugin::error::shorten(&mut letter.reason);
         self.counters.rejected += 1;
+        self.unused.rejected += u64::from(matches!(letter.source, DeadLetterSource::Row(_)));
         self.dead_letters.push(letter);
     }
 
     /// Counts and logs a skipped row.
     pub(super) fn refuse(&mut self, row: &Row<'_>, why: Refused) {
         match why {
-            Refused::NullKey => self.counters.null_keys += 1,
-            Refused::NullValue => {}
+            Refused::NullKey => {
+                self.counters.null_keys += 1;
+                self.unused.without_key += 1;
+            }
+            Refused::NullValue => self.unused.filtered += 1,
             Refused::Late { windows, of } => {
                 self.counters.late += u64::from(windows);
                 self.counters.late_rows += u64::from(windows == of);
+                self.unused.late += u64::from(windows == of);
             }
         }
         let (input, offset) = (row.input(), row.offset());
@@ -162,6 +173,7 @@ impl Core {
                     }
                     (key, _) => {
                         outcome.has_changed_keys |= assigned.keys.is_some() && key.is_some() && key != row.key();
+                        self.sample(row, key, outcome);
                         return Ok(Some((key, future.map_or(time, |_| self.time_of_future_row(time)))));
                     }
                 },
@@ -169,6 +181,16 @@ impl Core {
         };
         outcome.give_up(row, reason);
         Ok(None)
+    }
+
+    /// A rekey keeps no state by key, so its input may have a key in any partition.
+    #[inline]
+    fn sample(&self, row: &Row<'_>, key: Option<&[u8]>, outcome: &mut Outcome) {
+        if let Some(key) = key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key))
+            && !matches!(self.options.definition, Definition::Rekey { .. })
+        {
+            outcome.sampled_keys.push(key);
+        }
     }
 
     /// Without a unit, a number of 9 digits is milliseconds and one of 10 is seconds. Times that grow from the one to the other
@@ -264,10 +286,18 @@ impl Core {
             end
         };
         self.last_row = Some((rows.input(), rows.row(count - 1).offset()));
-        self.settle(outcome, step);
+        for key in &outcome.sampled_keys {
+            self.tally.keys[rows.input() as usize].add(*key);
+        }
+        self.settle_counted(outcome, count as u64, step);
     }
 
     pub(super) fn settle(&mut self, outcome: Outcome, step: &mut Step<'_>) {
+        self.settle_counted(outcome, 0, step);
+    }
+
+    fn settle_counted(&mut self, outcome: Outcome, rows: u64, step: &mut Step<'_>) {
+        self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;

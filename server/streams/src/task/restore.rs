@@ -4,6 +4,7 @@
 //! progress record. Commits from a fenced owner (a lower epoch after a higher one) are skipped.
 
 use model::Offset;
+use plugin::tally::Tally;
 
 use super::aligned::Aggregation;
 use super::cache::Cache;
@@ -45,6 +46,8 @@ pub struct Restoration {
     progress: Option<Progress>,
     /// The records that follow are those of a fenced owner.
     skipping: bool,
+    /// Whether the task has never run.
+    is_new: bool,
 }
 
 impl Restoration {
@@ -58,9 +61,20 @@ impl Restoration {
         Ok(Restoration {
             options,
             store,
+            is_new: progress.is_none(),
             progress,
             skipping: false,
         })
+    }
+
+    /// Applies the first record of a new changelog, which the caller has just written.
+    ///
+    /// # Errors
+    /// See [`Restoration::apply`].
+    pub fn begin(&mut self, record: ChangelogRecord) -> Result<(), RestoreError> {
+        self.apply(record)?;
+        self.is_new = true;
+        Ok(())
     }
 
     /// Applies the next changelog record.
@@ -77,7 +91,7 @@ impl Restoration {
                     .as_ref()
                     .is_some_and(|latest| progress.epoch < latest.epoch);
                 if !self.skipping {
-                    self.progress = Some(progress);
+                    (self.progress, self.is_new) = (Some(progress), false);
                 }
             }
             ChangelogKey::Pane { .. } => {
@@ -113,11 +127,12 @@ impl Restoration {
             options,
             store,
             progress,
+            is_new,
             ..
         } = self;
-        let initial = Progress::initial(&options, vec![options.start; options.definition.inputs()]);
-        let mut progress = progress.unwrap_or_else(|| initial.clone());
-        if (&progress.layout, progress.positions.len()) != (&initial.layout, initial.positions.len()) {
+        let initial = || Progress::initial(&options, vec![options.start; options.definition.inputs()]);
+        let mut progress = progress.unwrap_or_else(initial);
+        if !progress.fits(&options.definition) {
             return Err(RestoreError::OtherWindows);
         }
         if progress.epoch > options.epoch {
@@ -126,12 +141,14 @@ impl Restoration {
                 theirs: progress.epoch,
             });
         }
+        let mut tally = restored_tally(&mut progress, is_new);
+        tally.set_revision(options.revision);
         if progress.revision != options.revision {
             // The count stays, so a revision that is still wrong is reported at its first rejection.
             progress.rejections.last_reason = None;
         }
         let is_inherited = progress.epoch < options.epoch;
-        let core = Core {
+        let mut core = Core {
             cache: Cache::new(options.hash_key),
             entries: Entries::restored(store)?,
             uncommitted: Uncommitted::default(),
@@ -143,6 +160,9 @@ impl Restoration {
             emitted_below: progress.emitted_below,
             has_unemitted_entries: false,
             counters: progress.counters,
+            tally,
+            gaps: Vec::new(),
+            reopening: None,
             rejections: progress.rejections,
             has_changed_keys: false,
             wall_clock: None,
@@ -150,6 +170,7 @@ impl Restoration {
             call_rows: usize::MAX,
             options,
         };
+        core.set_flushed(core.tally.is_flushed);
         let operator: Box<dyn Operator> = match (&core.options.definition, plugin) {
             (&Definition::Aligned(rules), Plugin::Aggregator(plugin)) => {
                 Box::new(Aggregation::new(core, rules, plugin))
@@ -165,4 +186,15 @@ impl Restoration {
             state: TaskState::Running,
         })
     }
+}
+
+fn restored_tally(progress: &mut Progress, is_new: bool) -> Tally {
+    let Some(mut tally) = progress.tally.take() else {
+        let it = progress.counters;
+        return Tally::estimate(it.processed, it.late_rows, it.null_keys, it.rejected);
+    };
+    if !tally.is_flushed && !is_new {
+        tally.repeated_from = progress.positions.iter().map(|it| it.get()).collect();
+    }
+    tally
 }

@@ -171,6 +171,7 @@ fn fire_timers(pattern: &dyn Pattern, call: &mut Call<'_>, limit: usize) -> Resu
             return Ok(false);
         }
         call.entries().cancel_timer(Clock::EventTime, due.millis(), &entry);
+        call.due = due.millis();
         pattern.on_timer(&entry, call)?;
         (left, call.handled) = (left - 1, call.handled + 1);
     }

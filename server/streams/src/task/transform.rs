@@ -101,8 +101,13 @@ impl Transforming {
             .map(|row| row.timestamp())
             .max()
             .unwrap_or(Timestamp::from_millis(0));
+        let (mut has_result, mut knows_origins) = (vec![false; rows.len()], true);
         for row in output.into_rows() {
             let origin = row.origin.map(|origin| timed.row(origin as usize));
+            match origin {
+                Some(origin) => has_result[origin.index()] = true,
+                None => knows_origins = false,
+            }
             if origin.is_some_and(|origin| rejected.contains_key(&origin.index())) {
                 continue;
             }
@@ -124,6 +129,10 @@ impl Transforming {
             outcome.results.push(result);
         }
         let accepted = (0..rows.len()).filter(|row| !rejected.contains_key(row));
+        outcome.unused.filtered = accepted
+            .clone()
+            .filter(|row| knows_origins && !has_result[*row])
+            .count() as u64;
         outcome.stream_time = accepted.map(|row| counted[row]).fold(before, Option::max);
         for (row, reason) in rejected {
             outcome.give_up(&rows.row(row), reason);

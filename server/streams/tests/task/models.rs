@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use plugin::operation::JoinKind;
+use plugin::tally::RecordCounts;
 use streams::definition::{Session, Sliding, StreamStream, StreamTable, Table};
 use streams::{Definition, Emit};
 
@@ -24,6 +25,10 @@ pub(crate) struct Model {
     pub(crate) dead: Vec<i64>,
     /// The rows for the late topic.
     pub(crate) late: Vec<i64>,
+    pub(crate) counts: RecordCounts,
+    /// The stream rows that have had a partner, and those that have looked for one in vain.
+    matched: BTreeSet<i64>,
+    missed: BTreeSet<i64>,
     now: i64,
     cause: i64,
     accepted: Vec<Record>,
@@ -57,6 +62,12 @@ pub(crate) fn model(definition: &Definition, records: &[Record]) -> Model {
             Definition::Aligned(_) => unreachable!("aligned windows have their own oracle"),
         }
     }
+    for record in records {
+        *model.count_of(definition, record) += 1;
+    }
+    if let Definition::StreamTable(_) = definition {
+        model.counts.table_updates = model.accepted.iter().filter(|row| row.input == 1).count() as u64;
+    }
     model
 }
 
@@ -64,6 +75,45 @@ pub(crate) fn model(definition: &Definition, records: &[Record]) -> Model {
 pub(crate) const BURST_MS: i64 = 7;
 
 impl Model {
+    /// The count that a record is in at the end.
+    fn count_of(&mut self, definition: &Definition, record: &Record) -> &mut u64 {
+        let (counts, offset) = (&mut self.counts, &record.offset);
+        let (has_key, has_value) = (record.key.is_some(), record.value.is_some());
+        let has_result = |text: &str| {
+            self.results
+                .iter()
+                .any(|(cause, it)| cause == offset && it.rows.starts_with(text))
+        };
+        let was_kept = self.accepted.iter().any(|row| row.offset == *offset);
+        match definition {
+            _ if self.dead.contains(offset) => &mut counts.rejected,
+            _ if self.late.contains(offset) => &mut counts.late,
+            Definition::Transform if has_result("begin") => &mut counts.used,
+            Definition::Transform => &mut counts.filtered,
+            Definition::Rekey { .. } if has_result("") => &mut counts.used,
+            Definition::Rekey { .. } => &mut counts.without_key,
+            Definition::StreamStream(_) if !has_value => &mut counts.filtered,
+            Definition::StreamTable(it)
+                if record.input == 0 && !has_value && (has_key || it.kind == JoinKind::Left) =>
+            {
+                &mut counts.filtered
+            }
+            _ if !has_key => &mut counts.without_key,
+            Definition::Sliding(_) if !has_value => &mut counts.filtered,
+            Definition::StreamStream(_) | Definition::StreamTable(_) if self.matched.contains(offset) => {
+                &mut counts.used
+            }
+            Definition::StreamStream(_) if !was_kept => &mut counts.late,
+            Definition::StreamStream(it) if self.now > record.time + it.before_ms + it.after_ms + it.grace_ms + 1 => {
+                &mut counts.unmatched
+            }
+            Definition::StreamTable(_) if self.missed.contains(offset) => &mut counts.unmatched,
+            Definition::StreamTable(_) if record.input == 1 => &mut counts.used,
+            Definition::StreamStream(_) | Definition::StreamTable(_) => &mut counts.waiting,
+            _ => &mut counts.used,
+        }
+    }
+
     fn give(&mut self, key: Option<&str>, (start, end): (i64, i64), rows: &str, timestamp: i64) {
         let (key, rows) = (key.unwrap_or_default().to_owned(), rows.to_owned());
         self.results.push((
@@ -186,6 +236,7 @@ impl Model {
                     if (left.time - rules.before_ms..=left.time + rules.after_ms).contains(&right.time) {
                         self.give_pair(record.key, [Some(left), Some(right)], left.time.max(right.time));
                         self.done.extend([(key, left.offset), (key, right.offset)]);
+                        self.matched.extend([left.offset, right.offset]);
                     }
                 }
                 self.accepted.push(record.clone());
@@ -223,7 +274,9 @@ impl Model {
                         .max_by_key(|version| version.time),
                     None => versions.next_back(),
                 };
-                if rules.kind == JoinKind::Left || version.is_some_and(|version| version.value.is_some()) {
+                let is_found = version.is_some_and(|version| version.value.is_some());
+                if is_found { &mut self.matched } else { &mut self.missed }.insert(row.offset);
+                if rules.kind == JoinKind::Left || is_found {
                     self.give_pair(row.key, [Some(row), version], row.time);
                 }
             }

@@ -275,6 +275,7 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
         task = world.step(task, &records, *rows, *crash);
     }
     world.finish(task, &records);
+    prop_assert_eq!(world.restore().tally().counts, expected.counts);
 
     let shell = &world.shell;
     if definition.emit() == Some(Emit::Interval) {

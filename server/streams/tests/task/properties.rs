@@ -229,9 +229,15 @@ impl World {
             StoreFate::Kept | StoreFate::Torn => {}
             StoreFate::Lost => (self.store, self.shell.changelog) = (DiskStore::default(), self.shell.compacted()),
         }
-        self.aborted.extend(self.shell.abort());
+        let aborted = self.shell.abort();
         self.options.epoch = TaskEpoch::new(self.options.epoch.get() + 1);
-        self.restore()
+        let task = self.restore();
+        // A broker commits the start position before the first row. This world does not.
+        if !aborted.is_empty() && !self.shell.changelog.is_empty() {
+            assert_eq!(task.tally().repeated_from, [task.position().get()]);
+        }
+        self.aborted.extend(aborted);
+        task
     }
 
     /// Processes the remaining events and follows the task's deadlines until it has none.
@@ -327,6 +333,11 @@ proptest! {
         prop_assert_eq!(open.len(), expected.open.len());
         for mut restored in [world.restore(), restore(options, Box::default(), shell.compacted())] {
             prop_assert_eq!((restored.counters(), restored.position()), (expected.counters, offset(events.len())));
+            let (counts, it) = (restored.tally().counts, expected.counters);
+            prop_assert_eq!(
+                [counts.read(), counts.late, counts.rejected, counts.without_key, counts.used],
+                [it.processed, it.late_rows, it.rejected, it.null_keys, it.processed - it.late_rows - it.rejected - it.null_keys]
+            );
             prop_assert_eq!(&panes(&restored), &open);
             let mut after = Shell::default();
             after.run(&mut restored, Task::resume);
@@ -337,12 +348,7 @@ proptest! {
 
 #[test]
 fn an_empty_read_moves_the_position_past_a_gap() {
-    let rules = Rules {
-        size: 5,
-        advance: 5,
-        grace: 0,
-        emit: Emit::Update,
-    };
+    let rules = FIVES;
     let mut task = restore(&options(rules), Box::default(), vec![]);
     let empty: Batch = batch(&[], 0, 0);
     let mut shell = Shell::default();
@@ -354,4 +360,44 @@ fn an_empty_read_moves_the_position_past_a_gap() {
     let mut effects = Vec::new();
     task.on_rows(&empty, offset(7), &mut effects);
     assert_eq!(effects, [], "nothing has moved");
+}
+
+const FIVES: Rules = Rules {
+    size: 5,
+    advance: 5,
+    grace: 0,
+    emit: Emit::Update,
+};
+
+#[test]
+fn a_run_after_a_flush_repeats_nothing() {
+    let event = Event {
+        key: Some("a"),
+        time: 1,
+        conduct: Behaviour::Fold,
+    };
+    let (events, mut shell) = (vec![event; 3], Shell::default());
+    let start = |shell: &Shell| restore(&options(FIVES), Box::default(), shell.changelog.clone());
+    let mut task = start(&shell);
+    feed(&mut task, &events[..1], &mut shell);
+    shell.run(&mut task, Task::flush);
+    let commits = shell.commits;
+    task = start(&shell);
+    shell.run(&mut task, Task::resume);
+    shell.run(&mut task, Task::flush);
+    assert_eq!((shell.commits, start(&shell).tally().repeated_from.len()), (commits, 0));
+    feed(&mut task, &events, &mut shell);
+    assert_eq!(start(&shell).tally().repeated_from, [3]);
+}
+
+#[test]
+fn deleted_offsets_count_once_the_position_has_passed_them() {
+    let (mut task, mut shell) = (restore(&options(FIVES), Box::default(), vec![]), Shell::default());
+    let empty: Batch = batch(&[], 0, 0);
+    for (gap, next, deleted) in [(2..5, 2, 0), (2..7, 7, 5), (9..10, 12, 6)] {
+        task.note_deleted(0, offset(gap.start)..offset(gap.end));
+        shell.run(&mut task, |task, effects| task.on_rows(&empty, offset(next), effects));
+        let restored = restore(&options(FIVES), Box::default(), shell.changelog.clone());
+        assert_eq!(restored.tally().counts.deleted_unread, deleted);
+    }
 }

@@ -15,7 +15,7 @@ journey("the_topology_shows_joins_late_topics_and_cycles", async ({ open, isPhon
     enrich: { input: id("keyed"), output: id("x".repeat(100)), late_topic: id("late"), join },
     latest: { input: id("customers"), table: {} },
     there: { input: id("a"), output: id("b"), rekey },
-    back: { input: id("b"), output: id("a"), rekey },
+    back: { input: id("b"), output: id("a"), rekey, allow: ["loop"] },
   };
   for (const [name, spec] of Object.entries(specs)) await deploy(id(name), spec);
   const page = await open(`processors?filter=${prefix}`);

@@ -96,6 +96,22 @@ journey("a_processor_is_deployed_watched_and_deleted", async ({ open }) => {
   await assert.rejects(get(`processors/${name}`), /404/);
 });
 
+journey("late_records_are_a_fault_until_they_are_allowed", async ({ open }) => {
+  const topic = await api.topic();
+  await api.write(topic, flight("JFK", 9 * HOUR_MS), ...Array.from({ length: 10 }, () => flight("JFK", 0)));
+  const { name } = await api.deploy(topic);
+  const page = await open(`processors?filter=${name}`);
+  await check(page, "processors-fault", page.getByText("The processor gets records too late."));
+  await follow(page, name);
+  await checkLayout(page, "processor-fault", page.getByRole("alert").getByText("10 of the last 11 records"));
+  await press(page, "Edit");
+  await page.getByLabel("Allow", { exact: true }).fill("late");
+  await save(page, "Save changes");
+  await page.locator('[data-fault="late_records"]').waitFor({ state: "detached" });
+  assert.deepEqual((await get(`processors/${name}`)).allow, ["late"]);
+  await remove(name);
+});
+
 journey("a_processor_is_fixed_and_its_dead_letters_are_redriven", async ({ open }) => {
   const topic = await api.topic();
   await api.write(topic, flight("JFK", 0, 10), flight(LONG, 0, 20), flight("JFK", 0, 30));

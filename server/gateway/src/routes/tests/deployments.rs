@@ -599,10 +599,17 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
     let digest = server.module(AGGREGATOR).await;
     server.deploy("delays", &spec(&digest)).await;
     let (_, body) = server.json("GET", "processors/delays/status", "").await;
-    assert_eq!(
-        body,
-        serde_json::json!({"state": "running", "version": 1, "tasks": [], "future_rows": 0, "last_rejection": null})
-    );
+    let records = |times: u64| {
+        serde_json::json!({
+            "read": 40 * times, "used": 34 * times, "late": 3 * times, "without_key": 2 * times, "rejected": times,
+            "filtered": 0, "unmatched": 0, "waiting": 0, "deleted_unread": 0,
+        })
+    };
+    let expected = serde_json::json!({
+        "state": "running", "version": 1, "tasks": [], "future_rows": 0, "last_rejection": null, "faults": [],
+        "records": records(0),
+    });
+    assert_eq!(body, expected);
     let reason = "it broke at everything".to_owned();
     let tasks = vec![task(0, TaskPhase::Running), task(1, TaskPhase::Stopped { reason })];
     server.plugins.phases.lock().unwrap().insert(name("delays"), tasks);
@@ -611,9 +618,9 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
     let expected = serde_json::json!({
         "partition": 1, "broker": 1, "position": 40, "end_offset": 42, "lag": 2, "stream_time": 1000, "late": 3,
         "rejected": 1, "state": "stopped", "reason": "it broke at everything", "processed": 40, "null_keys": 2,
-        "guest_calls": 5, "traps": 4, "future_rows": 1, "last_rejection": null,
+        "guest_calls": 5, "traps": 4, "future_rows": 1, "last_rejection": null, "records": records(1),
     });
-    assert_eq!(body["tasks"][1], expected);
+    assert_eq!((&body["tasks"][1], &body["records"]), (&expected, &records(2)));
     assert!(body["tasks"][0].get("reason").is_none());
     let (_, _, metrics) = server.call("GET", "/metrics", "", "").await;
     for line in [

@@ -25,6 +25,8 @@ pub(super) struct Call<'a> {
     pub cause: Option<(u32, Offset)>,
     /// The number of timers that have fired and of waiting results that were emitted.
     pub handled: usize,
+    /// The time of the timer that is firing.
+    pub due: i64,
     /// Saves a rekey from reading its only entry for each row.
     pub seen_keys: Option<SeenKeys>,
 }
@@ -36,6 +38,7 @@ impl<'a> Call<'a> {
             cause: core.last_row,
             pending: Pending::default(),
             handled: 0,
+            due: 0,
             seen_keys: None,
             core,
             plugin,

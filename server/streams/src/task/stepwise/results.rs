@@ -103,8 +103,24 @@ impl Call<'_> {
             });
         }
         for (_, pair) in matches {
-            self.outcome.bury(pair.letter(reason.to_owned()));
+            self.bury_match(&pair, reason.to_owned());
         }
+    }
+
+    /// The count of stream rows that have no partner, with or without a key.
+    pub(super) fn alone(&mut self, has_key: bool) -> &mut u64 {
+        match has_key {
+            true => &mut self.outcome.unused.unmatched,
+            false => &mut self.outcome.unused.without_key,
+        }
+    }
+
+    /// A row that becomes a dead letter counts only as rejected.
+    fn bury_match(&mut self, pair: &Match, reason: String) {
+        if matches!(pair.source, DeadLetterSource::Row(_)) && pair.sides[1].is_none() {
+            *self.alone(pair.key.is_some()) -= 1;
+        }
+        self.outcome.bury(pair.letter(reason));
     }
 
     /// A row's key, value and headers are repeated for each of its partners, so the sum needs a limit.
@@ -211,7 +227,7 @@ impl Call<'_> {
             }
         }
         for (origin, reason) in rejected {
-            self.outcome.bury(due[origin].1.letter(reason));
+            self.bury_match(&due[origin].1, reason);
         }
         Ok(results)
     }

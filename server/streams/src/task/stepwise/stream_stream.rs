@@ -4,7 +4,8 @@
 //! closes when stream time exceeds the last time of a partner plus the grace period. A row that arrives closed joins
 //! nothing. A row of a preserved side that has no partner when it closes is emitted alone.
 //!
-//! A row is kept for `before + after + grace`, which is as long as an open row of the other side can reach it.
+//! A row is kept for `before + after + grace`, which is as long as an open row of the other side can reach it. A row that
+//! has never had a partner is kept 1 ms longer. Its timer thus tells that it is unmatched, and release 0.2.0 can still read the row.
 //!
 //! ```text
 //! Left | key | time | offset, Right | …   ──►   value; marked while it is to be emitted alone
@@ -13,6 +14,7 @@
 use bytes::Bytes;
 use model::Offset;
 use plugin::operation::JoinKind;
+use plugin::state::Clock;
 
 use super::call::Call;
 use super::results::{Match, Side};
@@ -45,6 +47,19 @@ impl StreamStream {
     fn expires_at(&self, time: i64) -> i64 {
         time + self.before_ms + self.after_ms + self.grace_ms + 1
     }
+
+    /// Counts a stored row as used when it gets its first partner.
+    fn note_partner(&self, entry: &[u8], row: &Stored, call: &mut Call<'_>) -> Result<(), Setback> {
+        let expires_at = self.expires_at(row.time);
+        if row.is_marked {
+            call.outcome.released += 1;
+        } else if call.entries().has_timer(Clock::EventTime, expires_at + 1, entry)? {
+            call.entries().cancel_timer(Clock::EventTime, expires_at + 1, entry);
+            call.set_timer_again(expires_at, entry);
+            call.outcome.released += 1;
+        }
+        Ok(())
+    }
 }
 
 impl Pattern for StreamStream {
@@ -60,7 +75,14 @@ impl Pattern for StreamStream {
         };
         let Some(key) = event.key.filter(|_| now < closes_at) else {
             match (is_preserved, event.key) {
-                (true, _) => call.join(pair(None)),
+                (true, None) => {
+                    call.outcome.unused.without_key += 1;
+                    call.join(pair(None));
+                }
+                (true, Some(_)) => {
+                    call.outcome.unused.late += 1;
+                    call.join(pair(None));
+                }
                 (false, None) => call.outcome.refuse(&event.row, Refused::NullKey),
                 (false, Some(_)) => call.late(event, now),
             }
@@ -71,8 +93,11 @@ impl Pattern for StreamStream {
             &others.clone().number(time - behind_ms),
             &others.number(time + ahead_ms + 1),
         )?;
-        let is_marked = is_preserved && partners.is_empty();
+        let is_alone = partners.is_empty();
+        let is_marked = is_preserved && is_alone;
+        call.outcome.unused.waiting += u64::from(is_alone);
         for (entry, partner) in partners {
+            self.note_partner(&entry, &partner, call)?;
             if partner.is_marked {
                 call.entries().put(
                     &entry,
@@ -100,7 +125,8 @@ impl Pattern for StreamStream {
                 value: Some(own.value.clone()),
             },
         );
-        call.set_timer(if is_marked { closes_at } else { self.expires_at(time) }, &entry);
+        let expires_at = self.expires_at(time) + i64::from(is_alone);
+        call.set_timer(if is_marked { closes_at } else { expires_at }, &entry);
         Ok(())
     }
 
@@ -118,11 +144,15 @@ impl Pattern for StreamStream {
             };
             call.join(matched(Some(key), (input, offset), own, None));
         }
-        if call.stream_time() >= self.expires_at(row.time) {
+        let is_alone = row.is_marked || call.due > self.expires_at(row.time);
+        let expires_at = self.expires_at(row.time) + i64::from(is_alone);
+        if call.stream_time() >= expires_at {
             call.entries().remove(entry);
+            call.outcome.released += u64::from(is_alone);
+            call.outcome.unused.unmatched += u64::from(is_alone);
             return Ok(());
         }
-        call.set_timer(self.expires_at(row.time), entry);
+        call.set_timer(expires_at, entry);
         if row.is_marked {
             call.entries().put(
                 entry,

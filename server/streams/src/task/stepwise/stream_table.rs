@@ -42,11 +42,13 @@ impl StreamTable {
     fn on_table_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
         let Some(key) = call.key(event) else { return Ok(()) };
         let entry = Key::new(Table::Right).bytes(key);
+        let late = call.outcome.unused.late;
         match (self.versions(), event.row.shared_value()) {
             (Some(versions), _) => versions.put(key, event, call)?,
             (None, None) => call.entries().remove(&entry),
             (None, value) => call.entries().put(&entry, &Stored::new(event.time, value)),
         }
+        call.outcome.unused.table_updates += u64::from(call.outcome.unused.late == late);
         Ok(())
     }
 
@@ -62,6 +64,9 @@ impl StreamTable {
                 time: found.time,
             })
         });
+        if found.is_none() {
+            *call.alone(row.key.is_some()) += 1;
+        }
         if found.is_some() || self.kind == JoinKind::Left {
             call.join(Match {
                 key: row.key,
@@ -98,6 +103,7 @@ impl Pattern for StreamTable {
         call.entries()
             .insert(&entry, &Stored::new(event.time, Some(row.encode())));
         call.set_timer(due, &entry);
+        call.outcome.unused.waiting += 1;
         Ok(())
     }
 
@@ -110,6 +116,7 @@ impl Pattern for StreamTable {
             return Ok(());
         };
         call.entries().remove(entry);
+        call.outcome.released += 1;
         let row = StreamRow::decode(waiting.value.unwrap_or_default())?;
         self.look_up(row, waiting.time, Offset::new(parts.number()?), call)
     }

@@ -1,0 +1,165 @@
+"""Every record of a processor is counted, and a processor whose results lack records has a fault."""
+
+import zlib
+
+import server
+from api import call, case, own_node, records, topic, wait_ready, write
+from plugin_files import upload
+from processors import Processor, counting, everything, send, source, specification
+
+MINUTES = {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}
+TOTAL = {"type": "global"}
+
+
+def counts(processor):
+    """The counts that are not 0, after checking that they add up."""
+    found = processor.wait().status()["records"]
+    assert found.pop("read") == sum(found.values()), found
+    return {name: count for name, count in found.items() if count}
+
+
+def faults(processor):
+    """The faults by code. Health must show the same ones."""
+    found = {it["code"]: it for it in processor.wait().status()["faults"]}
+    health = call("GET", "/api/v1/cluster/health").json["faults"]
+    shown = [it["remedy"] for it in health if it["code"] == "processor_fault" and processor.name in it["detail"]]
+    assert shown == [it["remedy"] for it in found.values()], health
+    return found
+
+
+def redeploy(processor, ok=200, **fields):
+    return call("PUT", processor.path, processor.specification | fields, ok=ok).json
+
+
+def join(right, **fields):
+    return {"join": {"type": "stream-table", "kind": "inner", "with": right, **fields}}
+
+
+def as_librdkafka(key, partitions):
+    return zlib.crc32(key.encode()) % partitions
+
+
+@case
+def many_late_or_keyless_records_are_faults_until_they_are_allowed():
+    events = source()
+    send(events, ("a", 1, 600_000), *[("a", 1, 5)] * 12, *[(None, 1, 600_001)] * 11, *[("a", 1, 600_002)] * 3)
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES)) as minutes:
+        assert counts(minutes) == {"used": 4, "late": 12, "without_key": 11}
+        found = faults(minutes)
+        assert list(found) == ["late_records", "keyless_records"] and "12 of the last 27" in found["late_records"]["detail"]
+
+        def overview():
+            shown = call("GET", "/api/v1/stats/overview", ok=200).json["faults"]
+            return [it["code"] for it in shown if minutes.name in it["title"] + it["detail"]]
+
+        server.wait_for(lambda: overview() == list(found), "the overview shows each fault once")
+        logged = [it["message"] for it in call("GET", f"{minutes.path}/logs", ok=200).json["entries"]]
+        assert any(it.startswith("the processor gets records too late") for it in logged), logged
+        line = f'millstream_processor_records_total{{processor="{minutes.name}",outcome="late"}} 12\n'
+        assert line in call("GET", "/metrics", ok=200).text
+        assert redeploy(minutes, allow=["late"])["allow"] == redeploy(minutes)["allow"] == ["late"]
+        send(events, *[("a", 1, 5)] * 12, *[(None, 1, 600_001)] * 11, ("a", 1, 600_002))
+        assert list(faults(minutes)) == ["keyless_records"]
+        assert redeploy(minutes, 422, allow=["anything"])["field"] == "allow"
+
+
+@case
+def a_join_that_finds_no_partners_says_so():
+    orders, customers = source(), source()
+    send(customers, *[(f"c{number}", {}, 1) for number in range(50)])
+    send(orders, *[(f'"c{number}"', {}, 2) for number in range(20)], ("c1", {}, 2), ("c1", None, 2))
+    with Processor(orders, **join(customers)) as joined:
+        assert counts(joined) == {"used": 51, "unmatched": 20, "filtered": 1}
+        assert "20 of the last 21" in faults(joined)["unmatched_records"]["detail"]
+
+
+@case
+def sides_with_different_partitioners_are_a_fault_whose_remedy_works():
+    orders, customers, keys = source(6), source(6), [f"customer-{number}" for number in range(120)]
+    write(customers, [{"key": key, "value": {}, "partition": as_librdkafka(key, 6), "timestamp": 1} for key in keys])
+    send(orders, *[(key, {}, 2) for key in keys])
+    with Processor(orders, **join(customers)) as joined:
+        assert f"Copy {customers} with a `--repartition`" in faults(joined)["split_keys"]["remedy"]
+    with Processor(customers, rekey={"field": ""}) as copy, Processor(orders, **join(copy.wait().output)) as joined:
+        assert (len(joined.results()), faults(joined), faults(copy)) == (120, {}, {})
+
+
+@case
+def totals_that_start_again_in_added_partitions_are_a_fault():
+    events, rows = source(3), [(f"key-{number}", 1, 1) for number in range(60)]
+    send(events, *rows)
+    with Processor(events, **counting(upload("window-aggregates"), TOTAL)) as totals:
+        assert faults(totals) == {}
+        call("POST", f"/api/v1/topics/{events}/partitions", {"count": 5}, ok=204)
+        send(events, *rows)
+        assert list(faults(totals)) == ["split_keys"]
+
+
+@case
+def a_state_query_finds_a_key_in_any_partition():
+    customers, keys = source(6), [f"customer-{number}" for number in range(20)]
+    write(customers, [{"key": key, "value": {}, "partition": as_librdkafka(key, 6)} for key in keys])
+    with Processor(customers, table={}) as table:
+        pages = [table.wait().state(f"?key={key}") for key in [*keys, "nobody"]]
+        assert [(it["partition"], len(it["entries"])) for it in pages[:-1]] == [(as_librdkafka(key, 6), 1) for key in keys]
+        assert (pages[-1]["entries"], faults(table)) == ([], {})
+
+
+@case
+def counts_survive_a_crash_and_the_status_says_what_may_be_repeated():
+    with own_node() as node:
+        events = source()
+        with Processor(events, table={}) as table:
+
+            def is_paused():
+                return table.status()["tasks"][0]["state"] == "paused"
+
+            def restart(stop):
+                stop()
+                node.start()
+                wait_ready()
+                return table.wait().status()["tasks"][0].get("repeated_from")
+
+            send(events, ("a", 1, 1), (None, 1, 1))
+            call("POST", f"{table.wait().path}/pause", {}, ok=200)
+            server.wait_for(is_paused, "the task is paused")
+            send(events, *[("a", 1, 1)] * 9)
+            call("DELETE", records(events), {"partitions": [{"partition": 0, "before": 9}]}, ok=200)
+            call("POST", f"{table.path}/resume", {}, ok=200)
+            assert counts(table) == {"used": 3, "without_key": 1, "deleted_unread": 7}
+            assert restart(node.stop) is None
+            send(events, ("b", 1, 1))
+            table.wait()
+            assert restart(node.kill) == [12]
+            assert counts(table) == {"used": 4, "without_key": 1, "deleted_unread": 7}
+            assert list(faults(table)) == ["deleted_unread"]
+
+
+@case
+def a_loop_of_processors_must_be_allowed():
+    with Processor(source(), rekey={"field": "next"}) as there:
+        back = {"rekey": {"field": "previous"}, "output": there.inputs[0]}
+        refused = call("PUT", f"{there.path}-back", specification(there.output, **back), ok=422).json
+        assert refused["field"] == "output" and f"processor {there.name} -> {there.output}" in refused["detail"]
+        with Processor(there.output, **back, allow=["loop"]):
+            pass
+
+
+@case
+def kept_state_is_refused_for_another_kind_or_input():
+    events = source(2)
+    send(events, *[(f"key-{number}", 1, 1) for number in range(300)])
+    with Processor(events, table={}) as table:
+        call("DELETE", f"{table.wait().path}?keep_state=true", ok=204)
+        for change in ({"table": None, "rekey": {"field": ""}}, {"table": {"history_ms": 5}}, {"input": source(2)}):
+            assert redeploy(table, 409, **change)["code"] == "orphans_state", change
+        redeploy(table, 201)
+        assert (len(table.results()), counts(table)) == (300, {"used": 300})
+
+
+@case
+def results_can_be_as_large_as_their_topics_allow():
+    events, large = topic(**{"max.message.bytes": str(4 << 20)}), "x" * (3 << 20)
+    write(events, [{"key": "a", "value": large}])
+    with Processor(events, table={}) as table:
+        assert (counts(table), everything(table.output)[0]["value"] == large) == ({"used": 1}, True)
