@@ -24,6 +24,7 @@ use network::{Answer, CallError, Dispatch, Principal, RequestContext};
 use protocol::{ApiKey, Request, Response, Text};
 use tokio::time::{Instant, timeout};
 
+use crate::Boxed;
 use crate::Error;
 use crate::routing::Routing;
 use pool::{Lane, Pool};
@@ -190,35 +191,37 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::call`].
-    pub async fn call_within(
-        &self,
-        context: &CallContext,
+    pub fn call_within<'a>(
+        &'a self,
+        context: &'a CallContext,
         target: Target,
         request: Request,
         wait: Duration,
-    ) -> Result<Response, Error> {
-        let api_key = request.api_key();
-        let start = Instant::now();
-        let attempt = async {
-            let route = self.route(context, &target).await?;
-            let left = wait.saturating_sub(start.elapsed());
-            tokio::select! {
-                biased;
-                answer = self.exchange(context, &route, request, left) => answer,
-                fenced = self.until_fenced(context, &route) => Err(fenced),
+    ) -> Boxed<'a, Result<Response, Error>> {
+        Box::pin(async move {
+            let api_key = request.api_key();
+            let start = Instant::now();
+            let attempt = async {
+                let route = self.route(context, &target).await?;
+                let left = wait.saturating_sub(start.elapsed());
+                tokio::select! {
+                    biased;
+                    answer = self.exchange(context, &route, request, left) => answer,
+                    fenced = self.until_fenced(context, &route) => Err(fenced),
+                }
+            };
+            let result = match timeout(wait + LIMIT_SLACK, attempt).await {
+                Ok(result) => result,
+                Err(_) => Err(Error::Timeout {
+                    what: format!("finding {target:?} for {api_key:?}"),
+                    waited: wait,
+                }),
+            };
+            if let Err(error) = &result {
+                self.invalidate_route(&target, error);
             }
-        };
-        let result = match timeout(wait + LIMIT_SLACK, attempt).await {
-            Ok(result) => result,
-            Err(_) => Err(Error::Timeout {
-                what: format!("finding {target:?} for {api_key:?}"),
-                waited: wait,
-            }),
-        };
-        if let Err(error) = &result {
-            self.invalidate_route(&target, error);
-        }
-        result
+            result
+        })
     }
 
     /// Invalidates the cached route to `target` if `error` suggests that it is stale.
@@ -263,36 +266,38 @@ impl Client {
     }
 
     /// Sends one request on a resolved route.
-    pub(crate) async fn exchange(
-        &self,
-        context: &CallContext,
-        route: &Route,
+    pub(crate) fn exchange<'a>(
+        &'a self,
+        context: &'a CallContext,
+        route: &'a Route,
         request: Request,
         wait: Duration,
-    ) -> Result<Response, Error> {
-        match (route, &self.inner.local) {
-            (Route::Local, Some(local)) => {
-                let what = format!("in-process {:?} request", request.api_key());
-                let call = local.call(context, &self.inner.options, request);
-                let answer = timeout(wait, call).await;
-                answer.map_err(|_| Error::Timeout { what, waited: wait })?
+    ) -> Boxed<'a, Result<Response, Error>> {
+        Box::pin(async move {
+            match (route, &self.inner.local) {
+                (Route::Local, Some(local)) => {
+                    let what = format!("in-process {:?} request", request.api_key());
+                    let call = local.call(context, &self.inner.options, request);
+                    let answer = timeout(wait, call).await;
+                    answer.map_err(|_| Error::Timeout { what, waited: wait })?
+                }
+                (Route::Local, None) => unreachable!("only a client in process routes to its own node"),
+                (Route::Remote(address), _) => {
+                    let pool = match request {
+                        Request::Produce(_) => &self.inner.produce_pool,
+                        _ => &self.inner.pool,
+                    };
+                    let call = pool.call(address, lane(&request), request, wait);
+                    call.await.map_err(|source| match source {
+                        CallError::Unsupported { api_key, .. } => Error::Unsupported(api_key),
+                        source => Error::Call {
+                            address: address.clone(),
+                            source,
+                        },
+                    })
+                }
             }
-            (Route::Local, None) => unreachable!("only a client in process routes to its own node"),
-            (Route::Remote(address), _) => {
-                let pool = match request {
-                    Request::Produce(_) => &self.inner.produce_pool,
-                    _ => &self.inner.pool,
-                };
-                let call = pool.call(address, lane(&request), request, wait);
-                call.await.map_err(|source| match source {
-                    CallError::Unsupported { api_key, .. } => Error::Unsupported(api_key),
-                    source => Error::Call {
-                        address: address.clone(),
-                        source,
-                    },
-                })
-            }
-        }
+        })
     }
 }
 

@@ -19,6 +19,7 @@ use model::record_batch::{DecompressionLimit, Record};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use tokio::time::Instant;
 
+use crate::Boxed;
 use crate::admin::OffsetSpec;
 use crate::retry::Retry;
 use crate::{CallContext, Client, Error, Target};
@@ -109,59 +110,63 @@ impl Client {
     /// # Errors
     /// [`Error::OutOfRange`] if `start` is outside the log, [`Error::Batch`] if a stored batch is corrupt, or an error
     /// from [`Client::call`].
-    pub async fn fetch(
-        &self,
-        context: &CallContext,
-        partition: &TopicPartition,
+    pub fn fetch<'a>(
+        &'a self,
+        context: &'a CallContext,
+        partition: &'a TopicPartition,
         start: Start,
-        limits: &FetchLimits,
-    ) -> Result<Fetched, Error> {
-        let (mut position, mut epoch) = self.locate(context, partition, start, limits.isolation).await?;
-        let until = Instant::now() + limits.wait;
-        let mut retry = Retry::within(limits.wait.max(RETRY_WAIT));
-        let mut was_fenced = false;
-        loop {
-            let left = until.saturating_duration_since(Instant::now());
-            let wanted = PartitionFetch {
-                partition: partition.clone(),
-                position,
-                epoch,
-                bytes_max: limits.bytes_max,
-            };
-            let answer = match self.fetch_one(context, wanted, left, limits).await {
-                refused if refuses_position(&refused) => {
-                    epoch = self.recheck(context, partition, (position, epoch), &refused).await?;
-                    continue;
-                }
-                Ok(answer) => answer,
-                Err(error) if error.is_unknown_topic() && !self.is_leader_behind(context, partition, &error).await => {
-                    return Err(error);
-                }
-                // Fencing a frozen leader takes about as long as the retries may. Its successor gets its own time.
-                Err(Error::Fenced { .. }) if !was_fenced => {
-                    was_fenced = true;
-                    retry = Retry::within(RETRY_WAIT);
-                    continue;
-                }
-                Err(error) if error.is_retriable() && retry.pause().await => continue,
-                Err(error) => return Err(error),
-            };
-            let decoded = answer.decode(partition, position, limits)?;
-            let Decoded { records, next, .. } = decoded;
-            epoch = epoch.max(decoded.epoch);
-            let nothing_skipped = next == position;
-            position = next;
-            let is_over = left.is_zero() && (nothing_skipped || position >= answer.end);
-            if !records.is_empty() || is_over {
-                return Ok(Fetched {
-                    records,
-                    next,
+        limits: &'a FetchLimits,
+    ) -> Boxed<'a, Result<Fetched, Error>> {
+        Box::pin(async move {
+            let (mut position, mut epoch) = self.locate(context, partition, start, limits.isolation).await?;
+            let until = Instant::now() + limits.wait;
+            let mut retry = Retry::within(limits.wait.max(RETRY_WAIT));
+            let mut was_fenced = false;
+            loop {
+                let left = until.saturating_duration_since(Instant::now());
+                let wanted = PartitionFetch {
+                    partition: partition.clone(),
+                    position,
                     epoch,
-                    end: answer.end,
-                    log_start: answer.log_start,
-                });
+                    bytes_max: limits.bytes_max,
+                };
+                let answer = match self.fetch_one(context, wanted, left, limits).await {
+                    refused if refuses_position(&refused) => {
+                        epoch = self.recheck(context, partition, (position, epoch), &refused).await?;
+                        continue;
+                    }
+                    Ok(answer) => answer,
+                    Err(error)
+                        if error.is_unknown_topic() && !self.is_leader_behind(context, partition, &error).await =>
+                    {
+                        return Err(error);
+                    }
+                    // Fencing a frozen leader takes about as long as the retries may. Its successor gets its own time.
+                    Err(Error::Fenced { .. }) if !was_fenced => {
+                        was_fenced = true;
+                        retry = Retry::within(RETRY_WAIT);
+                        continue;
+                    }
+                    Err(error) if error.is_retriable() && retry.pause().await => continue,
+                    Err(error) => return Err(error),
+                };
+                let decoded = answer.decode(partition, position, limits)?;
+                let Decoded { records, next, .. } = decoded;
+                epoch = epoch.max(decoded.epoch);
+                let nothing_skipped = next == position;
+                position = next;
+                let is_over = left.is_zero() && (nothing_skipped || position >= answer.end);
+                if !records.is_empty() || is_over {
+                    return Ok(Fetched {
+                        records,
+                        next,
+                        epoch,
+                        end: answer.end,
+                        log_start: answer.log_start,
+                    });
+                }
             }
-        }
+        })
     }
 
     /// Checks that the partition still has the records before `offset`, for a reader that has seen `epoch`.
@@ -224,35 +229,37 @@ impl Client {
     ///
     /// # Errors
     /// An error from [`Client::list_offset`].
-    pub async fn locate(
-        &self,
-        context: &CallContext,
-        partition: &TopicPartition,
+    pub fn locate<'a>(
+        &'a self,
+        context: &'a CallContext,
+        partition: &'a TopicPartition,
         start: Start,
         isolation: Isolation,
-    ) -> Result<(Offset, Option<LeaderEpoch>), Error> {
-        let list = async |spec| {
-            let listed = self.list_offset(context, partition, spec, isolation).await?;
-            Ok::<_, Error>(listed.map(|it| (it.offset, it.leader_epoch)))
-        };
-        let end = async || Ok(list(OffsetSpec::Latest).await?.unwrap_or_default());
-        match start {
-            Start::Offset(offset) => Ok((offset, None)),
-            Start::Resume(offset, epoch) => Ok((offset, epoch)),
-            Start::Earliest => Ok(list(OffsetSpec::Earliest).await?.unwrap_or_default()),
-            Start::Latest => end().await,
-            Start::Time(timestamp) => {
-                // The end comes first: otherwise a record appended between the two lookups would be skipped.
-                let end = end().await?;
-                Ok(list(OffsetSpec::Time(timestamp)).await?.unwrap_or(end))
+    ) -> Boxed<'a, Result<(Offset, Option<LeaderEpoch>), Error>> {
+        Box::pin(async move {
+            let list = async |spec| {
+                let listed = self.list_offset(context, partition, spec, isolation).await?;
+                Ok::<_, Error>(listed.map(|it| (it.offset, it.leader_epoch)))
+            };
+            let end = async || Ok(list(OffsetSpec::Latest).await?.unwrap_or_default());
+            match start {
+                Start::Offset(offset) => Ok((offset, None)),
+                Start::Resume(offset, epoch) => Ok((offset, epoch)),
+                Start::Earliest => Ok(list(OffsetSpec::Earliest).await?.unwrap_or_default()),
+                Start::Latest => end().await,
+                Start::Time(timestamp) => {
+                    // The end comes first: otherwise a record appended between the two lookups would be skipped.
+                    let end = end().await?;
+                    Ok(list(OffsetSpec::Time(timestamp)).await?.unwrap_or(end))
+                }
+                Start::Last(count) => {
+                    let (earliest, _) = list(OffsetSpec::Earliest).await?.unwrap_or_default();
+                    let (end, epoch) = end().await?;
+                    let back = end.get().saturating_sub(i64::try_from(count).unwrap_or(i64::MAX));
+                    Ok((Offset::from_wire(back).unwrap_or_default().max(earliest), epoch))
+                }
             }
-            Start::Last(count) => {
-                let (earliest, _) = list(OffsetSpec::Earliest).await?.unwrap_or_default();
-                let (end, epoch) = end().await?;
-                let back = end.get().saturating_sub(i64::try_from(count).unwrap_or(i64::MAX));
-                Ok((Offset::from_wire(back).unwrap_or_default().max(earliest), epoch))
-            }
-        }
+        })
     }
 
     /// Finds out why the leader has refused a position. If only the epoch was the cause, returns a lower one or none to go on

@@ -25,6 +25,7 @@ use model::record_batch::Record;
 use model::{ErrorCode, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use tokio::time::Instant;
 
+use crate::Boxed;
 use crate::fetcher::{OutOfRange, Start, Tail, TailOptions};
 use crate::{CallContext, Chunk, Client, Error};
 use assignor::Assignor;
@@ -253,43 +254,45 @@ impl GroupMember {
     }
 
     /// Joins the group, resolves the start offsets and starts reading.
-    async fn join(&mut self) -> Result<BTreeSet<TopicPartition>, Error> {
-        let mut attempts = 0;
-        let membership = loop {
-            attempts += 1;
-            match membership::join(&self.client, &self.context, &self.options, &mut self.member_id).await {
-                Ok(membership) => break membership,
-                Err(error) if attempts < JOINS_MAX && error.ends_generation() => {
-                    self.forget_member_if_unknown(error.code());
+    fn join(&mut self) -> Boxed<'_, Result<BTreeSet<TopicPartition>, Error>> {
+        Box::pin(async move {
+            let mut attempts = 0;
+            let membership = loop {
+                attempts += 1;
+                match membership::join(&self.client, &self.context, &self.options, &mut self.member_id).await {
+                    Ok(membership) => break membership,
+                    Err(error) if attempts < JOINS_MAX && error.ends_generation() => {
+                        self.forget_member_if_unknown(error.code());
+                    }
+                    Err(error) => return Err(error),
                 }
-                Err(error) => return Err(error),
-            }
-        };
-        let heartbeat = Heartbeat::start(&self.client, &self.context, &self.options, &membership);
-        let assigned = membership.assigned.clone();
-        let starts = self.starts(&assigned).await?;
-        self.positions.clear();
-        self.epochs.clear();
-        self.committed.clear();
-        let tail = if starts.is_empty() {
-            None
-        } else {
-            let options = TailOptions {
-                out_of_range: match self.options.reset {
-                    Reset::Earliest => OutOfRange::ToEarliest,
-                    Reset::Latest => OutOfRange::ToLatest,
-                },
-                ..self.options.tail.clone()
             };
-            Some(self.client.tail(&self.context, starts, options).await?)
-        };
-        self.joined = Some(Joined {
-            membership,
-            heartbeat,
-            tail,
-        });
-        self.schedule_commit();
-        Ok(assigned)
+            let heartbeat = Heartbeat::start(&self.client, &self.context, &self.options, &membership);
+            let assigned = membership.assigned.clone();
+            let starts = self.starts(&assigned).await?;
+            self.positions.clear();
+            self.epochs.clear();
+            self.committed.clear();
+            let tail = if starts.is_empty() {
+                None
+            } else {
+                let options = TailOptions {
+                    out_of_range: match self.options.reset {
+                        Reset::Earliest => OutOfRange::ToEarliest,
+                        Reset::Latest => OutOfRange::ToLatest,
+                    },
+                    ..self.options.tail.clone()
+                };
+                Some(self.client.tail(&self.context, starts, options).await?)
+            };
+            self.joined = Some(Joined {
+                membership,
+                heartbeat,
+                tail,
+            });
+            self.schedule_commit();
+            Ok(assigned)
+        })
     }
 
     async fn starts(&self, assigned: &BTreeSet<TopicPartition>) -> Result<Vec<(TopicPartition, Start)>, Error> {

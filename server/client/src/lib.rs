@@ -23,3 +23,6 @@ pub use fetcher::{Chunk, FetchLimits, Fetched, Isolation, OutOfRange, Start, Tai
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
 pub use producer::{Acknowledged, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError};
 pub use routing::{Node, Partition, Topic};
+
+/// The future of a call that much code is behind. As an `async fn`, that code would be compiled again in each calling crate.
+pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -30,6 +30,7 @@ use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, TopicPartit
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
+use crate::Boxed;
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Topic};
 use delivery::Identities;
@@ -187,23 +188,29 @@ impl Producer {
     ///
     /// # Errors
     /// If the topic is unknown, access is denied or there are too many records. Nothing is written in these cases.
-    pub async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Error> {
-        if records.len() > SEND_RECORDS_MAX {
-            return Err(Error::Invalid(format!(
-                "cannot send {} records in one call: the limit is {SEND_RECORDS_MAX}",
-                records.len()
-            )));
-        }
-        let deadline = Instant::now() + self.inner.options.delivery_wait_max;
-        let found = self.inner.topic(topic).await?;
-        let collector = Arc::new(Collector::new(records.len(), deadline));
-        let mut records = records.into_iter().enumerate();
-        while records.len() > 0 {
-            for (partition, group) in self.inner.group(&found, &mut records, &collector) {
-                self.inner.enqueue(&found.name, partition, group, &collector).await;
+    pub fn send<'a>(
+        &'a self,
+        topic: &'a TopicName,
+        records: Vec<ProduceRecord>,
+    ) -> Boxed<'a, Result<Vec<Outcome>, Error>> {
+        Box::pin(async move {
+            if records.len() > SEND_RECORDS_MAX {
+                return Err(Error::Invalid(format!(
+                    "cannot send {} records in one call: the limit is {SEND_RECORDS_MAX}",
+                    records.len()
+                )));
             }
-        }
-        Ok(collector.outcomes().await)
+            let deadline = Instant::now() + self.inner.options.delivery_wait_max;
+            let found = self.inner.topic(topic).await?;
+            let collector = Arc::new(Collector::new(records.len(), deadline));
+            let mut records = records.into_iter().enumerate();
+            while records.len() > 0 {
+                for (partition, group) in self.inner.group(&found, &mut records, &collector) {
+                    self.inner.enqueue(&found.name, partition, group, &collector).await;
+                }
+            }
+            Ok(collector.outcomes().await)
+        })
     }
 }
 

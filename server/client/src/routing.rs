@@ -17,6 +17,7 @@ use protocol::messages::metadata_response::{
 use protocol::{ApiKey, Request, Response, Text};
 use tokio::time::Instant;
 
+use crate::Boxed;
 use crate::{CallContext, Client, Error};
 
 /// The maximum number of cached topics. The oldest entry is evicted first.
@@ -263,32 +264,34 @@ impl Client {
     }
 
     /// Fetches metadata for the given topics, or for all, and caches the broker list.
-    pub(crate) async fn ask_metadata(
-        &self,
-        context: &CallContext,
+    pub(crate) fn ask_metadata<'a>(
+        &'a self,
+        context: &'a CallContext,
         topics: Option<Vec<MetadataRequestTopic>>,
         allow_auto_topic_creation: bool,
-    ) -> Result<MetadataResponse, Error> {
-        let request = MetadataRequest {
-            topics,
-            allow_auto_topic_creation,
-            ..Default::default()
-        };
-        let response = self.ask_any(context, Request::from(request)).await?;
-        let Response::Metadata(response) = response else {
-            return Err(unexpected(ApiKey::Metadata));
-        };
-        Error::check(response.error_code, None, || "requesting metadata".to_owned())?;
-        self.routing().learn_brokers(Brokers {
-            nodes: response
-                .brokers
-                .iter()
-                .filter_map(node_from)
-                .map(|node| (node.id, node))
-                .collect(),
-            controller: BrokerId::from_wire(response.controller_id),
-        });
-        Ok(response)
+    ) -> Boxed<'a, Result<MetadataResponse, Error>> {
+        Box::pin(async move {
+            let request = MetadataRequest {
+                topics,
+                allow_auto_topic_creation,
+                ..Default::default()
+            };
+            let response = self.ask_any(context, Request::from(request)).await?;
+            let Response::Metadata(response) = response else {
+                return Err(unexpected(ApiKey::Metadata));
+            };
+            Error::check(response.error_code, None, || "requesting metadata".to_owned())?;
+            self.routing().learn_brokers(Brokers {
+                nodes: response
+                    .brokers
+                    .iter()
+                    .filter_map(node_from)
+                    .map(|node| (node.id, node))
+                    .collect(),
+                controller: BrokerId::from_wire(response.controller_id),
+            });
+            Ok(response)
+        })
     }
 
     async fn brokers(&self, context: &CallContext) -> Result<Arc<Brokers>, Error> {

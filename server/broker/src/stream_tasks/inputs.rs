@@ -159,7 +159,10 @@ impl Job {
             isolation: Isolation::ReadCommitted,
         };
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
-        Box::pin(parts.client.fetch(&parts.context, &self.inputs[input], start, &limits)).await
+        parts
+            .client
+            .fetch(&parts.context, &self.inputs[input], start, &limits)
+            .await
     }
 
     fn take(&self, readers: &mut [Reader], input: usize, fetched: Result<Fetched, client::Error>) -> Result<(), Halt> {

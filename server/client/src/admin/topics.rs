@@ -16,6 +16,7 @@ use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic
 use tokio::task::JoinSet;
 
 use super::{ConfigSource, answer_of, is_transient};
+use crate::Boxed;
 use crate::retry::Retry;
 use crate::routing::topic_from;
 use crate::{CallContext, Client, Error, Target, Topic};
@@ -101,33 +102,35 @@ impl Client {
     /// # Errors
     /// A controller error with its message, such as TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS,
     /// INVALID_REPLICATION_FACTOR or INVALID_CONFIG, or an error from [`Client::call`].
-    pub async fn create_topic(
-        &self,
-        context: &CallContext,
-        topic: &NewTopic,
+    pub fn create_topic<'a>(
+        &'a self,
+        context: &'a CallContext,
+        topic: &'a NewTopic,
         validate_only: bool,
-    ) -> Result<CreatedTopic, Error> {
-        let request = CreateTopicsRequest {
-            topics: vec![creatable(topic)],
-            timeout_ms: CHANGE_WAIT_MS,
-            validate_only,
-            ..Default::default()
-        };
-        let created = self
-            .administer(context, Target::Controller, request, |response| {
-                let response = answer_of!(response, CreateTopics);
-                let row = response.topics.iter().find(|row| row.name == topic.name.as_str());
-                let row = row.ok_or_else(|| lacking(ApiKey::CreateTopics, &topic.name))?;
-                Error::check(row.error_code, row.error_message.as_deref(), || {
-                    format!("creating topic {}", topic.name)
-                })?;
-                Ok(created(row, topic.name.clone()))
-            })
-            .await?;
-        if !validate_only {
-            self.await_leaders(context, &topic.name, 1).await;
-        }
-        Ok(created)
+    ) -> Boxed<'a, Result<CreatedTopic, Error>> {
+        Box::pin(async move {
+            let request = CreateTopicsRequest {
+                topics: vec![creatable(topic)],
+                timeout_ms: CHANGE_WAIT_MS,
+                validate_only,
+                ..Default::default()
+            };
+            let created = self
+                .administer(context, Target::Controller, request, |response| {
+                    let response = answer_of!(response, CreateTopics);
+                    let row = response.topics.iter().find(|row| row.name == topic.name.as_str());
+                    let row = row.ok_or_else(|| lacking(ApiKey::CreateTopics, &topic.name))?;
+                    Error::check(row.error_code, row.error_message.as_deref(), || {
+                        format!("creating topic {}", topic.name)
+                    })?;
+                    Ok(created(row, topic.name.clone()))
+                })
+                .await?;
+            if !validate_only {
+                self.await_leaders(context, &topic.name, 1).await;
+            }
+            Ok(created)
+        })
     }
 
     /// Waits until the metadata shows at least `partitions_min` partitions, each with a leader.

@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::Route;
+use crate::Boxed;
 use crate::{CallContext, Client, Error};
 
 /// How long a broker may be silent before the next one is tried as well.
@@ -17,34 +18,42 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Returns the local node, or a reachable broker. `preferred` is tried first.
-    pub(crate) async fn any_broker(&self, preferred: Option<String>) -> Result<Route, Error> {
-        if self.inner.local.is_some() {
-            return Ok(Route::Local);
-        }
-        self.first_answer(preferred, |client, address| async move {
-            match client.inner.pool.shared(&address).await {
-                Ok(_) => Ok(Route::Remote(address)),
-                Err(source) => Err(client.no_broker(Some(source))),
+    pub(crate) fn any_broker(&self, preferred: Option<String>) -> Boxed<'_, Result<Route, Error>> {
+        Box::pin(async move {
+            if self.inner.local.is_some() {
+                return Ok(Route::Local);
             }
+            self.first_answer(preferred, |client, address| async move {
+                match client.inner.pool.shared(&address).await {
+                    Ok(_) => Ok(Route::Remote(address)),
+                    Err(source) => Err(client.no_broker(Some(source))),
+                }
+            })
+            .await
         })
-        .await
     }
 
     /// Sends a request that every broker can answer. It must be safe to repeat, because several may receive it.
-    pub(crate) async fn ask_any(&self, context: &CallContext, request: Request) -> Result<Response, Error> {
-        let wait = self.options().call_wait_max;
-        if self.inner.local.is_some() {
-            return self.exchange(context, &Route::Local, request, wait).await;
-        }
-        self.first_answer(None, |client, address| {
-            let (context, request) = (context.clone(), request.clone());
-            async move {
-                let connected = client.inner.pool.shared(&address).await;
-                connected.map_err(|source| client.no_broker(Some(source)))?;
-                client.exchange(&context, &Route::Remote(address), request, wait).await
+    pub(crate) fn ask_any<'a>(
+        &'a self,
+        context: &'a CallContext,
+        request: Request,
+    ) -> Boxed<'a, Result<Response, Error>> {
+        Box::pin(async move {
+            let wait = self.options().call_wait_max;
+            if self.inner.local.is_some() {
+                return self.exchange(context, &Route::Local, request, wait).await;
             }
+            self.first_answer(None, |client, address| {
+                let (context, request) = (context.clone(), request.clone());
+                async move {
+                    let connected = client.inner.pool.shared(&address).await;
+                    connected.map_err(|source| client.no_broker(Some(source)))?;
+                    client.exchange(&context, &Route::Remote(address), request, wait).await
+                }
+            })
+            .await
         })
-        .await
     }
 
     /// Tries the brokers in turn, without waiting for a silent one, and returns the first success or the last error.

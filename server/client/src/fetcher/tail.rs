@@ -20,6 +20,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::decode::{Decoded, record_bytes};
 use super::fetch::{PartitionAnswer, PartitionFetch};
 use super::{Isolation, Start, refuses_position};
+use crate::Boxed;
 use crate::admin::OffsetSpec;
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Target};
@@ -134,39 +135,41 @@ impl Client {
     ///
     /// # Errors
     /// If a start position cannot be resolved to an offset.
-    pub async fn tail(
-        &self,
-        context: &CallContext,
+    pub fn tail<'a>(
+        &'a self,
+        context: &'a CallContext,
         starts: Vec<(TopicPartition, Start)>,
         options: TailOptions,
-    ) -> Result<Tail, Error> {
-        if starts.len() > PARTITIONS_MAX {
-            return Err(Error::Invalid(format!(
-                "cannot read {} partitions at once: the limit is {PARTITIONS_MAX}",
-                starts.len()
-            )));
-        }
-        let mut idle = BTreeMap::new();
-        for (partition, start) in starts {
-            let resolve = || self.locate(context, &partition, start, options.isolation);
-            let start = retrying(self.options().call_wait_max, resolve).await?;
-            idle.insert(partition, ReadState::at(start));
-        }
-        self.learn_ends(context, &mut idle, options.isolation).await;
-        let (sender, chunks) = mpsc::channel(CHUNKS_WAITING_MAX);
-        let driver = Driver {
-            client: self.clone(),
-            context: context.clone(),
-            options,
-            idle,
-            polls: JoinSet::new(),
-            polls_sent: 0,
-            chunks: sender,
-            room: Arc::new(Semaphore::new(WAITING_BYTES_MAX as usize)),
-        };
-        Ok(Tail {
-            chunks,
-            task: tokio::spawn(driver.run()),
+    ) -> Boxed<'a, Result<Tail, Error>> {
+        Box::pin(async move {
+            if starts.len() > PARTITIONS_MAX {
+                return Err(Error::Invalid(format!(
+                    "cannot read {} partitions at once: the limit is {PARTITIONS_MAX}",
+                    starts.len()
+                )));
+            }
+            let mut idle = BTreeMap::new();
+            for (partition, start) in starts {
+                let resolve = || self.locate(context, &partition, start, options.isolation);
+                let start = retrying(self.options().call_wait_max, resolve).await?;
+                idle.insert(partition, ReadState::at(start));
+            }
+            self.learn_ends(context, &mut idle, options.isolation).await;
+            let (sender, chunks) = mpsc::channel(CHUNKS_WAITING_MAX);
+            let driver = Driver {
+                client: self.clone(),
+                context: context.clone(),
+                options,
+                idle,
+                polls: JoinSet::new(),
+                polls_sent: 0,
+                chunks: sender,
+                room: Arc::new(Semaphore::new(WAITING_BYTES_MAX as usize)),
+            };
+            Ok(Tail {
+                chunks,
+                task: tokio::spawn(driver.run()),
+            })
         })
     }
 
