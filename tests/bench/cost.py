@@ -9,13 +9,17 @@ Run `tests/setup python` and `cargo xtask plugins` first. The builds take turns,
 
 import argparse
 import contextlib
+import ctypes
+import errno
 import json
 import os
 import pathlib
+import platform
 import random
 import re
 import signal
 import statistics
+import struct
 import subprocess
 import sys
 import tempfile
@@ -33,6 +37,8 @@ KEYS, VALUE, MINUTES = 10_000, b"x" * 90, 10
 # A long linger fills every batch, so that the number of requests does not depend on the node's speed.
 PRODUCER = {"batch.size": 16_384, "linger.ms": 1000, "queue.buffering.max.messages": 0, "acks": "all"}
 POLL_SECONDS = 0.25
+PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS, PR_GET_AUXV = 22, 38, 0x41555856
+SECCOMP_MODE_FILTER, SECCOMP_ERRNO, SECCOMP_ALLOW = 2, 0x0005_0000, 0x7FFF_0000
 
 Figures = dict[str, float]
 
@@ -96,6 +102,19 @@ def calls_and_seconds(node: HttpNode, work: Callable[[], object]) -> Figures:
         return {"CPU seconds": seconds, "system calls": int(perf.communicate()[1].strip().split(",")[0])}
 
 
+def hide_auxiliary_vector() -> None:
+    """Makes prctl(PR_GET_AUXV) fail in all children. Its answer points to memory that valgrind has unmapped."""
+    load, jump_if_equal, finish = 0x20, 0x15, 0x06
+    prctl = {"x86_64": 157, "aarch64": 167}[platform.machine()]
+    steps = [(load, 0, 0, 0), (jump_if_equal, 0, 3, prctl), (load, 0, 0, 16), (jump_if_equal, 0, 1, PR_GET_AUXV)]
+    steps += [(finish, 0, 0, SECCOMP_ERRNO | errno.EINVAL), (finish, 0, 0, SECCOMP_ALLOW)]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    libc = ctypes.CDLL(None, use_errno=True)
+    program = struct.pack("HP", len(steps), ctypes.addressof(code))
+    if libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) or libc.prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program):
+        raise OSError(ctypes.get_errno(), "cannot install a seccomp filter")
+
+
 class Node(HttpNode):
     def command(self) -> list[str]:
         return [*self.prefix, *super().command()]
@@ -132,6 +151,8 @@ def main() -> None:
     if pathlib.Path(sys.prefix) != PYTHON.parent.parent:
         os.execv(PYTHON, [PYTHON, *sys.argv])
     os.environ["MILLSTREAM"] = options.builds[0]
+    if options.instructions:
+        hide_auxiliary_vector()
     rounds, records = (1, 400_000) if options.instructions else (7, 2_000_000)
     samples: dict[tuple[str, str], tuple[list[float], list[float]]] = {}
     for _ in range(options.rounds or rounds):
