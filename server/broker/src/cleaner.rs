@@ -16,7 +16,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use model::{Offset, PartitionIndex, TopicName};
+use model::{Gather, Offset, PartitionIndex, TopicName};
 use storage::PartitionLog;
 use storage::compaction::{Backlog, CleanError, CleanedSegment, Cleaning, CleaningLimits, SwapError, Tally, View};
 use tracing::{debug, error, info, warn};
@@ -139,7 +139,7 @@ impl Cleaner {
         let progress = partitions
             .iter()
             .filter_map(|partition| Some((partition.index(), progress(&self.broker, partition)?)));
-        progress.collect()
+        progress.gather()
     }
 
     /// Stops and joins the threads, interrupting any running round.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use metadata::config_keys::Configs;
 use metadata::image::{BrokerRegistration, Image, PartitionImage};
-use model::BrokerId;
+use model::{BrokerId, Gather};
 use protocol::Text;
 
 /// A snapshot of the cluster metadata.
@@ -50,5 +50,5 @@ pub(crate) fn texts(values: &BTreeMap<Text, Text>) -> Configs {
     values
         .iter()
         .map(|(name, value)| (name.to_string(), value.to_string()))
-        .collect()
+        .gather()
 }

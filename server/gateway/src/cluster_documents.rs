@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::admin::{self, BrokerLoad, BrokerState, ClusterState, Elected, Move, PartitionState};
-use model::{BrokerId, TopicName, TopicPartition};
+use model::{BrokerId, Gather, TopicName, TopicPartition};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -210,7 +210,7 @@ impl ClusterStatus {
             .iter()
             .flat_map(|quorum| &quorum.voters)
             .map(|voter| voter.id);
-        let ids: BTreeSet<BrokerId> = state.brokers.keys().copied().chain(voters).collect();
+        let ids: BTreeSet<BrokerId> = state.brokers.keys().copied().chain(voters).gather();
         let nodes = ids
             .into_iter()
             .map(|id| node(state, id, loads.get(&id).copied().unwrap_or_default()));

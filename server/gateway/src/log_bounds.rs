@@ -6,7 +6,7 @@ use std::ops::Range;
 use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::{CallContext, Client, Isolation, Topic};
-use model::TopicPartition;
+use model::{Gather, TopicPartition};
 
 use crate::problem::Problem;
 
@@ -49,7 +49,7 @@ pub(crate) async fn offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, Problem> {
-    let specs = partitions.iter().map(|name| (name.clone(), spec)).collect();
+    let specs = partitions.iter().map(|name| (name.clone(), spec)).gather();
     let mut offsets = BTreeMap::new();
     for (name, found) in client
         .list_available_offsets(context, &specs, Isolation::default())

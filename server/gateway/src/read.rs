@@ -9,7 +9,7 @@ use std::time::Duration;
 use client::admin::{ListedOffset, OffsetSpec};
 use client::{CallContext, Chunk, Client, Error, Isolation, Start, Tail, TailOptions};
 use model::record_batch::Record;
-use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use plugin::calendar::parse_millis;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -128,7 +128,7 @@ impl Selected {
             return Positions::new();
         };
         let position = |index: &PartitionIndex| Some((*index, *cursor.positions.get(index)?));
-        self.offline.iter().filter_map(position).collect()
+        self.offline.iter().filter_map(position).gather()
     }
 }
 
@@ -255,7 +255,7 @@ impl<'a> Reader<'a> {
             From::Latest => self.locate(wanted, OffsetSpec::Latest).await?,
             From::Time(time) => self.locate(wanted, OffsetSpec::Time(*time)).await?,
             From::Offset(offset) => {
-                let positions = wanted.iter().map(|index| (*index, *offset)).collect();
+                let positions = wanted.iter().map(|index| (*index, *offset)).gather();
                 self.within_logs(
                     selected,
                     &Cursor {
@@ -291,8 +291,8 @@ impl<'a> Reader<'a> {
             .iter()
             .filter_map(|(index, found)| Some((*index, found.as_ref()?.leader_epoch?)));
         Ok((
-            listed.iter().map(|(index, found)| (*index, offset(found))).collect(),
-            epochs.collect(),
+            listed.iter().map(|(index, found)| (*index, offset(found))).gather(),
+            epochs.gather(),
         ))
     }
 
@@ -305,7 +305,7 @@ impl<'a> Reader<'a> {
         wanted: &[PartitionIndex],
         spec: OffsetSpec,
     ) -> Result<BTreeMap<PartitionIndex, Option<ListedOffset>>, Problem> {
-        let specs = wanted.iter().map(|index| (self.partition(*index), spec)).collect();
+        let specs = wanted.iter().map(|index| (self.partition(*index), spec)).gather();
         let listed = self
             .client()
             .list_offsets(self.context, &specs, Isolation::default())
@@ -508,7 +508,7 @@ impl PageBuilder {
         };
         let partitions = cursor.positions.iter();
         PageBuilder {
-            partitions: partitions.map(|(index, next)| (*index, part(*next))).collect(),
+            partitions: partitions.map(|(index, next)| (*index, part(*next))).gather(),
             cursor,
             limit,
             bytes: 0,
@@ -587,7 +587,7 @@ impl PageBuilder {
             (index, next)
         });
         let next = Cursor {
-            positions: positions.collect(),
+            positions: positions.gather(),
             ..self.cursor
         };
         RecordPage { records, next }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use client::admin::OffsetSpec;
 use model::record_batch::Record;
-use model::{Offset, PartitionIndex, Timestamp, TopicId};
+use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId};
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -100,7 +100,7 @@ impl Search {
         });
         let selected = reader.select_online(self.partition, &from).await?;
         let offline_positions = match (&from, self.order) {
-            (From::Latest, Order::Newest) => selected.offline.iter().map(|index| (*index, Offset::MAX)).collect(),
+            (From::Latest, Order::Newest) => selected.offline.iter().map(|index| (*index, Offset::MAX)).gather(),
             (From::Earliest | From::Cursor(_), _) => selected.offline_positions(&from),
             // These need an offset from each leader.
             _ => reader
@@ -114,7 +114,7 @@ impl Search {
             (_, Order::Newest) => epochs.clear(),
             (From::Cursor(cursor), Order::Oldest) => {
                 reader.check_not_truncated(cursor, &epochs).await?;
-                epochs = cursor.epochs.clone().into_iter().chain(epochs).collect();
+                epochs = cursor.epochs.clone().into_iter().chain(epochs).gather();
             }
             _ => {}
         }
@@ -125,7 +125,7 @@ impl Search {
         let positions = match from {
             From::Earliest => starts.clone(),
             From::Latest => ends.clone(),
-            From::Offset(offset) => partitions.iter().map(|index| (*index, offset)).collect(),
+            From::Offset(offset) => partitions.iter().map(|index| (*index, offset)).gather(),
             From::Time(time) => reader.list(&partitions, OffsetSpec::Time(time)).await?,
             From::Cursor(cursor) => cursor.positions,
         };
@@ -215,7 +215,7 @@ impl Remaining {
         let positions = self.scans.iter().map(|it| (it.index(), it.position()));
         Cursor {
             all: self.is_whole_topic,
-            positions: positions.chain(self.offline_positions.clone()).collect(),
+            positions: positions.chain(self.offline_positions.clone()).gather(),
             epochs: self.epochs.clone(),
         }
     }

@@ -6,6 +6,7 @@
 pub mod checksum;
 pub mod epoch;
 pub mod error_code;
+mod gather;
 pub mod ids;
 pub mod offset;
 pub mod record_batch;
@@ -15,6 +16,7 @@ pub mod time;
 
 pub use epoch::{ControllerEpoch, LeaderEpoch, ProducerEpoch};
 pub use error_code::ErrorCode;
+pub use gather::Gather;
 pub use ids::{
     BrokerId, DirectoryId, GroupId, PartitionIndex, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
     Uuid,

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use metadata::image::{PartitionImage, TopicImage};
-use model::{BrokerId, ErrorCode, TopicName};
+use model::{BrokerId, ErrorCode, Gather, TopicName};
 use network::{Answer, RequestContext};
 use protocol::Text;
 use protocol::authorized_operations::TOPIC_OPERATIONS;
@@ -35,9 +35,9 @@ pub(crate) fn handle(
             .topics
             .iter()
             .map(|topic| Text::from(topic.name.as_str()))
-            .collect()
+            .gather()
     } else {
-        request.topics.iter().map(|topic| topic.name.clone()).collect()
+        request.topics.iter().map(|topic| topic.name.clone()).gather()
     };
     if let Some(cursor) = &request.cursor
         && (cursor.partition_index < 0 || !(request.topics.is_empty() || names.contains(&cursor.topic_name)))

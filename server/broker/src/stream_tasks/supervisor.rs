@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
 use metadata::image::ConfigResource;
-use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use model::{Gather, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
 use plugin::report::TaskAssignment;
 use plugin::running::{Deployed, TaskPhase};
@@ -210,7 +210,7 @@ impl Supervision {
         let names: BTreeMap<_, _> = processors
             .iter()
             .map(|processor| (&processor.deployed.name, &processor.deployed.deployment))
-            .collect();
+            .gather();
         let mut gone = Vec::new();
         for (key, run) in &mut self.runs {
             if wanted.contains_key(key) {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, Gather, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition};
 use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup as ConsumerGroup};
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
@@ -440,5 +440,5 @@ fn consumer_assignment(assignment: &Assignment) -> BTreeSet<TopicPartition> {
             })
         }))
     });
-    topics.flatten().collect()
+    topics.flatten().gather()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{ErrorCode, TopicPartition};
+use model::{ErrorCode, Gather, TopicPartition};
 use protocol::Response;
 use protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -130,7 +130,7 @@ impl Client {
         moves: &[Move],
         report: impl Fn(usize),
     ) -> Result<(), Error> {
-        let awaited: BTreeSet<&TopicPartition> = moves.iter().map(|it| &it.partition).collect();
+        let awaited: BTreeSet<&TopicPartition> = moves.iter().map(|it| &it.partition).gather();
         let mut reported = 0;
         loop {
             let running = self.list_moves(context).await?;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, Gather, PartitionIndex, TopicName, TopicPartition};
 use network::Peer;
 use protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -119,10 +119,10 @@ pub(super) fn values_from(response: Response) -> BTreeMap<String, Values> {
             .filter_map(|it| Some((it.name.to_string(), it.value.as_deref()?.trim().to_owned())));
         (
             row.resource_name.to_string(),
-            values.filter(|(_, value)| !value.is_empty()).collect(),
+            values.filter(|(_, value)| !value.is_empty()).gather(),
         )
     });
-    rows.collect()
+    rows.gather()
 }
 
 pub(super) fn node_from(row: &DescribeClusterBroker) -> Option<Node> {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{BrokerId, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
+use model::{BrokerId, Gather, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use protocol::Response;
 use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
@@ -208,7 +208,7 @@ async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartiti
     let report = report(&mut session).await;
     let mut part = ClusterSample {
         has_older_release: report.as_ref().is_some_and(|(_, has_faults)| !has_faults),
-        reports: report.map(|(it, _)| (id, it)).into_iter().collect(),
+        reports: report.map(|(it, _)| (id, it)).into_iter().gather(),
         starts: bounds(&mut session, &led, OffsetSpec::Earliest).await,
         ends: bounds(&mut session, &led, OffsetSpec::Latest).await,
         ..ClusterSample::default()
@@ -253,7 +253,7 @@ async fn bounds(session: &mut Session, led: &[TopicPartition], spec: OffsetSpec)
         let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
         rows.filter_map(|row| partition_from(&topic.name, row.partition_index).zip(Offset::from_wire(row.offset)))
     });
-    found.collect()
+    found.gather()
 }
 
 async fn retention(mut session: Session, topics: Vec<TopicName>) -> BTreeMap<TopicName, Retention> {
@@ -344,7 +344,7 @@ async fn descriptions(session: &mut Session, listed: &[ListedGroup]) -> BTreeMap
         let rows = response.groups.iter().filter(|row| row.error_code == 0);
         found.extend(rows.filter_map(|row| Some(consumer_group(&GroupId::new(&row.group_id)?, row))));
     }
-    found.into_iter().map(|it| (it.id.clone(), it)).collect()
+    found.into_iter().map(|it| (it.id.clone(), it)).gather()
 }
 
 fn is_classic(group: &ListedGroup) -> bool {

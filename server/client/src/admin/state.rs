@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
+use model::{
+    BrokerId, DirectoryId, ErrorCode, Gather, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition,
+};
 
 use super::health::ClusterFault;
 use crate::{Error, Node};
@@ -154,7 +156,7 @@ impl ClusterState {
         let entries = self.settings.values().flat_map(|it| &it.voters);
         entries
             .filter_map(|entry| BrokerId::from_wire(entry.split_once('@')?.0.parse().ok()?))
-            .collect()
+            .gather()
     }
 
     /// Whether the broker is unfenced and answered.
@@ -192,11 +194,7 @@ impl ClusterState {
             )
         };
         if partitions.is_empty() {
-            let all: BTreeMap<_, _> = self
-                .partitions
-                .iter()
-                .filter(|(name, _)| name.topic == *topic)
-                .collect();
+            let all: BTreeMap<_, _> = self.partitions.iter().filter(|(name, _)| name.topic == *topic).gather();
             return if all.is_empty() {
                 Err(unknown(format!("topic {topic}")))
             } else {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
 use network::CallError;
 use protocol::Response;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -190,7 +190,7 @@ impl Client {
             });
             Ok(ClusterState {
                 id: response.cluster_id.to_string(),
-                brokers: brokers.collect(),
+                brokers: brokers.gather(),
                 ..ClusterState::default()
             })
         })
@@ -254,7 +254,7 @@ impl Client {
             }
         }
         let settings = asked.join_all().await;
-        (quorum, settings.into_iter().flatten().collect())
+        (quorum, settings.into_iter().flatten().gather())
     }
 
     async fn node_settings(&self, context: &CallContext, route: &Route, id: BrokerId) -> Option<NodeSettings> {
@@ -343,7 +343,7 @@ fn topics_where(state: &ClusterState, concerned: fn(&PartitionState) -> bool) ->
         .iter()
         .filter(|(_, it)| concerned(it))
         .map(|(name, _)| name.topic.clone())
-        .collect()
+        .gather()
 }
 
 fn add_moves(state: &mut ClusterState, moves: Vec<Move>) {

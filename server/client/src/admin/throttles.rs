@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, TopicName};
+use model::{BrokerId, Gather, TopicName};
 
 use super::configs::{ConfigChange, ConfigResource};
 use super::plan::Move;
@@ -55,14 +55,14 @@ impl Client {
     /// An error from the controller or from [`Client::call`].
     pub async fn clear_throttles(&self, context: &CallContext, moves: Option<&[Move]>) -> Result<(), Error> {
         let state = self.planning_state(context).await?;
-        let topics: BTreeSet<TopicName> = state.partitions.keys().map(|name| name.topic.clone()).collect();
+        let topics: BTreeSet<TopicName> = state.partitions.keys().map(|name| name.topic.clone()).gather();
         let request = values_request(topics.iter().cloned().map(ConfigResource::Topic), &THROTTLED_REPLICAS);
         let mut throttled = self
             .administer(context, Target::AnyBroker, request, |it| Ok(values_from(it)))
             .await?;
         throttled.retain(|_, values| !values.is_empty());
         let mut done = moves.map_or(topics, |moves| {
-            moves.iter().map(|it| it.partition.topic.clone()).collect()
+            moves.iter().map(|it| it.partition.topic.clone()).gather()
         });
         for (name, _) in state.partitions.iter().filter(|(_, partition)| partition.is_moving()) {
             done.remove(&name.topic);
@@ -102,11 +102,11 @@ fn unset(keys: [&str; 2]) -> [ConfigChange; 2] {
 
 /// The sending and the receiving replicas of each topic in `moves`, including those of its earlier moves.
 fn throttled_replicas(state: &ClusterState, moves: &[Move]) -> BTreeMap<TopicName, [String; 2]> {
-    let planned: BTreeMap<_, _> = moves.iter().map(|it| (&it.partition, &it.to)).collect();
+    let planned: BTreeMap<_, _> = moves.iter().map(|it| (&it.partition, &it.to)).gather();
     let mut lists: BTreeMap<&TopicName, [Vec<String>; 2]> = moves
         .iter()
         .map(|it| (&it.partition.topic, Default::default()))
-        .collect();
+        .gather();
     for (name, partition) in &state.partitions {
         if let Some([leaders, followers]) = lists.get_mut(&name.topic)
             && (partition.is_moving() || planned.contains_key(name))
@@ -125,7 +125,7 @@ fn throttled_replicas(state: &ClusterState, moves: &[Move]) -> BTreeMap<TopicNam
     lists
         .into_iter()
         .map(|(topic, sides)| (topic.clone(), sides.map(text)))
-        .collect()
+        .gather()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{PartitionIndex, TopicName, TopicPartition};
+use model::{Gather, PartitionIndex, TopicName, TopicPartition};
 use protocol::messages::consumer_protocol_assignment::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 use protocol::{EncodeError, Message, Reader, Text, Writer};
@@ -28,7 +28,7 @@ pub(super) fn subscribed_topics(bytes: &Bytes) -> Option<BTreeSet<TopicName>> {
             .topics
             .iter()
             .filter_map(|name| TopicName::new(name).ok())
-            .collect(),
+            .gather(),
     )
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn assigned_partitions(bytes: &Bytes) -> Option<BTreeSet<TopicPartiti
             })
         }))
     });
-    Some(topics.flatten().collect())
+    Some(topics.flatten().gather())
 }
 
 fn encode<M: Message>(message: &M) -> Result<Bytes, EncodeError> {

@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::group_member::{Commit, Membership};
 use client::{CallContext, Client, Error, Isolation, Start};
-use model::{ErrorCode, TopicName, TopicPartition};
+use model::{ErrorCode, Gather, TopicName, TopicPartition};
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -267,7 +267,7 @@ impl Consumer {
         }
         let _turn = self.offsets_turn.lock().await;
         let (lacking, membership) = self.view(|state| (state.progress.without_position(), state.membership.clone()));
-        let specs = lacking.into_iter().map(|partition| (partition, spec)).collect();
+        let specs = lacking.into_iter().map(|partition| (partition, spec)).gather();
         let listed = self
             .client
             .list_available_offsets(&self.context, &specs, Isolation::default())

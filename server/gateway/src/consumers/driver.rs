@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::group_member::{Membership, StaticMember};
 use client::{Error, GroupMemberOptions};
-use model::{ErrorCode, TopicName, TopicPartition};
+use model::{ErrorCode, Gather, TopicName, TopicPartition};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -189,11 +189,11 @@ impl Driver<'_> {
         };
         let epochs = committed.iter();
         let epochs = epochs.filter_map(|(partition, it)| Some((partition.clone(), it.leader_epoch?)));
-        let epochs = epochs.collect();
+        let epochs = epochs.gather();
         let committed = committed
             .into_iter()
             .map(|(partition, it)| (partition, it.offset))
-            .collect();
+            .gather();
         self.consumer.update(|state| {
             state.progress.assign(partitions, &committed);
             state.progress.note_committed_epochs(&epochs);
@@ -262,6 +262,6 @@ impl Driver<'_> {
 /// A complex pattern over thousands of topics takes too long for a runtime thread.
 async fn matching(pattern: &Pattern, counts: &PartitionCounts) -> BTreeSet<TopicName> {
     let (pattern, counts) = (pattern.clone(), counts.clone());
-    let select = move || counts.keys().filter(|topic| pattern.matches(topic)).cloned().collect();
+    let select = move || counts.keys().filter(|topic| pattern.matches(topic)).cloned().gather();
     tokio::task::spawn_blocking(select).await.unwrap_or_default()
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
+use model::{Gather, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 /// The next offset to read in each partition.
 pub(super) type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -61,7 +61,7 @@ impl Progress {
                 kept.copied().unwrap_or(Marks::at(committed, committed)),
             )
         });
-        self.partitions = partitions.collect();
+        self.partitions = partitions.gather();
         let topics = self.topics();
         self.topic_ids.retain(|topic, _| topics.contains(topic));
     }
@@ -85,7 +85,7 @@ impl Progress {
     }
 
     pub(super) fn topics(&self) -> BTreeSet<TopicName> {
-        self.assigned().map(|partition| partition.topic.clone()).collect()
+        self.assigned().map(|partition| partition.topic.clone()).gather()
     }
 
     pub(super) fn assigned(&self) -> impl Iterator<Item = &TopicPartition> {
@@ -140,7 +140,7 @@ impl Progress {
             .filter(|(partition, offset)| self.has_sent(partition, **offset));
         reached
             .filter_map(|(partition, _)| Some((partition.clone(), self.partitions.get(partition)?.epoch?)))
-            .collect()
+            .gather()
     }
 
     pub(super) fn note_epochs(&mut self, epochs: &Epochs) {
@@ -209,7 +209,7 @@ impl Progress {
         let partitions = self.partitions.iter();
         partitions
             .filter_map(|(partition, marks)| Some((partition.clone(), mark(marks)?)))
-            .collect()
+            .gather()
     }
 
     fn apply(&mut self, offsets: &Offsets, change: impl Fn(&mut Marks, Option<Offset>)) {

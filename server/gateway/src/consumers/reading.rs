@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::{Error, FetchLimits, Fetched, Isolation, Start, TailOptions};
 use model::record_batch::Record;
-use model::{ErrorCode, LeaderEpoch, TopicPartition};
+use model::{ErrorCode, Gather, LeaderEpoch, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::consumer::{Consumer, State};
@@ -217,7 +217,7 @@ impl Consumer {
         let specs = positions
             .keys()
             .map(|partition| (partition.clone(), OffsetSpec::Latest))
-            .collect();
+            .gather();
         let mut ends = self
             .client
             .list_available_offsets(&self.context, &specs, Isolation::default())

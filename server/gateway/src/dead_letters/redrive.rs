@@ -17,7 +17,7 @@ use std::ops::Range;
 use axum::http::StatusCode;
 use client::admin::ConfigResource;
 use client::{CallContext, Client, ProduceRecord};
-use model::{ErrorCode, TopicName, TopicPartition};
+use model::{ErrorCode, Gather, TopicName, TopicPartition};
 use plugin::ProcessorName;
 use plugin::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
 use plugin::running::Deployed;
@@ -131,7 +131,7 @@ impl<'a> Redrive<'a> {
     pub(crate) async fn apply(mut self, writer: &mut Writer<'_>) -> Result<Redriven, Problem> {
         let Deployed { name, deployment, .. } = self.deployed;
         if !self.copies.is_empty() {
-            let written: BTreeSet<_> = self.copies.iter().filter_map(|it| it.partition).collect();
+            let written: BTreeSet<_> = self.copies.iter().filter_map(|it| it.partition).gather();
             self.input.retain(|name, _| written.contains(&name.partition));
             self.intent.attempts.truncate(ATTEMPTS_MAX - 1);
             self.intent.attempts.push(ends(&self.input));
@@ -260,5 +260,5 @@ fn ends(bounds: &Bounds) -> Offsets {
     bounds
         .iter()
         .map(|(name, offsets)| (name.partition.get(), offsets.end))
-        .collect()
+        .gather()
 }

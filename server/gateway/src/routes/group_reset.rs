@@ -10,7 +10,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::{CallContext, Client};
-use model::{ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicPartition};
+use model::{ErrorCode, Gather, GroupId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -369,7 +369,7 @@ async fn apply(client: &Client, context: &CallContext, id: &GroupId, changes: &C
     let offsets = changes
         .iter()
         .map(|(name, it)| (name.clone(), Offset::new(it.new)))
-        .collect();
+        .gather();
     let outcomes = client.alter_group_offsets(context, id, &offsets).await?;
     match outcomes.into_values().find_map(Result::err) {
         Some(error) if error.code() == ErrorCode::UnknownMemberId => Err(has_members(id)),

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use client::Isolation;
 use client::admin::{GroupDescription, OffsetSpec};
-use model::{TopicName, TopicPartition};
+use model::{Gather, TopicName, TopicPartition};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -136,12 +136,12 @@ pub(crate) async fn describe(
     let description = client.describe_group(&context, &id).await?;
     let committed = client.group_offsets(&context, &id, None, false).await?;
     let readers = readers(&description);
-    let partitions: BTreeSet<&TopicPartition> = committed.keys().chain(readers.keys().copied()).collect();
+    let partitions: BTreeSet<&TopicPartition> = committed.keys().chain(readers.keys().copied()).gather();
     let specs = partitions
         .iter()
         .map(|partition| ((*partition).clone(), OffsetSpec::Latest));
     let ends = client
-        .list_available_offsets(&context, &specs.collect(), Isolation::default())
+        .list_available_offsets(&context, &specs.gather(), Isolation::default())
         .await;
     let offsets: Vec<GroupOffset> = partitions
         .into_iter()
@@ -187,7 +187,7 @@ pub(super) fn readers(group: &GroupDescription) -> BTreeMap<&TopicPartition, &st
                 .iter()
                 .map(|partition| (partition, member.id.as_str()))
         })
-        .collect()
+        .gather()
 }
 
 pub(super) fn members(group: &GroupDescription) -> Vec<Member> {

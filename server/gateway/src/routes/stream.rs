@@ -23,7 +23,7 @@ use bytes::Bytes;
 use client::{CallContext, Chunk, Tail};
 use futures_util::stream::unfold;
 use model::record_batch::Record;
-use model::{Offset, PartitionIndex, TopicId, TopicName};
+use model::{Gather, Offset, PartitionIndex, TopicId, TopicName};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -208,7 +208,7 @@ impl Stream {
     fn ping(&mut self) -> Bytes {
         self.next_ping = Instant::now() + PING_AFTER;
         let ends = self.ends.iter().map(|(index, end)| (index.get(), end.get()));
-        let tail = ends.collect();
+        let tail = ends.gather();
         let data = serde_json::to_string(&Ping { tail: &tail }).expect("numbers are plain data");
         let mut text = String::new();
         write_event(&mut text, Some(&self.event_id()), "ping", &data);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::admin::{ClusterSample, Commit, GroupDescription, GroupSample};
-use model::{TopicName, TopicPartition};
+use model::{Gather, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -131,7 +131,7 @@ impl Groups {
             group.beyond_end.extend(lost_commits(found, sample));
             let (written, read) = group.current.observe(found, &group.beyond_end, topics, tick);
             let beyond_end = group.current.positions.iter().filter(|it| it.is_beyond_end);
-            group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).collect();
+            group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).gather();
             if group.current.members() > 0 || read > Some(0) {
                 group.active_at = Some(tick.now);
             }
@@ -169,7 +169,7 @@ impl Group {
         let Some(before) = &self.current.description else {
             return;
         };
-        let present: BTreeSet<&str> = after.members.iter().map(|it| it.id.as_str()).collect();
+        let present: BTreeSet<&str> = after.members.iter().map(|it| it.id.as_str()).gather();
         let cut = |text: &str| text[..text.floor_char_boundary(DEPARTED_NAME_BYTES_MAX)].to_owned();
         for member in before.members.iter().filter(|it| !present.contains(it.id.as_str())) {
             self.departed.truncate(DEPARTED_MAX - 1);
@@ -337,7 +337,7 @@ impl GroupFigures {
     fn list_topics(&mut self, found: &GroupSample, topics: &mut Topics) {
         let assigned = found.description.members.iter().flat_map(|it| &it.assignment);
         let partitions = found.committed.iter().map(|(partition, _)| partition).chain(assigned);
-        let names: BTreeSet<&TopicName> = partitions.map(|it| &it.topic).collect();
+        let names: BTreeSet<&TopicName> = partitions.map(|it| &it.topic).gather();
         self.topics = names.into_iter().cloned().collect();
         for name in &self.topics {
             if let Some(topic) = topics.by_name.get_mut(name.as_str()) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::admin::{ClusterSample, PartitionState, Retention};
-use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, Gather, Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use super::meter::{Meter, Tick, complete_sum, known_sum};
@@ -81,7 +81,7 @@ impl Topics {
             topic.observe(name, sample, tick);
             (name.to_string(), topic)
         });
-        self.by_name = topics.collect();
+        self.by_name = topics.gather();
     }
 
     pub(super) fn record(&mut self, tick: Tick) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use model::BrokerId;
+use model::{BrokerId, Gather};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -261,7 +261,7 @@ pub(crate) async fn describe(
 
 fn partitions(stats: &Stats, group: &GroupFigures) -> Vec<PartitionLag> {
     let readers = group.description.as_ref().map(readers).unwrap_or_default();
-    let mut positions: BTreeMap<_, _> = readers.keys().map(|name| (*name, None)).collect();
+    let mut positions: BTreeMap<_, _> = readers.keys().map(|name| (*name, None)).gather();
     positions.extend(group.positions.iter().map(|it| (&it.partition, Some(it))));
     let rows = positions.into_iter().map(|(name, position)| {
         let log = stats.topics.partition(name);

@@ -3,7 +3,7 @@
 use axum::Json;
 use client::Isolation;
 use client::admin::{GroupDescription, GroupMemberDescription, OffsetSpec};
-use model::{ErrorCode, GroupId, TopicPartition};
+use model::{ErrorCode, Gather, GroupId, TopicPartition};
 use serde_json::{Value, json};
 
 use super::scope::{Answer, List, Resource, Scope, not_found};
@@ -147,7 +147,7 @@ async fn measure<'a>(
     let specs = offsets
         .keys()
         .map(|partition| (partition.clone(), OffsetSpec::Latest))
-        .collect();
+        .gather();
     let mut ends = scope
         .client()
         .list_available_offsets(&scope.context, &specs, Isolation::default())
