@@ -58,4 +58,5 @@ mod fake_plugins;
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 pub use gateway::{Build, Figure, Figures, GatewayParts, Limits, Readiness};
 pub use hosts::AllowedHosts;
+pub use routes::ManagementRoutes;
 pub use server::{ProbeParts, Server, serve};

@@ -85,7 +85,84 @@ macro_rules! route {
     };
 }
 
-pub(crate) fn table() -> Vec<Route> {
+/// The routes that handle records, or that programs and the web UI poll.
+pub(crate) fn busy_routes() -> Vec<Route> {
+    vec![
+        route!("/api/v1/topics", get(topics::list), post(topics::create)),
+        route!("/api/v1/topics/{topic}", get(topics::describe), delete(topics::delete)),
+        route!(
+            "/api/v1/topics/{topic}/records",
+            get(consume::consume),
+            post(produce::produce),
+            delete(truncate::truncate)
+        ),
+        route!(
+            "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
+            get(record::read)
+        ),
+        route!("/api/v1/topics/{topic}/search", get(search::search)),
+        route!("/api/v1/topics/{topic}/export", get(export::export)),
+        route!("/api/v1/topics/{topic}/timeline", get(timeline::timeline)),
+        route!("/api/v1/groups", get(groups::list)),
+        route!(
+            "/api/v1/groups/{group}/consumers/{name}",
+            get(consumers::describe),
+            delete(consumers::delete)
+        )
+        .forwarded(),
+        route!("/api/v1/groups/{group}/consumers/{name}/poll", post(consumers::poll)).forwarded(),
+        route!(
+            "/api/v1/groups/{group}/consumers/{name}/commit",
+            post(consumers::commit)
+        )
+        .forwarded(),
+        route!("/api/v1/processors", get(processors::list)),
+        route!("/api/v1/processors/{name}/status", get(processor_status::status)),
+        route!("/api/v1/processors/{name}/state", get(processor_state::read)),
+        route!("/api/v1/processors/{name}/logs", get(processor_logs::logs)),
+        route!("/api/v1/processors/{name}/rejections", get(rejections::list)),
+        route!("/api/v1/stats/overview", get(stats::overview::overview)),
+        route!("/api/v1/stats/history", get(stats::overview::history)),
+        route!("/api/v1/stats/topics", get(stats::topics::list)),
+        route!("/api/v1/stats/topics/{topic}", get(stats::topics::describe)),
+        route!("/api/v1/stats/groups", get(stats::groups::list)),
+        route!("/api/v1/stats/groups/{group}", get(stats::groups::describe)),
+        route!("/api/v1/stats/processors", get(stats::processors::list)),
+        route!("/health/live", get(operations::live), options(operations::live_options)),
+        route!(
+            "/health/ready",
+            get(operations::ready),
+            options(operations::ready_options)
+        ),
+        route!("/metrics", get(operations::metrics)),
+        route!("/", get(ui::root)),
+        route!("/ui", get(ui::without_slash)),
+        route!("/ui/", get(ui::page)),
+        route!("/ui/{*path}", get(ui::file)),
+    ]
+}
+
+/// The routes that mostly wait for other nodes or for people.
+pub struct ManagementRoutes {
+    pub(crate) native: Vec<Route>,
+    rest_proxy: rest_proxy::Routes,
+}
+
+impl ManagementRoutes {
+    /// The crate that calls this compiles the handlers, because it is `inline` and they are `async`. See the crate
+    /// `management-routes`.
+    #[inline]
+    #[must_use]
+    pub fn compile_here() -> Self {
+        ManagementRoutes {
+            native: management_routes(),
+            rest_proxy: rest_proxy::management_routes(),
+        }
+    }
+}
+
+#[inline]
+fn management_routes() -> Vec<Route> {
     vec![
         route!("/api/v1/cluster", get(cluster::describe)),
         route!("/api/v1/cluster/status", get(cluster::status)),
@@ -110,8 +187,6 @@ pub(crate) fn table() -> Vec<Route> {
             delete(replicas::undrain)
         ),
         route!("/api/v1/cluster/elections", post(replicas::elect)),
-        route!("/api/v1/topics", get(topics::list), post(topics::create)),
-        route!("/api/v1/topics/{topic}", get(topics::describe), delete(topics::delete)),
         route!("/api/v1/topics/{topic}/partitions", post(topics::add_partitions)),
         route!("/api/v1/topics/{topic}/usage", get(topic_usage::usage)),
         route!(
@@ -119,33 +194,7 @@ pub(crate) fn table() -> Vec<Route> {
             get(configs::describe),
             patch(configs::alter)
         ),
-        route!(
-            "/api/v1/topics/{topic}/records",
-            get(consume::consume),
-            post(produce::produce),
-            delete(truncate::truncate)
-        ),
-        route!(
-            "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
-            get(record::read)
-        ),
-        route!("/api/v1/topics/{topic}/search", get(search::search)),
-        route!("/api/v1/topics/{topic}/export", get(export::export)),
-        route!("/api/v1/topics/{topic}/timeline", get(timeline::timeline)),
-        route!("/api/v1/groups", get(groups::list)),
         route!("/api/v1/groups/{group}", get(groups::describe), delete(groups::delete)),
-        route!(
-            "/api/v1/groups/{group}/consumers/{name}",
-            get(consumers::describe),
-            delete(consumers::delete)
-        )
-        .forwarded(),
-        route!("/api/v1/groups/{group}/consumers/{name}/poll", post(consumers::poll)).forwarded(),
-        route!(
-            "/api/v1/groups/{group}/consumers/{name}/commit",
-            post(consumers::commit)
-        )
-        .forwarded(),
         route!("/api/v1/groups/{group}/reset", post(group_reset::reset)),
         route!("/api/v1/modules", get(modules::list), post(modules::upload)),
         route!(
@@ -153,7 +202,6 @@ pub(crate) fn table() -> Vec<Route> {
             get(modules::describe),
             delete(modules::delete)
         ),
-        route!("/api/v1/processors", get(processors::list)),
         route!(
             "/api/v1/processors/{name}",
             get(processors::describe),
@@ -172,11 +220,7 @@ pub(crate) fn table() -> Vec<Route> {
         ),
         route!("/api/v1/processors/{name}/shadow/promote", post(shadow::promote)),
         route!("/api/v1/processors/{name}/shadow/comparison", get(comparison::compare)),
-        route!("/api/v1/processors/{name}/status", get(processor_status::status)),
-        route!("/api/v1/processors/{name}/state", get(processor_state::read)),
         route!("/api/v1/processors/{name}/test", post(processor_trial::test)),
-        route!("/api/v1/processors/{name}/logs", get(processor_logs::logs)),
-        route!("/api/v1/processors/{name}/rejections", get(rejections::list)),
         route!("/api/v1/processors/{name}/redrive", post(rejections::redrive)),
         route!(
             "/api/v1/topics/{topic}/plugins",
@@ -184,51 +228,39 @@ pub(crate) fn table() -> Vec<Route> {
             put(topic_plugins::bind),
             delete(topic_plugins::unbind)
         ),
-        route!("/api/v1/stats/overview", get(stats::overview::overview)),
-        route!("/api/v1/stats/history", get(stats::overview::history)),
-        route!("/api/v1/stats/topics", get(stats::topics::list)),
-        route!("/api/v1/stats/topics/{topic}", get(stats::topics::describe)),
-        route!("/api/v1/stats/groups", get(stats::groups::list)),
-        route!("/api/v1/stats/groups/{group}", get(stats::groups::describe)),
-        route!("/api/v1/stats/processors", get(stats::processors::list)),
-        route!("/health/live", get(operations::live), options(operations::live_options)),
-        route!(
-            "/health/ready",
-            get(operations::ready),
-            options(operations::ready_options)
-        ),
-        route!("/metrics", get(operations::metrics)),
         route!("/openapi.json", get(docs::document)),
         route!("/docs", get(docs::page)),
         route!("/docs/{file}", get(docs::asset)),
-        route!("/", get(ui::root)),
-        route!("/ui", get(ui::without_slash)),
-        route!("/ui/", get(ui::page)),
-        route!("/ui/{*path}", get(ui::file)),
     ]
 }
 
 /// The router with its middleware.
-pub(crate) fn router(gateway: Gateway) -> Router {
+pub(crate) fn router(gateway: Gateway, management: ManagementRoutes) -> Router {
     let to_owner = middleware::from_fn_with_state(gateway.clone(), forwarding::to_owner);
-    native_router(|methods| methods.route_layer(to_owner.clone()))
-        .merge(rest_proxy::router(&gateway))
+    native_router(management.native, |methods| methods.route_layer(to_owner.clone()))
+        .merge(rest_proxy::router(&gateway, management.rest_proxy))
         .fallback(no_route)
         .layer(middleware::from_fn_with_state(gateway.clone(), guard::finish))
         .with_state(gateway)
 }
 
-fn native_router(forward: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>) -> Router<Gateway> {
-    table().into_iter().fold(Router::new(), |router, route| {
-        let methods = match route.is_forwarded {
-            true => forward(route.methods),
-            false => route.methods,
-        };
-        router.route(
-            route.path,
-            methods.route_layer(middleware::from_fn(guard::require_content_type)),
-        )
-    })
+fn native_router(
+    management: Vec<Route>,
+    forward: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>,
+) -> Router<Gateway> {
+    busy_routes()
+        .into_iter()
+        .chain(management)
+        .fold(Router::new(), |router, route| {
+            let methods = match route.is_forwarded {
+                true => forward(route.methods),
+                false => route.methods,
+            };
+            router.route(
+                route.path,
+                methods.route_layer(middleware::from_fn(guard::require_content_type)),
+            )
+        })
 }
 
 async fn no_route(request: Request) -> Result<Response, Problem> {

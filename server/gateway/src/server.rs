@@ -24,7 +24,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionAddresses;
-use crate::routes;
+use crate::routes::{self, ManagementRoutes};
 pub use probes::ProbeParts;
 use probes::Probes;
 pub(crate) use probes::{PROMETHEUS_TEXT, check_ready};
@@ -52,7 +52,7 @@ pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch
         allowed_hosts: parts.allowed_hosts.clone(),
     };
     let mut server = Server::start(listeners, probes, stop)?;
-    server.open(parts);
+    server.open(parts, ManagementRoutes::compile_here());
     server.stopped().await;
     Ok(())
 }
@@ -91,12 +91,12 @@ impl Server {
     }
 
     /// Serves the whole API from now on, also on the connections that are open.
-    pub fn open(&mut self, parts: GatewayParts) {
+    pub fn open(&mut self, parts: GatewayParts, management: ManagementRoutes) {
         if self.tasks.is_empty() {
             return;
         }
         let gateway: Gateway = Arc::new(Shared::new(parts, self.stop.clone()));
-        let router = routes::router(gateway.clone());
+        let router = routes::router(gateway.clone(), management);
         self.front.api.send_replace(Some((gateway.clone(), router)));
         let mut stop = self.stop.clone();
         self.tasks

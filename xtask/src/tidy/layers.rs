@@ -75,6 +75,7 @@ const LAYERS: &[Layer] = &[
         "gateway",
         &["model", "metadata", "plugin", "registry", "client", "schema-attributes"],
     ),
+    shell("management-routes", &["gateway"]),
     shell("cli", &["model", "plugin", "streams", "wasm", "client", "gateway"]),
     Layer {
         name: "millstream",

@@ -57,7 +57,10 @@ fn frame() -> OpenApi {
 /// The OpenAPI 3.1.0 document of the HTTP API.
 fn openapi() -> OpenApi {
     let mut router = OpenApiRouter::with_openapi(frame());
-    for route in routes::table() {
+    for route in routes::busy_routes()
+        .into_iter()
+        .chain(routes::ManagementRoutes::compile_here().native)
+    {
         assert_eq!(Vec::from_iter(route.documentation.1.paths.keys()), [route.path]);
         router = router.routes(route.documentation);
     }

@@ -16,17 +16,21 @@ use crate::gateway::Gateway;
 use crate::guard;
 
 pub(super) use v2::root_for;
+pub(super) use v3::management_routes;
+
+pub(super) type Routes = Vec<(&'static str, axum::routing::MethodRouter<Gateway>)>;
 
 const V3_PREFIXES: [&str; 2] = ["/v3/clusters", "/kafka/v3/clusters"];
 const INSTANCE_PREFIX: &str = "/consumers/{group}/instances/{instance}";
 
-pub(super) fn router(gateway: &Gateway) -> Router<Gateway> {
+pub(super) fn router(gateway: &Gateway, mut v3_routes: Routes) -> Router<Gateway> {
     let to_owner = middleware::from_fn_with_state(gateway.clone(), forwarding::to_owner);
     let instances = v2::instance_routes()
         .into_iter()
         .map(|(path, methods)| (path, methods.route_layer(to_owner.clone())));
     let mut tables = vec![("", v2::routes()), (INSTANCE_PREFIX, instances.collect())];
-    tables.extend(V3_PREFIXES.map(|prefix| (prefix, v3::routes())));
+    v3_routes.extend(v3::produce_routes());
+    tables.extend(V3_PREFIXES.map(|prefix| (prefix, v3_routes.clone())));
     let mut router = Router::new();
     for (prefix, routes) in tables {
         for (path, methods) in routes {
@@ -57,7 +61,7 @@ mod tests {
         let tables = [
             ("", v2::routes()),
             (INSTANCE_PREFIX, v2::instance_routes()),
-            (V3_PREFIXES[0], v3::routes()),
+            (V3_PREFIXES[0], [management_routes(), v3::produce_routes()].concat()),
         ];
         let routed = tables
             .iter()

@@ -186,7 +186,7 @@ fn documented() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn every_path_of_the_router_is_documented_and_the_reverse() {
-    let router = super::native_router(|methods| methods);
+    let router = super::native_router(super::management_routes(), |methods| methods);
     // The router does not list its paths in any other way.
     let shown = format!("{router:?}");
     let routed: BTreeSet<String> = shown

@@ -59,7 +59,7 @@ impl Http {
 
     /// Serves the whole API.
     pub(super) fn open(&mut self, parts: GatewayParts) {
-        self.server.open(parts);
+        self.server.open(parts, management_routes::compiled());
     }
 
     /// Reports what a starting node waits for, or with `None` that it is ready.

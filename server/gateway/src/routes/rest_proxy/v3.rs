@@ -13,7 +13,16 @@ use axum::routing::{MethodRouter, get, post};
 
 use crate::gateway::Gateway;
 
-pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
+pub(super) fn produce_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
+    vec![
+        ("/{cluster}/topics/{topic}/records", post(produce::stream)),
+        ("/{cluster}/topics/{topic}/records:batch", post(produce::batch)),
+    ]
+}
+
+/// See [`ManagementRoutes::compile_here`](crate::ManagementRoutes::compile_here) for `inline`.
+#[inline]
+pub(crate) fn management_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     let mut routes = vec![
         ("", get(cluster::list)),
         ("/{cluster}", get(cluster::describe)),
@@ -33,6 +42,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     routes
 }
 
+#[inline]
 fn topic_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     vec![
         ("/{cluster}/topics", get(topics::list).post(topics::create)),
@@ -42,8 +52,6 @@ fn topic_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
                 .patch(topics::add_partitions)
                 .delete(topics::delete),
         ),
-        ("/{cluster}/topics/{topic}/records", post(produce::stream)),
-        ("/{cluster}/topics/{topic}/records:batch", post(produce::batch)),
         ("/{cluster}/topics/{topic}/partitions", get(partitions::list)),
         (
             "/{cluster}/topics/{topic}/partitions/{partition}",
@@ -76,6 +84,7 @@ fn topic_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     ]
 }
 
+#[inline]
 fn config_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     let one = || get(configs::describe).put(configs::set).delete(configs::reset);
     vec![
@@ -93,6 +102,7 @@ fn config_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     ]
 }
 
+#[inline]
 fn group_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     vec![
         ("/{cluster}/consumer-groups", get(groups::list)),
