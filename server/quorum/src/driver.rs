@@ -14,7 +14,7 @@ use model::{Monotonic, Timestamp};
 use network::{CallError, Pool};
 use protocol::Response;
 use raft::{Address, CallId, RequestId, SendError, SnapshotId};
-use storage::{Disk, SyncDone};
+use storage::{Disk, GuardedDisk, RealDisk, SyncDone};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
@@ -50,7 +50,13 @@ pub struct Quorum {
 ///
 /// # Errors
 /// See [`Node::open`].
-pub fn start<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Result<Quorum, NodeError> {
+// A generic function would be compiled by its caller, at a level that takes longer.
+#[inline(never)]
+pub fn start(disk: GuardedDisk<RealDisk>, log_directory: &Path, options: NodeOptions) -> Result<Quorum, NodeError> {
+    start_on(disk, log_directory, options)
+}
+
+fn start_on<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Result<Quorum, NodeError> {
     let clock = Clock(Instant::now());
     let mut node = Node::open(disk, log_directory, options.clone(), clock.now())?;
     node.settle(clock.now())?;

@@ -11,7 +11,7 @@ use crate::node::tests::{create, directory, formatted, options, register};
 
 /// A node whose broker 1 is unfenced.
 async fn running(disk: &SimDisk, directory_id: Uuid, incarnation: u8) -> Quorum {
-    let quorum = start(disk.clone(), &directory(), options(directory_id, incarnation)).unwrap();
+    let quorum = start_on(disk.clone(), &directory(), options(directory_id, incarnation)).unwrap();
     let handle = quorum.handle();
     let Ok(Response::BrokerRegistration(registered)) = handle.call(register(incarnation), 4).await else {
         panic!("registration")
