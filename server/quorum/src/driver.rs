@@ -50,8 +50,7 @@ pub struct Quorum {
 ///
 /// # Errors
 /// See [`Node::open`].
-// A generic function would be compiled by its caller, at a level that takes longer.
-#[inline(never)]
+#[inline(never)] // Otherwise the caller compiles the whole node, at a level that takes longer.
 pub fn start(disk: GuardedDisk<RealDisk>, log_directory: &Path, options: NodeOptions) -> Result<Quorum, NodeError> {
     start_on(disk, log_directory, options)
 }
