@@ -148,8 +148,8 @@ impl ProcessorStatus {
             incomplete(
                 "deleted_unread",
                 "has missed records",
-                format!("{count} of its input records were deleted before it read them. The results lack them."),
-                "Raise the input's retention, or keep the processor's lag lower. This fault is shown for 24 hours.",
+                format!("In total, {count} of its input records were deleted before it read them. The results lack them."),
+                "Raise the input's retention, or keep the processor's lag lower. This fault ends 24 hours after the last loss.",
             )
         })
     }
@@ -220,8 +220,8 @@ impl ProcessorStatus {
         )?;
         let remedy = match self.deployed.deployment.operation.join.as_ref()? {
             JoinSpec::StreamTable { .. } => {
-                "Check that both topics write their keys alike. A record joins only table rows with an earlier time, so check \
-                 the times too: a table that was loaded after its stream has later timestamps."
+                "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
+                 records miss a table that was loaded after them."
             }
             _ => {
                 "Check that both topics write their keys alike, and that `before` and `after` cover the time between partners."
@@ -368,6 +368,28 @@ mod tests {
             assert_eq!(remedy.is_some(), to_copy.is_some(), "{customers} {shifts:?}");
             assert!(remedy.unwrap_or_default().starts_with(to_copy.unwrap_or_default()));
         }
+    }
+
+    #[test]
+    fn the_worst_task_gives_the_fault() {
+        let (mut status, reason) = (join(3, ""), || "the cause".to_owned());
+        status.tasks[0].phase = TaskPhase::BackingOff { reason: reason() };
+        assert_eq!(codes(&status, 0), ["processor_retrying"]);
+        status.tasks[1].is_rejecting = true;
+        assert_eq!(codes(&status, 0), ["processor_rejecting"]);
+        status.tasks[2].phase = TaskPhase::Stopped { reason: reason() };
+        assert_eq!(codes(&status, 0), ["processor_failed"]);
+        assert_eq!(status.task_fault().unwrap().detail, "Partition 2: the cause.");
+    }
+
+    #[test]
+    fn a_pause_hides_a_retry_but_not_a_stopped_task() {
+        let (mut status, reason) = (join(2, ""), || "the cause".to_owned());
+        std::sync::Arc::make_mut(&mut status.deployed.deployment).paused = true;
+        status.tasks[0].phase = TaskPhase::BackingOff { reason: reason() };
+        assert!(codes(&status, 0).is_empty());
+        status.tasks[1].phase = TaskPhase::Stopped { reason: reason() };
+        assert_eq!(codes(&status, 0), ["processor_failed"]);
     }
 
     #[test]

@@ -74,6 +74,32 @@ def a_join_that_finds_no_partners_says_so():
 
 
 @case
+def a_record_waits_until_it_can_find_no_partner():
+    orders, payments = source(), source()
+    send(orders, ("a", {}, 100), ("b", {}, 100))
+    with Processor(orders, **join(payments, type="stream-stream", before_ms=10, after_ms=10, grace_ms=0)) as joined:
+
+        def gauge_is(count):
+            return f'millstream_processor_waiting_records{{processor="{joined.name}"}} {count}\n' in call("GET", "/metrics").text
+
+        assert counts(joined) == {"waiting": 2} and gauge_is(2)
+        send(payments, ("a", {}, 105), ("c", {}, 1000))
+        assert counts(joined) == {"used": 2, "unmatched": 1, "waiting": 1} and gauge_is(1)
+
+
+@case
+def a_stopped_processor_is_a_fault_in_health():
+    orders, customers = source(), source()
+    with Processor(orders, **join(customers)) as joined:
+        assert faults(joined) == {}
+        call("POST", f"/api/v1/topics/{customers}/partitions", {"count": 2}, ok=204)
+        server.wait_for(lambda: joined.status()["state"] == "failed", "the join has stopped")
+        health = call("GET", "/api/v1/cluster/health").json["faults"]
+        [detail] = [it["detail"] for it in health if it["code"] == "processor_fault" and joined.name in it["detail"]]
+        assert "has stopped" in detail and "the same number of partitions" in detail, detail
+
+
+@case
 def sides_with_different_partitioners_are_a_fault_whose_remedy_works():
     orders, customers, keys = source(6), source(6), [f"customer-{number}" for number in range(120)]
     write(customers, [{"key": key, "value": {}, "partition": as_librdkafka(key, 6), "timestamp": 1} for key in keys])
