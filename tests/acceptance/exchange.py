@@ -511,7 +511,7 @@ def broker_of_a_cluster(state):
     """A node that is only a broker of other controllers is refused, and so is the controller without its brokers."""
     directory = state.directory / "cluster"
     controller, broker = directory / "controller", directory / "broker"
-    one, two = harness.free_ports(2)
+    one, two = harness.claim_port(), harness.claim_port()
     common = f"controller.quorum.bootstrap.servers=127.0.0.1:{one}\ncontroller.listener.names=CONTROLLER\n" \
              "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n" \
              "offsets.topic.replication.factor=1\n"
@@ -541,7 +541,7 @@ def older_formats(state):
     """Voters in the configuration, the metadata log in a directory of its own, an older metadata.version."""
     directory = state.directory / "older"
     directory.mkdir()
-    port, controller = harness.free_ports(2)
+    port, controller = harness.claim_port(), harness.claim_port()
     (directory / "server.properties").write_text(
         f"process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@127.0.0.1:{controller}\n"
         f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n"

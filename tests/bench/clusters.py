@@ -6,7 +6,6 @@ The nodes use default settings, except for the mode in the side's name and the d
 import contextlib
 import os
 import pathlib
-import socket
 import subprocess
 import tempfile
 
@@ -111,7 +110,7 @@ class KafkaNodes(Nodes):
         self.directory = pathlib.Path(
             stack.enter_context(tempfile.TemporaryDirectory(prefix="millstream-bench-kafka-"))
         )
-        first = until(lambda: _consecutive_ports(2 * len(NODE_IDS)), "Kafka's ports are free")
+        first = harness.claim_port(2 * len(NODE_IDS))
         self.ports = {node_id: first + 2 * index for index, node_id in enumerate(NODE_IDS)}
         stack.callback(self._script, "kill", self.directory)
         settings = {**KAFKA_SETTINGS, **settings}
@@ -128,14 +127,6 @@ class KafkaNodes(Nodes):
 
     def _script(self, *words):
         subprocess.run([KAFKA_SCRIPT, *map(str, words)], check=True)
-
-
-def _consecutive_ports(count):
-    first = cluster.claim_port()
-    for port in range(first, first + count):
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", port))
-    return first
 
 
 @contextlib.contextmanager

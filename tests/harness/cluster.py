@@ -18,53 +18,24 @@ import http.client
 import json
 import os
 import pathlib
-import random
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import time
 
 import server
 from messages import Request
-from server import ServerError
+from server import ServerError, claim_port
 
 BROKER, CONTROLLER, COMBINED = "broker", "controller", "broker,controller"
 FIRST_CONTROLLER_ID = 101
 WAIT_SECONDS = 60
 POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.01, 0.1
-# Lower ports are left to services and to the tests that use Kafka's default ports.
-PORT_MIN = 20000
 READY_LINE = "Kafka clients: "
 PANIC = re.compile(r"^.*(panicked at|fatal runtime error).*\n?.*", re.MULTILINE)
 SETTINGS = {**server.TEST_SETTINGS, "millstream.log.reserve.bytes": 0}
-
-_port_claims = []
-
-
-def claim_port():
-    """Returns a free port that stays reserved until this process ends, also while its node is down.
-
-    The port is outside the ephemeral range, so no outgoing connection takes it. An abstract socket with the port in its
-    name keeps parallel test runs from choosing it.
-    """
-    low, high = map(int, pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
-    ports = [*range(PORT_MIN, low), *range(high + 1, 1 << 16)]
-    first = random.SystemRandom().randint(0, len(ports))
-    for port in ports[first:] + ports[:first]:
-        claim = socket.socket(socket.AF_UNIX)
-        try:
-            claim.bind(f"\0millstream-test-port-{port}")
-            with socket.socket() as probe:
-                probe.bind(("127.0.0.1", port))
-        except OSError:
-            claim.close()
-            continue
-        _port_claims.append(claim)
-        return port
-    raise ServerError(f"no free port from {PORT_MIN} up outside the ephemeral range {low}-{high}")
 
 
 def new_cluster_id():

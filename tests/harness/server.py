@@ -6,9 +6,11 @@
 Manual use: `server.py start DIR [KEY=VALUE...]` prints the bootstrap address and runs until the server exits.
 """
 
+import contextlib
 import ctypes
 import os
 import pathlib
+import random
 import signal
 import socket
 import struct
@@ -23,6 +25,8 @@ ROOT = TESTS.parent
 READY_SECONDS_MAX = 120
 STOP_SECONDS_MAX = 120
 ASK_AGAIN_SECONDS = 0.02
+# Lower ports are left to services and to the tests that use Kafka's default ports.
+PORT_MIN = 20000
 
 # What every suite runs with: groups form at once, retention is looked at often, few partitions of internal topics.
 TEST_SETTINGS = {
@@ -37,18 +41,29 @@ class ServerError(Exception):
     """The server failed to start, respond or stop."""
 
 
-def free_ports(count):
-    """Ports that nobody listens on; all are held until all are known, so that they differ."""
-    sockets = []
-    try:
-        for _ in range(count):
-            held = socket.socket()
-            held.bind(("127.0.0.1", 0))
-            sockets.append(held)
-        return [held.getsockname()[1] for held in sockets]
-    finally:
-        for held in sockets:
-            held.close()
+_port_claims: list[socket.socket] = []
+
+
+def claim_port(count: int = 1, holder: list[socket.socket] = _port_claims) -> int:
+    """Returns the first of `count` consecutive free ports. They stay reserved while `holder` or this process lives.
+
+    The ports are outside the ephemeral range, so no outgoing connection takes one while its node is down. An abstract
+    socket with the port in its name keeps parallel test runs from choosing it.
+    """
+    low, high = map(int, pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    firsts = [*range(PORT_MIN, low - count + 1), *range(high + 1, (1 << 16) - count + 1)]
+    start = random.SystemRandom().randint(0, len(firsts))
+    for first in firsts[start:] + firsts[:start]:
+        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+            claims = [stack.enter_context(socket.socket(socket.AF_UNIX)) for _ in range(count)]
+            for port, claim in enumerate(claims, first):
+                claim.bind(f"\0millstream-test-port-{port}")
+                with socket.socket() as probe:
+                    probe.bind(("127.0.0.1", port))
+            stack.pop_all()
+            holder.extend(claims)
+            return first
+    raise ServerError(f"no free port from {PORT_MIN} up outside the ephemeral range {low}-{high}")
 
 
 def binary():
@@ -128,7 +143,7 @@ class Millstream:
     # By how much each sync of it takes longer.
     slow_sync_ms = 0
 
-    def __init__(self, directory, settings=None, wrapper=(), ports=None):
+    def __init__(self, directory, settings=None, wrapper=()):
         self.directory = pathlib.Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.data_directory = self.directory / "data"
@@ -136,7 +151,10 @@ class Millstream:
         self.log_file = self.directory / "server.log"
         self.settings = {**TEST_SETTINGS, **(settings or {})}
         self.wrapper = list(wrapper)
-        self.port, self.controller_port, self.http_port = ports or free_ports(3)
+        # The crash sweep starts thousands of nodes, so the ports are released with this object.
+        self._port_claims = []
+        self.port = claim_port(3, self._port_claims)
+        self.controller_port, self.http_port = self.port + 1, self.port + 2
         self.bootstrap = f"127.0.0.1:{self.port}"
         self.http = f"http://127.0.0.1:{self.http_port}"
         self.process = None
@@ -222,15 +240,8 @@ class Kafka:
         self.log_file = self.directory / "server.log"
         self.settings = {**TEST_SETTINGS, **(settings or {})}
         self.script = TESTS / "peers" / "kafka" / "broker"
-        while True:
-            # The controller takes the port after the broker's.
-            self.port = free_ports(1)[0]
-            with socket.socket() as next_port:
-                try:
-                    next_port.bind(("127.0.0.1", self.port + 1))
-                    break
-                except OSError:
-                    continue
+        # The controller takes the port after the broker's.
+        self.port = claim_port(2)
         self.bootstrap = f"127.0.0.1:{self.port}"
 
     def start(self):

@@ -9,7 +9,6 @@ import tempfile
 from unittest import mock
 
 import server as harness
-from cluster import claim_port
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 TIMEOUT_SECONDS = 60
@@ -117,7 +116,7 @@ def unpack(archive, directory, without=None):
 def running(archive=None, settings=None, without=None):
     """Runs a node in a temporary directory, which is empty or unpacked from `archive` except for one file."""
     with tempfile.TemporaryDirectory(prefix="millstream-released-") as directory:
-        node = Node(directory, {**SETTINGS, **(settings or {})}, ports=[claim_port() for _ in range(3)])
+        node = Node(directory, {**SETTINGS, **(settings or {})})
         if archive:
             unpack(archive, node.data_directory, without)
         try:

@@ -1,323 +1,102 @@
-//! `ci [STAGE…]`: runs the CI stages. The quick checks come first, and the rest is ordered to keep the cores busy.
+//! `ci [STAGE…]`: runs the CI stages side by side, and prints the output of each when it ends.
 //!
-//! Each stage has a timeout of several times its duration on two cores with cold caches. The timeout only detects
-//! hangs. `timeout` also ends the stage's child processes.
+//! A running stage writes to `target/ci/STAGE.log`. After a failure no stage starts, and the running ones finish.
 
+mod stages;
+
+use std::fs::{self, File};
 use std::path::Path;
-use std::process::Command;
-use std::thread::ScopedJoinHandle;
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
 use std::time::Instant;
 
 use anyhow::{Context, bail, ensure};
 
+use self::stages::Stage;
 use crate::{console, root};
 
-struct Stage {
-    name: &'static str,
-    limit_seconds: u32,
-    command: &'static [&'static str],
-    environment: &'static [(&'static str, &'static str)],
-}
-
-/// Runs clippy as part of the test build, so that dependencies are not processed twice. These are the variables that
-/// `cargo clippy -- --deny warnings` sets.
-const LINTED: &[(&str, &str)] = &[
-    ("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"),
-    ("CLIPPY_ARGS", "--deny__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__"),
-];
-
-const STAGES: &[Stage] = &[
-    Stage {
-        name: "format",
-        limit_seconds: 60,
-        command: &["cargo", "fmt", "--all", "--check"],
-        environment: &[],
-    },
-    Stage {
-        name: "set-up",
-        limit_seconds: 900,
-        command: &["tests/setup"],
-        environment: &[],
-    },
-    // Runs before the Rust builds, so that the tested binary includes the UI.
-    Stage {
-        name: "web-ui",
-        limit_seconds: 600,
-        command: &["web-ui/build/run", "--check"],
-        environment: &[],
-    },
-    // About 3 s.
-    Stage {
-        name: "script-lints",
-        limit_seconds: 300,
-        command: &["tests/lint"],
-        environment: &[],
-    },
-    // About 3 s.
-    Stage {
-        name: "dependencies",
-        limit_seconds: 300,
-        command: &["packaging/check_dependencies.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "plugins",
-        limit_seconds: 900,
-        command: &["cargo", "xtask", "plugins"],
-        environment: &[],
-    },
-    // Under 1 s.
-    Stage {
-        name: "demo-module",
-        limit_seconds: 120,
-        command: &["plugins/demo-module", "--check"],
-        environment: &[],
-    },
-    Stage {
-        name: "build",
-        limit_seconds: 3000,
-        command: &[
-            "cargo",
-            "build",
-            "--release",
-            "--package",
-            "millstream",
-            "--package",
-            "simulator",
-        ],
-        environment: &[],
-    },
-    // Runs beside the next stages, which mostly wait, and takes only the CPU time that they leave.
-    Stage {
-        name: "lints",
-        limit_seconds: 3000,
-        command: &["nice", "-19", "cargo", "build", "--workspace", "--all-targets"],
-        environment: LINTED,
-    },
-    // About 30 s.
-    Stage {
-        name: "released",
-        limit_seconds: 300,
-        command: &["tests/released/run"],
-        environment: &[],
-    },
-    // About 5 s.
-    Stage {
-        name: "configuration",
-        limit_seconds: 300,
-        command: &["tests/acceptance/configuration.py"],
-        environment: &[],
-    },
-    // About 12 s.
-    Stage {
-        name: "proxies",
-        limit_seconds: 300,
-        command: &["tests/acceptance/proxies.py"],
-        environment: &[],
-    },
-    // About 45 s, half of it for debootstrap.
-    Stage {
-        name: "install",
-        limit_seconds: 900,
-        command: &["tests/install/run"],
-        environment: &[],
-    },
-    Stage {
-        name: "suites",
-        limit_seconds: 1800,
-        command: &["tests/run"],
-        environment: &[],
-    },
-    // About 70 s.
-    Stage {
-        name: "cluster",
-        limit_seconds: 1200,
-        command: &["tests/cluster/run"],
-        environment: &[],
-    },
-    Stage {
-        name: "wasm-refusals",
-        limit_seconds: 300,
-        command: &["tests/acceptance/wasm-refusals.py"],
-        environment: &[],
-    },
-    // About 5 s. `cargo xtask soak languages` builds and tests the examples in all languages.
-    Stage {
-        name: "plugin-tests",
-        limit_seconds: 300,
-        command: &["tests/acceptance/plugin-tests.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "poison",
-        limit_seconds: 600,
-        command: &["tests/acceptance/poison.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "demo",
-        limit_seconds: 900,
-        // The other variants take minutes more; `cargo xtask soak demo` runs them all.
-        command: &["tests/acceptance/demo.py", "--only", "model,command"],
-        environment: &[],
-    },
-    Stage {
-        name: "retention-keys",
-        limit_seconds: 120,
-        command: &["tests/acceptance/retention-keys.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "kill-9",
-        limit_seconds: 300,
-        command: &["tests/acceptance/kill9.py", "--rounds", "3"],
-        environment: &[],
-    },
-    Stage {
-        name: "stop",
-        limit_seconds: 300,
-        command: &["tests/acceptance/stop.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "fsync-order",
-        limit_seconds: 180,
-        command: &["tests/acceptance/fsync-order.py"],
-        environment: &[],
-    },
-    // About 200 s, beside the next stages.
-    Stage {
-        name: "chaos",
-        limit_seconds: 900,
-        command: &["tests/chaos/run", "--seconds", "180"],
-        environment: &[],
-    },
-    // About 10 s.
-    Stage {
-        name: "simulator",
-        limit_seconds: 600,
-        command: &["sh", "-c", "${CARGO_TARGET_DIR:-target}/release/simulator --seeds 500"],
-        environment: &[],
-    },
-    Stage {
-        name: "tests",
-        limit_seconds: 1200,
-        command: &["cargo", "test", "--workspace"],
-        environment: LINTED,
-    },
-    Stage {
-        name: "hostile-fields",
-        limit_seconds: 300,
-        command: &["tests/acceptance/hostile-fields.py"],
-        environment: LINTED,
-    },
-];
-
-/// The stages that do not fit into the 30 minutes of CI. `cargo xtask soak acceptance` runs them, in about 160 s.
-const SOAK_STAGES: &[Stage] = &[
-    Stage {
-        name: "restart",
-        limit_seconds: 300,
-        command: &["tests/acceptance/restart.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "processors",
-        limit_seconds: 600,
-        command: &["tests/acceptance/processors.py"],
-        environment: &[],
-    },
-    Stage {
-        name: "compaction",
-        limit_seconds: 600,
-        // Kafka's tester and the full comparison with Kafka take minutes. `cargo xtask accept compaction` runs them.
-        command: &["tests/acceptance/compaction.py", "--only", "worked"],
-        environment: &[],
-    },
-    Stage {
-        name: "move-directories",
-        limit_seconds: 300,
-        command: &["tests/acceptance/move-directories.py", "--rounds", "2"],
-        environment: &[],
-    },
-    Stage {
-        name: "crash-sweep",
-        limit_seconds: 600,
-        // Samples a few calls of each kind in the busiest scenario. `cargo xtask accept crash-sweep` covers all.
-        command: &["tests/acceptance/crash-sweep.py", "--quick", "--scenario", "compaction"],
-        environment: &[],
-    },
-    Stage {
-        name: "bit-flips",
-        limit_seconds: 600,
-        // Flips ten bits per partition, then tests groups and the scrubber. `cargo xtask accept bit-flips` flips 1,000.
-        command: &["tests/acceptance/bit-flips.py", "--flips", "100"],
-        environment: &[],
-    },
-];
-
-/// The following stages run beside each of these, until the next of these. The chaos test mostly waits and has its own
-/// network.
-const BACKGROUND_STAGES: [&str; 2] = ["lints", "chaos"];
+/// Most stages wait for part of their time, so three keep two cores busy.
+const CI_JOBS: usize = 3;
+/// The exit code of `timeout` when the limit is reached.
+const TIMED_OUT: i32 = 124;
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
-    run_stages(STAGES, arguments)
+    run_stages(&root::path()?, choose(stages::CI, arguments)?, CI_JOBS)
 }
 
+/// The soak's stages need an idle disk.
 pub(crate) fn run_soak(arguments: &[String]) -> anyhow::Result<()> {
-    run_stages(SOAK_STAGES, arguments)
+    run_stages(&root::path()?, choose(stages::SOAK, arguments)?, 1)
 }
 
-fn run_stages(stages: &[Stage], arguments: &[String]) -> anyhow::Result<()> {
-    let root = root::path()?;
-    for name in arguments {
-        if !stages.iter().any(|stage| stage.name == name) {
-            let names: Vec<&str> = stages.iter().map(|stage| stage.name).collect();
-            bail!("unknown stage {name}; the stages are {}", names.join(", "));
-        }
+fn choose<'a>(stages: &'a [Stage], names: &[String]) -> anyhow::Result<Vec<&'a Stage>> {
+    let known: Vec<&str> = stages.iter().map(|stage| stage.name).collect();
+    if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
+        bail!("unknown stage {name}; the stages are {}", known.join(", "));
     }
-    let timed = |stage: &Stage| {
-        let begin = Instant::now();
-        run_stage(&root, stage).map(|()| format!("{} {} s", stage.name, begin.elapsed().as_secs()))
-    };
-    let summary = std::thread::scope(|scope| {
-        let (mut summary, mut background) = (Vec::new(), None);
-        for stage in stages
-            .iter()
-            .filter(|it| arguments.is_empty() || arguments.iter().any(|name| name == it.name))
-        {
-            let is_background = BACKGROUND_STAGES.contains(&stage.name);
-            let ended = background.take_if(|thread: &mut StageThread<'_>| is_background || thread.is_finished());
-            summary.extend(ended.map(join).transpose()?);
-            match is_background {
-                true => background = Some(scope.spawn(|| timed(stage))),
-                false => summary.push(timed(stage)?),
+    let is_chosen = |stage: &&Stage| names.is_empty() || names.iter().any(|name| name == stage.name);
+    Ok(stages.iter().filter(is_chosen).collect())
+}
+
+/// A stage waits only for those of its needs that are among `waiting`.
+fn run_stages(root: &Path, mut waiting: Vec<&Stage>, jobs: usize) -> anyhow::Result<()> {
+    let logs = root.join("target/ci");
+    fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
+    let log_of = |stage: &Stage| logs.join(format!("{}.log", stage.name));
+    let mut unfinished: Vec<&str> = waiting.iter().map(|stage| stage.name).collect();
+    let (mut passed, mut failures) = (Vec::new(), Vec::new());
+    let (sender, ended) = mpsc::sync_channel(jobs);
+    std::thread::scope(|scope| {
+        loop {
+            let is_ready = |stage: &&Stage| !stage.needs.iter().any(|name| unfinished.contains(name));
+            let running = unfinished.len() - waiting.len();
+            let next = waiting.iter().position(is_ready);
+            if let Some(index) = next.filter(|_| running < jobs && failures.is_empty()) {
+                let (stage, sender, begin) = (waiting.remove(index), sender.clone(), Instant::now());
+                console::line(&format!("== {} starts: {}", stage.name, stage.command.join(" ")));
+                scope.spawn(move || sender.send((stage, begin, run_stage(root, stage, &log_of(stage)))));
+                continue;
+            }
+            if running == 0 {
+                break;
+            }
+            let (stage, begin, outcome) = ended.recv().expect("this thread holds a sender");
+            let seconds = begin.elapsed().as_secs();
+            unfinished.retain(|name| *name != stage.name);
+            let output = fs::read(log_of(stage)).unwrap_or_default();
+            let (name, output) = (stage.name, String::from_utf8_lossy(&output));
+            console::line(format!("== {name} ended after {seconds} s\n{output}").trim_end());
+            match outcome {
+                Ok(()) => passed.push(format!("{name} {seconds} s")),
+                Err(error) => failures.push(format!("{error:#}")),
             }
         }
-        summary.extend(background.map(join).transpose()?);
-        anyhow::Ok(summary)
-    })?;
-    console::line(&format!("every stage passed: {}", summary.join(", ")));
+    });
+    ensure!(failures.is_empty(), "{}", failures.join("; "));
+    ensure!(
+        unfinished.is_empty(),
+        "these stages wait for each other: {}",
+        unfinished.join(", ")
+    );
+    console::line(&format!("every stage passed: {}", passed.join(", ")));
     Ok(())
 }
 
-type StageThread<'scope> = ScopedJoinHandle<'scope, anyhow::Result<String>>;
-
-fn join(thread: StageThread<'_>) -> anyhow::Result<String> {
-    thread.join().ok().context("a background stage panicked")?
-}
-
-fn run_stage(root: &Path, stage: &Stage) -> anyhow::Result<()> {
-    console::line(&format!("== {}: {}", stage.name, stage.command.join(" ")));
+/// `timeout` also ends the stage's child processes.
+fn run_stage(root: &Path, stage: &Stage, log: &Path) -> anyhow::Result<()> {
+    let output = File::create(log).with_context(|| format!("create {}", log.display()))?;
     let status = Command::new("timeout")
         .args(["--kill-after=30", &stage.limit_seconds.to_string()])
         .args(stage.command)
         .envs(stage.environment.iter().copied())
         .current_dir(root)
+        .stdin(Stdio::null())
+        .stdout(output.try_clone()?)
+        .stderr(output)
         .status()
         .with_context(|| format!("start stage {}", stage.name))?;
     ensure!(
-        status.code() != Some(124),
+        status.code() != Some(TIMED_OUT),
         "stage {} took longer than {} s",
         stage.name,
         stage.limit_seconds
@@ -330,9 +109,52 @@ fn run_stage(root: &Path, stage: &Stage) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
+    fn run_in_scratch(stages: &[Stage], jobs: usize) -> (Result<(), String>, String) {
+        let root = std::env::temp_dir().join(format!("millstream-ci-{}-{}", std::process::id(), stages[0].name));
+        let outcome = run_stages(&root, stages.iter().collect(), jobs).map_err(|error| error.to_string());
+        let order = fs::read_to_string(root.join("order")).unwrap_or_default();
+        fs::remove_dir_all(&root).unwrap();
+        (outcome, order)
+    }
+
     #[test]
     fn an_unknown_stage_is_an_error_that_lists_the_stages() {
         let error = run(&["nonsense".to_owned()]).unwrap_err().to_string();
         assert!(error.contains("nonsense") && error.contains("suites"), "{error}");
+    }
+
+    #[test]
+    fn every_needed_stage_exists() {
+        for name in stages::CI.iter().flat_map(|stage| stage.needs) {
+            assert!(stages::CI.iter().any(|stage| stage.name == *name), "{name}");
+        }
+    }
+
+    #[test]
+    fn stages_run_side_by_side_and_after_those_that_they_need() {
+        let stages = [
+            Stage::new("last", 60, &["sh", "-c", "echo last >>order"]).after(&["waits", "not-chosen"]),
+            Stage::new(
+                "waits",
+                60,
+                &[
+                    "sh",
+                    "-c",
+                    "until [ -s order ]; do sleep 0.01; done; echo waits >>order",
+                ],
+            ),
+            Stage::new("first", 60, &["sh", "-c", "echo first >>order"]),
+        ];
+        assert_eq!(run_in_scratch(&stages, 2), (Ok(()), "first\nwaits\nlast\n".to_owned()));
+    }
+
+    #[test]
+    fn no_stage_starts_after_a_failure() {
+        let stages = [
+            Stage::new("broken", 60, &["false"]),
+            Stage::new("next", 60, &["sh", "-c", "echo next >>order"]),
+        ];
+        let error = "stage broken failed: exit status: 1".to_owned();
+        assert_eq!(run_in_scratch(&stages, 1), (Err(error), String::new()));
     }
 }

@@ -9,7 +9,6 @@ import tempfile
 from urllib.parse import urlsplit
 
 import server
-from cluster import claim_port
 
 JSON = {"content-type": "application/json"}
 TIMEOUT = 40
@@ -43,7 +42,7 @@ def using(url):
 def own_node(settings=None):
     """Starts a `server.Millstream` and sends the requests of the block to it."""
     with tempfile.TemporaryDirectory(prefix="millstream-http-") as directory:
-        node = server.Millstream(directory, settings, ports=[claim_port() for _ in range(3)])
+        node = server.Millstream(directory, settings)
         topic_count = len(TOPICS)
         try:
             with using(node.start().http):
