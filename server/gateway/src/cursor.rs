@@ -5,6 +5,7 @@
 //!   3:9          partition 3 at offset 9
 //!   1:4,8,5:0    partition 1 at 4, 2 at 8, 5 at 0
 //!   5@2,7@0      partition 0 at 5, where the reader has seen leader epoch 2, and 1 at 7 with epoch 0
+//!   5,7~00c0ffee offsets 5 and 7 in the topic whose id has this mark
 //! ```
 //!
 //! An offset without a partition number belongs to the next partition. Clients send the string back unchanged.
@@ -12,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use model::{LeaderEpoch, Offset, PartitionIndex};
+use model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 /// Maximum partitions per read.
 pub(crate) const PARTITIONS_MAX: usize = 1000;
@@ -22,6 +23,35 @@ pub(crate) type Positions = BTreeMap<PartitionIndex, Offset>;
 
 /// The latest leader epoch seen in each partition, if it is known.
 pub(crate) type Epochs = BTreeMap<PartitionIndex, LeaderEpoch>;
+
+/// Tells a topic from an earlier one of the same name. It is shorter than the id, because every event of a stream carries it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct TopicMark(u32);
+
+impl TopicMark {
+    const SEPARATOR: char = '~';
+    const DIGITS: usize = 8;
+
+    /// Topic ids are random, so any four bytes will do.
+    pub(crate) fn of(id: TopicId) -> Self {
+        let [.., a, b, c, d] = *id.as_bytes();
+        TopicMark(u32::from_be_bytes([a, b, c, d]))
+    }
+
+    pub(crate) fn append_to(self, cursor: &mut String) {
+        let _ = write!(cursor, "{}{:02$x}", Self::SEPARATOR, self.0, Self::DIGITS);
+    }
+
+    /// Returns the cursor without its mark, and the mark if it has one. `None` if the mark is malformed.
+    pub(crate) fn split_off(cursor: &str) -> Option<(&str, Option<Self>)> {
+        let Some((rest, digits)) = cursor.split_once(Self::SEPARATOR) else {
+            return Some((cursor, None));
+        };
+        let is_plain = digits.len() == Self::DIGITS && digits.bytes().all(|it| it.is_ascii_hexdigit());
+        let mark = u32::from_str_radix(digits, 16).ok().filter(|_| is_plain)?;
+        Some((rest, Some(TopicMark(mark))))
+    }
+}
 
 pub(crate) fn write(positions: &Positions, epochs: &Epochs) -> String {
     let mut text = String::with_capacity(positions.len() * 8);

@@ -49,7 +49,7 @@ pub(crate) struct Monitor {
     /// Notified by requests that do not wait.
     watched: Notify,
     outcome: watch::Sender<Outcome>,
-    all_read_epochs: AtomicBool,
+    all_read_full_cursors: AtomicBool,
 }
 
 /// The result of the last attempt to sample.
@@ -71,19 +71,19 @@ impl Monitor {
             tickets: watch::Sender::new(0),
             watched: Notify::new(),
             outcome: watch::Sender::new(Outcome { ticket: 0, size: Ok(0) }),
-            all_read_epochs: AtomicBool::new(false),
+            all_read_full_cursors: AtomicBool::new(false),
         }
     }
 
-    /// Whether every node is known to accept leader epochs in a cursor. During an upgrade, a load balancer may send the next
+    /// Whether every node is known to accept leader epochs and the topic's mark in a cursor. During an upgrade, a load balancer may send the next
     /// request to one that does not.
-    pub(crate) fn all_read_epochs(&self) -> bool {
-        self.all_read_epochs.load(Ordering::Relaxed)
+    pub(crate) fn all_read_full_cursors(&self) -> bool {
+        self.all_read_full_cursors.load(Ordering::Relaxed)
     }
 
     /// Only a node that knows all to be upgraded writes such a cursor. One that has just started need not wait for a sample then.
-    pub(crate) fn note_epoch_in_cursor(&self) {
-        self.all_read_epochs.store(true, Ordering::Relaxed);
+    pub(crate) fn note_full_cursor(&self) {
+        self.all_read_full_cursors.store(true, Ordering::Relaxed);
     }
 
     /// The statistics. With `fresh`, they show every change made before the call.
@@ -161,7 +161,8 @@ impl Monitor {
     async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>) -> Result<usize, Problem> {
         let sample = self.client.sample_cluster(&CallContext::anonymous(), groups).await?;
         if !sample.reports.is_empty() {
-            self.all_read_epochs.store(!sample.has_older_release, Ordering::Relaxed);
+            self.all_read_full_cursors
+                .store(!sample.has_older_release, Ordering::Relaxed);
         }
         let size =
             sample.state.partitions.len() + sample.groups.values().map(|it| 1 + it.committed.len()).sum::<usize>();

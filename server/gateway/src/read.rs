@@ -14,7 +14,7 @@ use plugin::calendar::parse_millis;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, number};
+use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::server::stopped;
@@ -76,15 +76,21 @@ pub(crate) struct Cursor {
     pub(crate) all: bool,
     pub(crate) positions: Positions,
     pub(crate) epochs: Epochs,
+    /// `None` in a cursor from a release before 0.3.0.
+    pub(crate) topic: Option<TopicMark>,
 }
 
 /// Prefix of a cursor over all partitions.
 const ALL: char = '*';
 
 impl Cursor {
-    pub(crate) fn text(&self, with_epochs: bool) -> String {
+    /// Without `in_full`, the text has only the offsets, which is the form that releases before 0.3.0 can read.
+    pub(crate) fn text(&self, in_full: bool) -> String {
         let none = Epochs::new();
-        let mut text = cursor::write(&self.positions, if with_epochs { &self.epochs } else { &none });
+        let mut text = cursor::write(&self.positions, if in_full { &self.epochs } else { &none });
+        if let Some(topic) = self.topic.filter(|_| in_full) {
+            topic.append_to(&mut text);
+        }
         if self.all {
             text.insert(0, ALL);
         }
@@ -92,12 +98,18 @@ impl Cursor {
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (text, topic) = TopicMark::split_off(text)?;
         let (all, (positions, epochs)) = match text.strip_prefix(ALL) {
             Some("") => (true, Default::default()),
             Some(positions) => (true, cursor::read(positions)?),
             None => (false, cursor::read(text)?),
         };
-        Some(Cursor { all, positions, epochs })
+        Some(Cursor {
+            all,
+            positions,
+            epochs,
+            topic,
+        })
     }
 
     pub(crate) fn note_epoch(&mut self, chunk: &Chunk) {
@@ -115,6 +127,7 @@ pub(crate) struct RecordPage {
 
 /// The partitions that a read covers.
 pub(crate) struct Selected {
+    pub(crate) topic_id: TopicId,
     /// Whether they are all partitions of the topic.
     pub(crate) all: bool,
     pub(crate) online: Vec<PartitionIndex>,
@@ -159,14 +172,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The id with which the topic is fetched.
-    pub(crate) async fn topic_id(&self) -> Result<TopicId, Problem> {
-        Ok(self.client().topic(self.context, self.topic).await?.id)
-    }
-
     /// Fetches go by name, so a long read would continue at its offsets in a new topic of that name.
     pub(crate) async fn check_same_topic(&self, id: TopicId) -> Result<(), Problem> {
-        if self.topic_id().await? == id {
+        if self.client().topic(self.context, self.topic).await?.id == id {
             return Ok(());
         }
         let detail = format!("topic {} was deleted and created again; start a new read", self.topic);
@@ -213,6 +221,16 @@ impl<'a> Reader<'a> {
 
     async fn select_now(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Problem> {
         let topic = self.client().describe_topic(self.context, self.topic).await?;
+        if let From::Cursor(Cursor { topic: Some(mark), .. }) = from {
+            self.gateway.monitor.note_full_cursor();
+            if *mark != TopicMark::of(topic.id) {
+                let detail = format!(
+                    "the cursor belongs to another topic, or {} was deleted and created again; start a new read",
+                    self.topic
+                );
+                return Err(Problem::new(axum::http::StatusCode::CONFLICT, "topic_replaced", detail));
+            }
+        }
         let there: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
         let (all, wanted) = wanted(&there, only, from)?;
         if let Some(lacking) = wanted.iter().find(|index| !there.contains(index)) {
@@ -236,12 +254,17 @@ impl<'a> Reader<'a> {
         }
         let has_leader = |index: &PartitionIndex| topic.partition(*index).is_some_and(|it| it.leader.is_some());
         let (online, offline) = wanted.into_iter().partition(has_leader);
-        Ok(Selected { all, online, offline })
+        Ok(Selected {
+            topic_id: topic.id,
+            all,
+            online,
+            offline,
+        })
     }
 
     /// Resolves `from` to offsets in the online partitions.
     pub(crate) async fn resolve(&self, selected: &Selected, from: &From) -> Result<Cursor, Problem> {
-        let (all, wanted) = (selected.all, &selected.online);
+        let (all, wanted, topic) = (selected.all, &selected.online, Some(TopicMark::of(selected.topic_id)));
         if matches!(from, From::Offset(_)) && wanted.len() > 1 {
             let detail = format!(
                 "`from=offset:N` requires `partition` because topic {} has {} partitions",
@@ -262,13 +285,19 @@ impl<'a> Reader<'a> {
                         all,
                         positions,
                         epochs: Epochs::new(),
+                        topic,
                     },
                 )
                 .await?
             }
             From::Cursor(cursor) => self.within_logs(selected, cursor).await?,
         };
-        Ok(Cursor { all, positions, epochs })
+        Ok(Cursor {
+            all,
+            positions,
+            epochs,
+            topic,
+        })
     }
 
     /// A partition with no record at or after a time starts at its end.
@@ -347,7 +376,7 @@ impl<'a> Reader<'a> {
     pub(crate) async fn check_not_truncated(&self, cursor: &Cursor, current_epochs: &Epochs) -> Result<(), Problem> {
         let (mut corrected, mut first) = (cursor.clone(), None);
         for (index, epoch) in &cursor.epochs {
-            self.gateway.monitor.note_epoch_in_cursor();
+            self.gateway.monitor.note_full_cursor();
             let offset = cursor.positions.get(index);
             let Some(offset) = offset.filter(|_| Some(epoch) < current_epochs.get(index)) else {
                 continue;
@@ -631,10 +660,18 @@ mod tests {
 
     #[test]
     fn a_cursor_knows_whether_it_is_of_all_partitions() {
-        for text in ["*5,7", "5,7", "3:1", "*"] {
+        for text in ["*5,7", "5,7", "3:1", "*", "*5@1,7~00c0ffee", "*~00000000"] {
             assert_eq!(Cursor::parse(text).unwrap().text(true), text);
         }
         assert_eq!(Cursor::parse("*x"), None);
+    }
+
+    #[test]
+    fn the_short_form_of_a_cursor_has_only_offsets() {
+        assert_eq!(Cursor::parse("*5@1,7~00c0ffee").unwrap().text(false), "*5,7");
+        for text in ["5~", "5~c0ffee", "5~+0c0ffee", "5~00c0ffee~00c0ffee", "~00c0ffee"] {
+            assert_eq!(Cursor::parse(text), None, "{text}");
+        }
     }
 
     fn record(offset: i64, millis: i64) -> Record {

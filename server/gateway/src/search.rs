@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
-use crate::cursor::{Epochs, Positions};
+use crate::cursor::{Epochs, Positions, TopicMark};
 use crate::problem::Problem;
 use crate::read::{Cursor, From, Reader};
 pub(crate) use matcher::{Conditions, Matcher, invalid_filter};
@@ -108,7 +108,6 @@ impl Search {
                 .map(|()| Positions::new())?,
         };
         let partitions = selected.online;
-        let topic_id = reader.topic_id().await?;
         let (ends, mut epochs) = reader.locate(&partitions, OffsetSpec::Latest).await?;
         match (&from, self.order) {
             (_, Order::Newest) => epochs.clear(),
@@ -140,7 +139,7 @@ impl Search {
             PartitionScan::new(reader.partition(index), self.order, offsets)
         });
         let remaining = Remaining {
-            topic_id,
+            topic_id: selected.topic_id,
             is_whole_topic: selected.all,
             scans: scans.collect(),
             offline: selected.offline,
@@ -217,6 +216,7 @@ impl Remaining {
             all: self.is_whole_topic,
             positions: positions.chain(self.offline_positions.clone()).gather(),
             epochs: self.epochs.clone(),
+            topic: Some(TopicMark::of(self.topic_id)),
         }
     }
 }

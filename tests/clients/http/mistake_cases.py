@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 
+import server
 from api import Events, call, case, connection, read, records, topic, values, write
 
 
@@ -36,6 +37,24 @@ def event_stream_ends_when_its_topic_is_replaced():
         recreate(name, 8)
         events = (stream.next()[0] for _ in range(8))
         assert next(event for event in events if event != "ping") == "error"
+
+
+@case
+def cursor_of_a_replaced_topic_is_refused():
+    name, other = topic(), topic()
+    for it in (name, other):
+        write(it, [{"value": "old"}] * 5)
+    # A node writes the full form of a cursor once it has seen that no other runs an earlier release.
+    server.wait_for(lambda: "~" in read(name)["next"], "cursors name their topic")
+    search = f"/api/v1/topics/{name}/search?order=oldest"
+    cursor, of_search = read(name)["next"], call("GET", f"{search}&limit=2", ok=200).json["next"]
+    call("GET", records(other, f"?cursor={cursor}")).problem(409, "topic_replaced")
+    recreate(name, 8)
+    for path in (records(name, f"?cursor={cursor}"), f"{search}&cursor={of_search}", f"/api/v1/topics/{name}/export?cursor={cursor}"):
+        call("GET", path).problem(409, "topic_replaced")
+    resumed = {"accept": "text/event-stream", "last-event-id": cursor}
+    call("GET", records(name), headers=resumed).problem(409, "topic_replaced")
+    assert values(read(name, "?cursor=*5")) == ["new"] * 3, "the cursors of earlier releases stay valid"
 
 
 @case

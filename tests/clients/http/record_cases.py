@@ -108,7 +108,7 @@ def records_of_several_partitions_are_read_in_pages_without_loss():
         query = f"?limit=7&cursor={quote(page['next'])}"
     assert [row["value"] for row in seen] == list(range(50)), [row["value"] for row in seen]
     one = read(name, "?partition=1&from=offset:3&limit=2")
-    assert values(one) == [10, 13] and one["next"].removesuffix("@0") == "1:5", one
+    assert values(one) == [10, 13] and one["next"].partition("~")[0].removesuffix("@0") == "1:5", one
 
 
 @case

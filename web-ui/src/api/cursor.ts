@@ -2,7 +2,7 @@
 // offset. Other clients treat cursors as opaque; the UI can rely on the format because it ships inside the server.
 //
 // `1:4,8,5:0` means partition 1 at offset 4, partition 2 at 8 and partition 5 at 0. A leading `*` means all partitions.
-// An offset can be followed by a leader epoch, as in `4@2`.
+// An offset can be followed by a leader epoch, as in `4@2`. The cursor can end with `~` and a mark of its topic.
 
 /** The offsets of one partition from `start` up to, but not including, `end`. */
 export interface OffsetRange {
@@ -22,7 +22,7 @@ export function cursorAt(ranges: OffsetRange[]): string {
 export function unreadRanges(ranges: OffsetRange[], cursor: string): OffsetRange[] {
   const positions = new Map<number, number>();
   let partition = -1;
-  for (const [, named, offset] of cursor.matchAll(/(?:(\d+):)?(\d+)(?:@\d+)?/g)) {
+  for (const [, named, offset] of cursor.replace(/~.*/, "").matchAll(/(?:(\d+):)?(\d+)(?:@\d+)?/g)) {
     partition = named === undefined ? partition + 1 : Number(named);
     positions.set(partition, Number(offset));
   }

@@ -98,6 +98,7 @@ export function MemberName({ member }: { member: Pick<Schemas["Member"], "id" | 
 }
 
 function MemberRow({ member, partitions }: Assignment) {
+  const isLagKnown = partitions.every(({ lag, start, end }) => lag !== null || (end !== null && start === end));
   return (
     <tr className="band" data-member={member?.id}>
       <th scope="row" colSpan={4} className="wrap">
@@ -105,7 +106,7 @@ function MemberRow({ member, partitions }: Assignment) {
         {partitions.length === 0 && <span className="quiet"> has no partitions</span>}
       </th>
       <td className="num" data-before="lag">
-        {formatCount(sum(partitions.map(({ lag }) => lag)))}
+        {formatCount(isLagKnown ? sum(partitions.map(({ lag }) => lag)) : null)}
       </td>
       <td className="wide" colSpan={2} />
       <td className="num extra">{formatRate(sum(partitions.map(({ rate_read: rate }) => rate)))}</td>

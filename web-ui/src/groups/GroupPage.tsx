@@ -14,7 +14,7 @@ import { Assignments, MemberName } from "./Assignments";
 import { DeleteGroup } from "./DeleteGroup";
 import { type GroupDetail, groupQuery, type GroupStats } from "./queries";
 import type { GroupSearch } from "./search";
-import { trendOf } from "./trend";
+import { formatLag, trendOf } from "./trend";
 
 const route = getRouteApi("/groups/$group");
 
@@ -79,6 +79,11 @@ function Summary({ group }: { group: GroupStats }) {
   );
 }
 
+function lagSummary(group: GroupStats): string {
+  if (group.lag_range) return `${formatLag(group)} messages. Some assigned partitions have no committed offset.`;
+  return group.lag === null ? "Unknown" : formatQuantity(group.lag, "message");
+}
+
 interface ChartsProps {
   detail: GroupDetail;
   range: GroupSearch["range"];
@@ -103,7 +108,7 @@ function Charts({ detail, range, onRange }: ChartsProps) {
   );
   return (
     <div className="group-charts">
-      <Section title="Lag" summary={group.lag === null ? "Unknown" : formatQuantity(group.lag, "message")} actions={choice}>
+      <Section title="Lag" summary={lagSummary(group)} actions={choice}>
         <TimeChart
           label="Lag"
           {...frame}

@@ -16,7 +16,7 @@ import { type Column, Rows } from "../parts/Rows";
 import { topicsQuery } from "../topics/queries";
 import { type GroupStats, groupsQuery, orderOf, ROWS_PER_PAGE } from "./queries";
 import type { GroupsSearch, Sort } from "./search";
-import { formatDelay, trendOf } from "./trend";
+import { formatDelay, formatLag, trendOf } from "./trend";
 
 const route = getRouteApi("/groups");
 
@@ -114,7 +114,7 @@ function columnsOf(axis: Schemas["TimeAxis"]): Column<GroupStats, Sort>[] {
   return [
     { header: "Name", sort: "name", cell: nameCell },
     { header: "Behind", sort: "lag_ms", className: "num nowrap", cell: delayCell },
-    { header: "Lag", sort: "lag", className: "num under", before: "lag", cell: ({ lag }) => formatCount(lag) },
+    { header: "Lag", sort: "lag", className: "num under", before: "lag", cell: formatLag },
     {
       header: `Lag, last ${formatSpan(axis.points * axis.step_ms)}`,
       className: "wide extra w15",

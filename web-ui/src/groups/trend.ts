@@ -1,10 +1,15 @@
 // Describes where a group's lag is heading, and what to do about it.
-import { formatSpan } from "../format";
+import { formatCount, formatSpan } from "../format";
 import type { GroupStats } from "./queries";
 
 /** Lag is sampled, so a delay is not known to the millisecond. */
 export function formatDelay(millis: number | null): string {
   return millis !== null && millis < 2000 ? "< 2 s" : formatSpan(millis);
+}
+
+/** A range if the group has committed no offset in some of its partitions. */
+export function formatLag({ lag, lag_range: range }: Pick<GroupStats, "lag" | "lag_range">): string {
+  return range ? `${formatCount(range.min)} to ${formatCount(range.max)}` : formatCount(lag);
 }
 
 export interface Trend {

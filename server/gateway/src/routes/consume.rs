@@ -201,6 +201,8 @@ impl ReadRecord {
             (String = "text/event-stream"),
             (String = "application/x-ndjson"),
         )),
+        (status = 409, description = "The cursor belongs to another topic, or to a deleted one of this name", body = Document,
+            content_type = "application/problem+json"),
         (status = 410, description = "The offset is before the start of the log; see `log_start`", body = Document,
             content_type = "application/problem+json"),
         (status = 416, description = "The offset is past the end of the log, or the log was truncated; see `log_end` and `truncated_to`", body = Document,
@@ -229,12 +231,13 @@ pub(crate) async fn consume(
             Some(id) => last_event(id.to_str().ok())?,
             None => wanted.from()?,
         };
-        let start = reader.resolve(&reader.select(partition, &from).await?, &from).await?;
+        let selected = reader.select(partition, &from).await?;
+        let start = reader.resolve(&selected, &from).await?;
         let matcher = match is_filtered {
             true => Some(Matcher::new(wanted.conditions()).await?),
             false => None,
         };
-        return stream::open(&reader, start, formats, matcher).await;
+        return stream::open(&reader, selected.topic_id, start, formats, matcher).await;
     }
     if is_filtered {
         let detail = format!("`text` and `filter` need an event stream; for pages, use /api/v1/topics/{topic}/search");
@@ -249,6 +252,7 @@ pub(crate) async fn consume(
     }
     let start = reader.resolve(&selected, &from).await?;
     let mut gathered = reader.gather(start, limit, wait).await?;
+    reader.check_same_topic(selected.topic_id).await?;
     if gathered.records.is_empty() {
         reader.check_none_offline(&selected.offline)?;
     }
@@ -256,13 +260,13 @@ pub(crate) async fn consume(
     if wants_lines {
         let headers = [
             (CONTENT_TYPE, NDJSON.to_owned()),
-            (NEXT_CURSOR, gathered.next.text(gateway.monitor.all_read_epochs())),
+            (NEXT_CURSOR, gathered.next.text(gateway.monitor.all_read_full_cursors())),
         ];
         return Ok((headers, formats.lines(&gateway, &topic, &gathered.records).await).into_response());
     }
     let answer = Records {
         records: formats.show(&gateway, &topic, &gathered.records).await,
-        next: gathered.next.text(gateway.monitor.all_read_epochs()),
+        next: gathered.next.text(gateway.monitor.all_read_full_cursors()),
         offline_partitions: selected.offline.iter().map(|index| index.get()).collect(),
     };
     Ok(Json(answer).into_response())

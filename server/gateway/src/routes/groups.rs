@@ -49,6 +49,8 @@ pub(crate) struct Group {
     offsets: Vec<GroupOffset>,
     /// Total lag of all partitions whose lag is known.
     lag: i64,
+    /// False if `lag` leaves out a partition, because its lag is unknown.
+    lag_complete: bool,
 }
 
 /// A group member and its assignment.
@@ -168,6 +170,9 @@ pub(crate) async fn describe(
     Ok(Json(Group {
         group: id.to_string(),
         lag: offsets.iter().filter_map(|row| row.lag).sum(),
+        lag_complete: offsets
+            .iter()
+            .all(|row| row.lag.is_some() || (row.committed, row.end) == (None, Some(0))),
         offsets,
         members: members(&description),
         state: description.state,

@@ -146,7 +146,7 @@ pub(crate) async fn search(
         next: page
             .next
             .as_ref()
-            .map(|cursor| cursor.text(gateway.monitor.all_read_epochs())),
+            .map(|cursor| cursor.text(gateway.monitor.all_read_full_cursors())),
         offline_partitions: remaining.offline.iter().map(|index| index.get()).collect(),
         progress: SearchProgress {
             records_read: page.tally.records,

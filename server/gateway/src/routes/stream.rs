@@ -48,12 +48,12 @@ const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering
 /// Streams existing and new records from `start`.
 pub(super) async fn open(
     reader: &Reader<'_>,
+    topic_id: TopicId,
     start: Cursor,
     formats: Formats,
     matcher: Option<Arc<Matcher>>,
 ) -> Result<Response, Problem> {
     let open = StreamPermit::new(reader.gateway.clone())?;
-    let topic_id = reader.topic_id().await?;
     let tail = reader.long_tail(&start, POLL_WAIT).await?;
     let stream = Stream {
         open,
@@ -202,7 +202,7 @@ impl Stream {
     }
 
     fn event_id(&self) -> String {
-        self.cursor.text(self.open.gateway.monitor.all_read_epochs())
+        self.cursor.text(self.open.gateway.monitor.all_read_full_cursors())
     }
 
     fn ping(&mut self) -> Bytes {

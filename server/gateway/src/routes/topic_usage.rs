@@ -11,7 +11,6 @@ use utoipa::ToSchema;
 use super::parameters::{Caller, NamedTopic};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
-use crate::stats::meter::complete_sum;
 
 /// The groups, processors and plugins that use a topic.
 #[derive(Serialize, ToSchema)]
@@ -95,21 +94,11 @@ pub(crate) async fn usage(
         .by_name
         .iter()
         .filter(|(_, it)| it.current.topics.contains(&topic));
-    let groups = readers.map(|(name, group)| {
-        let lags = || {
-            group
-                .current
-                .positions
-                .iter()
-                .filter(|it| it.partition.topic == topic)
-                .map(|it| it.lag)
-        };
-        TopicReader {
-            group: name.clone(),
-            state: group.current.state().to_owned(),
-            members: group.current.members(),
-            lag: lags().next().and(complete_sum(lags())),
-        }
+    let groups = readers.map(|(name, group)| TopicReader {
+        group: name.clone(),
+        state: group.current.state().to_owned(),
+        members: group.current.members(),
+        lag: group.current.lag_in(&topic),
     });
     Ok(Json(TopicUsage {
         groups: groups.collect(),

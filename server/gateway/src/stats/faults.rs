@@ -243,7 +243,7 @@ fn of_groups(groups: &Groups, now: i64) -> Option<Fault> {
         lagging_groups(groups, now).max_by_key(|(_, it)| (it.current.catch_up_ms().is_none(), it.current.lag_ms))?;
     let current = &group.current;
     let (members, behind) = (current.members(), duration(current.lag_ms?));
-    let speed_up = if members < current.positions.len() {
+    let speed_up = if members < current.positions.len() + current.uncommitted.len() {
         "Add consumers, or make them faster."
     } else {
         "Make its consumers faster, or add partitions and consumers."
@@ -267,6 +267,13 @@ fn of_groups(groups: &Groups, now: i64) -> Option<Fault> {
                 counted(shrinkage.members_before, "member")
             ),
             "Start the missing consumers.",
+        ),
+        _ if !current.uncommitted.is_empty() => (
+            format!(
+                "It has committed no offset in {}, so it may be further behind.",
+                counted(current.uncommitted.len(), "assigned partition")
+            ),
+            speed_up,
         ),
         (LagTrend::FallingBehind, _) => ("It reads more slowly than its topics are written.".to_owned(), speed_up),
         _ => ("It has a backlog that has not begun to shrink.".to_owned(), speed_up),

@@ -67,6 +67,9 @@ pub(crate) struct GroupFigures {
     pub(crate) positions: Vec<Position>,
     /// The topics that it has offsets or assignments in, sorted.
     pub(crate) topics: Vec<TopicName>,
+    /// The assigned partitions that have no committed offset and are not empty, with their number of records. Their lag is unknown,
+    /// because a consumer may start at either end of the log.
+    pub(crate) uncommitted: Vec<(TopicPartition, Option<i64>)>,
     pub(crate) lag: Option<i64>,
     pub(crate) lag_ms: Option<i64>,
     pub(crate) rate_written: Meter,
@@ -89,6 +92,15 @@ pub(crate) struct Position {
     /// The committed offset in the previous sample.
     previous: Option<i64>,
     pub(super) is_beyond_end: bool,
+}
+
+/// The limits of a group's lag.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
+pub(crate) struct LagRange {
+    /// The lag in the partitions that have a committed offset.
+    pub(crate) min: i64,
+    /// `min` plus all records of the other assigned partitions.
+    pub(crate) max: i64,
 }
 
 /// A former member of a group.
@@ -221,8 +233,10 @@ impl GroupFigures {
             _ if self.members() == 0 && self.rate_read.rate() <= Some(0.0) => LagTrend::Stalled,
             None => LagTrend::Unknown,
             Some((_, 0.0)) => LagTrend::Stalled,
-            Some((written, read)) if read > written * (1.0 + TREND_TOLERANCE) => LagTrend::CatchingUp,
             Some((written, read)) if read < written * (1.0 - TREND_TOLERANCE) => LagTrend::FallingBehind,
+            // The rates leave out these partitions, in which the lag may grow faster than it shrinks in the others.
+            Some(_) if !self.uncommitted.is_empty() => LagTrend::Unknown,
+            Some((written, read)) if read > written * (1.0 + TREND_TOLERANCE) => LagTrend::CatchingUp,
             Some(_) => LagTrend::Steady,
         }
     }
@@ -230,6 +244,21 @@ impl GroupFigures {
     pub(crate) fn catch_up_ms(&self) -> Option<i64> {
         let gain = self.trend_read.rate()? - self.trend_written.rate()?;
         (self.trend() == LagTrend::CatchingUp).then_some((self.lag? as f64 * 1000.0 / gain) as i64)
+    }
+
+    /// `None` unless the lag is unknown only because of partitions without a committed offset.
+    pub(crate) fn lag_range(&self) -> Option<LagRange> {
+        self.uncommitted.first()?;
+        let min = complete_sum(self.positions.iter().map(|it| it.lag))?;
+        let max = min.saturating_add(complete_sum(self.uncommitted.iter().map(|(_, records)| *records))?);
+        Some(LagRange { min, max })
+    }
+
+    /// The lag in one of its topics.
+    pub(crate) fn lag_in(&self, topic: &TopicName) -> Option<i64> {
+        let committed = self.positions.iter().filter(|it| it.partition.topic == *topic);
+        let is_known = self.uncommitted.iter().all(|(it, _)| it.topic != *topic) && committed.clone().next().is_some();
+        complete_sum(committed.map(|it| it.lag)).filter(|_| is_known)
     }
 
     /// Takes the timestamp of a record that [`Waiting::wanted`] named.
@@ -243,10 +272,11 @@ impl GroupFigures {
     /// One partition is enough to be behind. To keep up, all must be known.
     fn update_lag_ms(&mut self, now: i64) {
         let lags = || self.positions.iter().map(|it| it.lag_ms(now));
+        let are_all_known = self.uncommitted.is_empty() && lags().all(|it| it.is_some());
         self.lag_ms = lags()
             .flatten()
             .max()
-            .filter(|most| *most >= BEHIND_MS_MIN || lags().all(|it| it.is_some()));
+            .filter(|most| *most >= BEHIND_MS_MIN || are_all_known);
     }
 
     /// Returns the records written and read since the previous sample.
@@ -288,7 +318,9 @@ impl GroupFigures {
                 }
             }
         }
-        self.lag = complete_sum(self.positions.iter().map(|it| it.lag)).filter(|_| !self.positions.is_empty());
+        self.list_uncommitted(found, topics);
+        let is_known = !self.positions.is_empty() && self.uncommitted.is_empty();
+        self.lag = complete_sum(self.positions.iter().map(|it| it.lag)).filter(|_| is_known);
         self.update_lag_ms(tick.now);
         self.list_topics(found, topics);
         self.rate_written.add(tick, written);
@@ -332,6 +364,17 @@ impl GroupFigures {
                 .advanced_at
                 .replace(now)
                 .is_some_and(|time| now - time <= COMMIT_DISTANCE_MS_MAX)
+    }
+
+    fn list_uncommitted(&mut self, found: &GroupSample, topics: &Topics) {
+        let assigned = found.description.members.iter().flat_map(|it| &it.assignment);
+        let uncommitted = assigned.filter(|name| found.committed.binary_search_by(|(it, _)| it.cmp(name)).is_err());
+        let counted = uncommitted.filter_map(|name| {
+            let log = topics.partition(name)?;
+            let records = log.start.zip(log.end).map(|(start, end)| (end - start).max(0));
+            (records != Some(0)).then(|| (name.clone(), records))
+        });
+        self.uncommitted = counted.collect();
     }
 
     fn list_topics(&mut self, found: &GroupSample, topics: &mut Topics) {

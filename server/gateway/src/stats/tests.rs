@@ -7,7 +7,7 @@ use client::admin::{
 use model::{BrokerId, GroupId, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 
 use super::faults::{Fault, Severity};
-use super::groups::{GroupFigures, LagTrend};
+use super::groups::{GroupFigures, LagRange, LagTrend};
 use super::meter::{DAY_MS, HOUR_MS};
 use super::series::{COARSE, Series};
 use super::*;
@@ -271,6 +271,52 @@ fn a_group_beyond_the_end_is_a_fault_and_a_fast_reader_is_not() {
     script.committed = 0;
     script.run(STEP_MS, 0, 0);
     assert!(script.fault("group_beyond_end").is_none());
+}
+
+#[test]
+fn an_assigned_partition_without_a_commit_makes_the_lag_unknown() {
+    let mut script = Script::new();
+    script.run(10 * 60_000, 100, 10);
+    script.run(10 * 60_000, 10, 20);
+    assert_eq!(script.fault("groups_behind").unwrap().remedy, "No action is needed.");
+
+    let second = TopicPartition {
+        partition: PartitionIndex::new(1),
+        ..partition()
+    };
+    let observe = |script: &mut Script, start: i64, end: i64| {
+        script.elapsed_ms += STEP_MS;
+        let mut sample = script.sample();
+        sample
+            .state
+            .partitions
+            .insert(second.clone(), sample.state.partitions[&partition()].clone());
+        sample.starts.insert(second.clone(), Offset::new(start));
+        sample.ends.insert(second.clone(), Offset::new(end));
+        let group = sample.groups.values_mut().next().unwrap();
+        group.description.members[0].assignment = [partition(), second.clone()].into();
+        script.observe(&sample);
+    };
+    observe(&mut script, 7, 7);
+    assert_eq!((script.group().lag, script.group().lag_range()), (Some(48_000), None));
+
+    observe(&mut script, 7, 507);
+    let range = LagRange {
+        min: 48_000,
+        max: 48_500,
+    };
+    assert_eq!((script.group().lag, script.group().lag_range()), (None, Some(range)));
+    assert_eq!(script.group().lag_in(&second.topic), None);
+    assert_eq!(script.group().trend(), LagTrend::Unknown);
+    let fault = script.fault("groups_behind").unwrap();
+    assert!(fault.severity == Severity::Warning && fault.detail.contains("no offset in 1 assigned partition"));
+
+    script.committed = script.end;
+    observe(&mut script, 7, 507);
+    assert_eq!(
+        (script.group().lag_ms, script.group().trend()),
+        (None, LagTrend::Unknown)
+    );
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::problem::{Document, Problem};
 use crate::routes::groups::{Member, members, readers};
 use crate::routes::parameters::{NamedGroup, Parameters};
 use crate::stats::Stats;
-use crate::stats::groups::{DepartedMember, Group, GroupFigures, LagTrend};
+use crate::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
 use crate::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 
 const TOPICS_NAMED_MAX: usize = 10;
@@ -99,9 +99,12 @@ pub(crate) struct GroupStats {
     /// The first 10 topics that it reads.
     topics: Vec<String>,
     topic_count: usize,
-    /// End offsets minus committed offsets.
+    /// End offsets minus committed offsets. Null if an assigned partition has records but no committed offset.
     #[schema(required)]
     lag: Option<i64>,
+    /// The limits of the lag, if it is null because an assigned partition has no committed offset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lag_range: Option<LagRange>,
     /// An estimate of how long the oldest unread record has waited.
     #[schema(required)]
     lag_ms: Option<i64>,
@@ -296,7 +299,7 @@ impl Sort {
         Some(match self {
             Sort::Name => SortKey::Text(name),
             Sort::State => SortKey::Text(group.state()),
-            Sort::Lag => SortKey::Number(group.lag?),
+            Sort::Lag => SortKey::Number(group.lag.or(group.lag_range().map(|it| it.max))?),
             Sort::LagMs => SortKey::Number(group.lag_ms?),
             Sort::Members => SortKey::Number(group.members() as i64),
         })
@@ -320,6 +323,7 @@ impl GroupStats {
                 .collect(),
             topic_count: current.topics.len(),
             lag: current.lag,
+            lag_range: current.lag_range(),
             lag_ms: current.lag_ms,
             behind: current.is_behind(),
             trend: current.trend(),
