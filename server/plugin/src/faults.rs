@@ -5,16 +5,23 @@ use std::collections::BTreeMap;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::operation::{JoinSpec, TimeSource};
-use crate::running::{ProcessorStatus, TaskPhase};
+use crate::json_field::split_unit;
+use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Kind, Operation, TimeSource, WindowSpec};
+use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::tally::RecordCounts;
 
-/// Fewer records than this are no fault, whatever their share.
+/// A share is a fault only with this many records, or with fewer if they are the majority.
 const RECORDS_MIN: u64 = 10;
+const MAJORITY_RECORDS_MIN: u64 = 3;
 const SKIPPED_PERCENT_MIN: u64 = 5;
-/// Many joins expect most records to have no partner.
-const UNMATCHED_PERCENT_MIN: u64 = 90;
-const DELETION_SHOWN_MS: i64 = 86_400_000;
+/// Many joins expect most records to have no partner, and half of a stream of changes can be tombstones.
+const NEARLY_ALL_PERCENT: u64 = 90;
+const DAY_MS: i64 = 86_400_000;
+const DELETION_SHOWN_MS: i64 = DAY_MS;
+/// Seconds that are read as milliseconds are below this.
+const FIRST_YEAR_MS: i64 = 365 * DAY_MS;
+/// Results that wait for more input are a fault once they are overdue by this much.
+const OVERDUE_MS_MIN: i64 = 30 * 60_000;
 /// Another partitioner rarely agrees with murmur2 on this many keys.
 const PLACED_KEYS_MIN: usize = 12;
 
@@ -25,8 +32,10 @@ pub enum Allowance {
     Late,
     Unmatched,
     WithoutKey,
+    WithoutValue,
     Rejected,
     SplitKeys,
+    Idle,
     Loop,
 }
 
@@ -37,8 +46,10 @@ impl Allowance {
             Allowance::Late => "late",
             Allowance::Unmatched => "unmatched",
             Allowance::WithoutKey => "without_key",
+            Allowance::WithoutValue => "without_value",
             Allowance::Rejected => "rejected",
             Allowance::SplitKeys => "split_keys",
+            Allowance::Idle => "idle",
             Allowance::Loop => "loop",
         }
     }
@@ -75,16 +86,17 @@ impl ProcessorStatus {
     /// The reasons why the results lack records.
     #[must_use]
     pub fn record_faults(&self, now: Timestamp) -> Vec<Fault> {
-        let tallies = self.tasks.iter().map(|task| task.tally.recent());
-        let recent = tallies.fold(RecordCounts::default(), RecordCounts::plus);
         let found = [
             (Allowance::SplitKeys, self.split_keys()),
-            (Allowance::Late, self.late(recent)),
-            (Allowance::Unmatched, self.unmatched(recent)),
-            (Allowance::WithoutKey, self.without_key(recent)),
-            (Allowance::Rejected, self.rejected(recent)),
+            (Allowance::Late, self.late()),
+            (Allowance::Unmatched, self.unmatched()),
+            (Allowance::WithoutKey, self.without_key()),
+            (Allowance::WithoutValue, self.without_value()),
+            (Allowance::Rejected, self.rejected()),
+            (Allowance::Rejected, self.rejected_results()),
+            (Allowance::Idle, self.overdue(now)),
         ];
-        let mut faults = Vec::from_iter(self.deleted_unread(now));
+        let mut faults = Vec::from_iter(self.deleted_unread(now).into_iter().chain(self.unclear_time_unit()));
         for (allowance, fault) in found {
             if let Some(mut fault) = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance)) {
                 fault.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
@@ -197,28 +209,53 @@ impl ProcessorStatus {
         ))
     }
 
-    fn late(&self, recent: RecordCounts) -> Option<Fault> {
-        let share = share(recent.late, recent.read(), SKIPPED_PERCENT_MIN)?;
-        let cause = match self.deployed.deployment.operation.time {
+    fn unclear_time_unit(&self) -> Option<Fault> {
+        let TimeSource::Field(name) = &self.operation().time else {
+            return None;
+        };
+        let is_early = |task: &TaskStatus| task.stream_time.is_some_and(|time| time.millis() < FIRST_YEAR_MS);
+        (split_unit(name).is_none() && self.tasks.iter().any(is_early)).then(|| {
+            incomplete(
+                "unclear_time_unit",
+                "may misread its event times",
+                format!("The numbers in field {name:?} are read as milliseconds, so the event times are in 1970."),
+                &format!(
+                    "If they are seconds, deploy with `--time field:{name}:s` and replay the processor. Otherwise deploy with \
+                     `--time field:{name}:ms`."
+                ),
+            )
+        })
+    }
+
+    fn late(&self) -> Option<Fault> {
+        let share = self.share(SKIPPED_PERCENT_MIN, |it| {
+            (it.late.saturating_add(it.partly_late), it.read())
+        })?;
+        let cause = match self.operation().time {
             TimeSource::Field(_) => "A rekey, a redrive, a slow producer or a wrong time field can cause this.",
             _ => "A rekey, a redrive, a slow producer or a wrong clock can cause this.",
         };
-        Some(incomplete(
-            "late_records",
-            "gets records too late",
-            format!("{share} arrived after the grace period or history had passed. {cause}"),
-            "The processor's log shows which. Deploy a new processor with a longer grace period or history.",
-        ))
+        let remedy = match self.operation().window {
+            Some(_) => "The processor's log shows which. Deploy it again with a longer grace period.",
+            None => "The processor's log shows which. Deploy a new processor with a longer grace period or history.",
+        };
+        let detail = format!("{share} arrived after a grace period or the history had passed. {cause}");
+        Some(incomplete("late_records", "gets records too late", detail, remedy))
     }
 
-    fn unmatched(&self, recent: RecordCounts) -> Option<Fault> {
-        let joined = recent.used.saturating_sub(recent.table_updates);
-        let share = share(
-            recent.unmatched,
-            recent.unmatched.saturating_add(joined),
-            UNMATCHED_PERCENT_MIN,
-        )?;
-        let remedy = match self.deployed.deployment.operation.join.as_ref()? {
+    fn unmatched(&self) -> Option<Fault> {
+        let join = self.operation().join.as_ref()?;
+        let (percent_min, condition) = match join {
+            JoinSpec::StreamTable {
+                kind: JoinKind::Inner, ..
+            } => (SKIPPED_PERCENT_MIN, "drops records that have no partner"),
+            _ => (NEARLY_ALL_PERCENT, "finds few partners"),
+        };
+        let share = self.share(percent_min, |it| {
+            let joined = it.used.saturating_sub(it.table_updates);
+            (it.unmatched, it.unmatched.saturating_add(joined))
+        })?;
+        let remedy = match join {
             JoinSpec::StreamTable { .. } => {
                 "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
                  records miss a table that was loaded after them."
@@ -228,15 +265,21 @@ impl ProcessorStatus {
             }
         };
         let detail = format!("{share} of the stream found no partner.");
-        Some(incomplete("unmatched_records", "finds few partners", detail, remedy))
+        Some(incomplete("unmatched_records", condition, detail, remedy))
     }
 
-    fn without_key(&self, recent: RecordCounts) -> Option<Fault> {
-        let share = share(recent.without_key, recent.read(), SKIPPED_PERCENT_MIN).filter(|_| !self.is_rejecting())?;
-        let (what, remedy) = match &self.deployed.deployment.operation.rekey {
-            Some(_) => ("no value in the key field", "Check the name of the field."),
-            None => (
-                "no key",
+    fn without_key(&self) -> Option<Fault> {
+        let share = self.share(SKIPPED_PERCENT_MIN, |it| (it.without_key, it.read()));
+        let share = share.filter(|_| !self.is_rejecting())?;
+        let Operation { rekey, table, .. } = self.operation();
+        let (what, remedy) = match (rekey, table.as_ref().and_then(|it| it.count_by.as_ref())) {
+            (Some(_), _) => ("no value in the key field".to_owned(), "Check the name of the field."),
+            (_, Some(field)) => (
+                format!("no key, or no value in field {field:?}"),
+                "Check the name of the field.",
+            ),
+            _ => (
+                "no key".to_owned(),
                 "Write the records with a key, or put a `--rekey FIELD` processor before this one.",
             ),
         };
@@ -249,15 +292,95 @@ impl ProcessorStatus {
         ))
     }
 
-    fn rejected(&self, recent: RecordCounts) -> Option<Fault> {
-        let share = share(recent.rejected, recent.read(), SKIPPED_PERCENT_MIN).filter(|_| !self.is_rejecting())?;
-        let topic = self.deployed.name.dead_letter_topic();
+    /// Only a transform filters on purpose.
+    fn without_value(&self) -> Option<Fault> {
+        let share = self.share(NEARLY_ALL_PERCENT, |it| {
+            (it.filtered, it.read().saturating_sub(it.table_updates))
+        });
+        let share = share.filter(|_| self.operation().kind() != Kind::Transform)?;
+        Some(incomplete(
+            "valueless_records",
+            "gets records without a value",
+            format!("{share} had a null value and were skipped."),
+            "Write the records with a value. An empty one is enough.",
+        ))
+    }
+
+    fn rejected(&self) -> Option<Fault> {
+        let share = self.share(SKIPPED_PERCENT_MIN, |it| (it.rejected, it.read()));
+        let (share, topic) = (
+            share.filter(|_| !self.is_rejecting())?,
+            self.deployed.name.dead_letter_topic(),
+        );
         Some(incomplete(
             "rejected_records",
             "rejects many records",
             format!("{share} went to {topic}."),
             "Correct its configuration or its input, then redrive the dead letters.",
         ))
+    }
+
+    /// One result can stand for any number of records, and cannot be redriven. So each one is a fault.
+    fn rejected_results(&self) -> Option<Fault> {
+        let (count, topic) = (self.recent().rejected_results, self.deployed.name.dead_letter_topic());
+        (count > 0 && !self.is_rejecting()).then(|| {
+            incomplete(
+                "rejected_results",
+                "has lost results",
+                format!("{count} of its recent results could not be computed or written, and went to {topic}."),
+                "The dead letters give the reason. Remove it, then replay the processor.",
+            )
+        })
+    }
+
+    fn overdue(&self, now: Timestamp) -> Option<Fault> {
+        let held_ms = held_ms(self.operation())?;
+        let quiet_ms = |task: &TaskStatus| Some(now.millis().saturating_sub(task.tally.read_at_ms?));
+        let mut overdue = self.tasks.iter().filter(|task| {
+            let counts = task.tally.counts;
+            let holds_results = counts.waiting > 0 || (self.operation().window.is_some() && counts.used > 0);
+            let is_quiet = quiet_ms(task) > Some(held_ms.saturating_add(OVERDUE_MS_MIN));
+            holds_results && is_quiet && task.phase == TaskPhase::Running && task.position == task.end_offset
+        });
+        let first = overdue.next()?;
+        let others = match overdue.count() {
+            0 => String::new(),
+            count => format!(" The same holds for {count} more."),
+        };
+        let detail = format!(
+            "Partition {} has had no record for {} minutes, so its event time stands still.{others}",
+            first.partition,
+            quiet_ms(first)? / 60_000
+        );
+        let remedy = "Deploy it with `--idle-after`, so that the clock closes what is open.";
+        Some(incomplete("overdue_results", "holds back results", detail, remedy))
+    }
+
+    /// Describes a share of the recent records that is a fault, in all tasks together or in one. `of` gives the part and the whole.
+    fn share(&self, percent_min: u64, of: impl Fn(RecordCounts) -> (u64, u64)) -> Option<String> {
+        let describe = |counts: RecordCounts, is_whole: bool| {
+            let (count, total) = of(counts);
+            let percent = count.saturating_mul(100).checked_div(total)?.min(100);
+            let is_enough = count >= RECORDS_MIN || (is_whole && count >= MAJORITY_RECORDS_MIN && percent > 50);
+            (is_enough && percent >= percent_min).then(|| format!("{count} of the last {total} records ({percent}%)"))
+        };
+        let in_task = |task: &TaskStatus| {
+            Some(format!(
+                "In partition {}, {}",
+                task.partition,
+                describe(task.tally.recent(), false)?
+            ))
+        };
+        describe(self.recent(), true).or_else(|| self.tasks.iter().find_map(in_task))
+    }
+
+    fn recent(&self) -> RecordCounts {
+        let tallies = self.tasks.iter().map(|task| task.tally.recent());
+        tallies.fold(RecordCounts::default(), RecordCounts::plus)
+    }
+
+    fn operation(&self) -> &Operation {
+        &self.deployed.deployment.operation
     }
 
     /// `processor_rejecting` then gives the cause.
@@ -276,11 +399,35 @@ fn incomplete(code: &'static str, condition: &'static str, detail: String, remed
     }
 }
 
-/// Describes a share that is high enough to be a fault.
-fn share(count: u64, total: u64, percent_min: u64) -> Option<String> {
-    let percent = count.saturating_mul(100).checked_div(total)?;
-    (count >= RECORDS_MIN && percent >= percent_min)
-        .then(|| format!("{count} of the last {total} records ({percent}%)"))
+/// The longest event time for which a result waits. `None` if none waits, or if the clock ends the wait.
+fn held_ms(operation: &Operation) -> Option<i64> {
+    let length_ms = match (&operation.window, &operation.join) {
+        _ if operation.idle_after_ms.is_some() || operation.time == TimeSource::Processing => return None,
+        (Some(window), _) if operation.emit == Some(EmitSpec::Final) => match *window {
+            WindowSpec::Tumbling { size_ms, .. }
+            | WindowSpec::Hopping { size_ms, .. }
+            | WindowSpec::Sliding { size_ms, .. } => size_ms,
+            WindowSpec::Session { gap_ms, .. } => gap_ms,
+            WindowSpec::Calendar { unit, .. } => match unit {
+                CalendarUnit::Day => DAY_MS,
+                CalendarUnit::Week => 7 * DAY_MS,
+                CalendarUnit::Month => 31 * DAY_MS,
+            },
+            WindowSpec::Global {} => return None,
+        },
+        (_, Some(JoinSpec::StreamTable { .. })) => 0,
+        (
+            _,
+            Some(JoinSpec::StreamStream {
+                kind,
+                before_ms,
+                after_ms,
+                ..
+            }),
+        ) if *kind != JoinKind::Inner => before_ms.saturating_add(*after_ms),
+        _ => return None,
+    };
+    Some(length_ms.saturating_add(operation.grace_ms()))
 }
 
 #[cfg(test)]
@@ -293,10 +440,13 @@ mod tests {
     use crate::running::{Deployed, TaskStatus};
 
     fn join(partitions: i32, allow: &str) -> ProcessorStatus {
-        let deployment = format!(
-            r#"{{"version":1,"input":"orders","from":"earliest","output":"out","paused":false,"allow":[{allow}],
-                "join":{{"type":"stream-table","kind":"inner","with":"customers","grace_ms":0}}}}"#
-        );
+        let join = r#""join":{"type":"stream-table","kind":"left","with":"customers","grace_ms":0}"#;
+        processor(partitions, &format!(r#""allow":[{allow}],{join}"#))
+    }
+
+    fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
+        let deployment =
+            format!(r#"{{"version":1,"input":"orders","from":"earliest","output":"out","paused":false,{fields}}}"#);
         let task = |index| TaskStatus::new(PartitionIndex::new(index), BrokerId::new(1), TaskPhase::Running);
         ProcessorStatus {
             deployed: Deployed {
@@ -332,7 +482,19 @@ mod tests {
         for (read, counts, allow, expected) in [
             (200, r#"{"late":10}"#, "", &["late_records"][..]),
             (201, r#"{"late":10}"#, "", &[]),
-            (9, r#"{"late":9}"#, "", &[]),
+            (18, r#"{"late":9}"#, "", &[]),
+            (5, r#"{"late":3}"#, "", &["late_records"]),
+            (2, r#"{"late":2}"#, "", &[]),
+            (200, r#"{"late":4,"partly_late":6}"#, "", &["late_records"]),
+            (900, r#"{"rejected_results":1}"#, "", &["rejected_results"]),
+            (900, r#"{"rejected_results":1}"#, r#""rejected""#, &[]),
+            (100, r#"{"filtered":50}"#, "", &[]),
+            (
+                900,
+                r#"{"filtered":90,"table_updates":800}"#,
+                "",
+                &["valueless_records"],
+            ),
             (99, r#"{"late":30,"rejected":30}"#, r#""late""#, &["rejected_records"]),
             (99, r#"{"without_key":30}"#, "", &["keyless_records"]),
             (100, r#"{"unmatched":89}"#, "", &[]),
@@ -348,6 +510,71 @@ mod tests {
             let unused = decode_value(counts.as_bytes()).unwrap();
             status.tasks[1].tally.add(read, 0, unused, None);
             assert_eq!(codes(&status, 0), expected, "{counts} of {read}");
+        }
+    }
+
+    fn read(status: &mut ProcessorStatus, task: usize, records: u64, counts: &str) {
+        let (unused, now) = (decode_value(counts.as_bytes()).unwrap(), Timestamp::from_millis(0));
+        status.tasks[task].tally.add(records, 0, unused, Some(now));
+    }
+
+    #[test]
+    fn one_late_partition_among_many_is_a_fault() {
+        let mut status = join(32, "");
+        for task in 0..32 {
+            read(&mut status, task, 100, if task == 7 { r#"{"late":99}"# } else { "{}" });
+        }
+        assert!(
+            status
+                .late()
+                .unwrap()
+                .detail
+                .starts_with("In partition 7, 99 of the last 100")
+        );
+    }
+
+    #[test]
+    fn what_is_a_fault_depends_on_the_kind_of_processor() {
+        let inner = r#""join":{"type":"stream-table","kind":"inner","with":"customers"}"#;
+        for (fields, counts, expected) in [
+            (inner, r#"{"unmatched":10}"#, &["unmatched_records"][..]),
+            (r#""config":{}"#, r#"{"filtered":200}"#, &[]),
+            (
+                r#""table":{"count_by":"shpo"}"#,
+                r#"{"without_key":200}"#,
+                &["keyless_records"],
+            ),
+            (r#""table":{},"time":"field:at""#, "{}", &["unclear_time_unit"]),
+            (r#""table":{},"time":"field:at:ms""#, "{}", &[]),
+        ] {
+            let mut status = processor(1, fields);
+            read(&mut status, 0, 200, counts);
+            status.tasks[0].stream_time = Some(Timestamp::from_millis(999_999_999));
+            assert_eq!(codes(&status, 0), expected, "{fields}");
+        }
+    }
+
+    #[test]
+    fn results_that_wait_for_a_quiet_partition_become_a_fault() {
+        let window = r#""window":{"type":"tumbling","size_ms":60,"grace_ms":40}"#;
+        let streams = r#""join":{"type":"stream-stream","with":"t","before_ms":10,"after_ms":50,"grace_ms":40"#;
+        for (fields, counts, is_fault) in [
+            (format!(r#"{window},"emit":"final""#), "{}", true),
+            (format!(r#"{window},"emit":"final","idle_after_ms":5"#), "{}", false),
+            (format!(r#"{window},"emit":"final","allow":["idle"]"#), "{}", false),
+            (format!(r#"{window},"emit":"update""#), "{}", false),
+            (format!(r#"{streams},"kind":"left"}}"#), r#"{"waiting":1}"#, true),
+            (format!(r#"{streams},"kind":"left"}}"#), "{}", false),
+            (format!(r#"{streams},"kind":"inner"}}"#), r#"{"waiting":1}"#, false),
+        ] {
+            let mut status = processor(2, &fields);
+            read(&mut status, 1, 2, counts);
+            assert!(codes(&status, OVERDUE_MS_MIN + 100).is_empty());
+            assert_eq!(
+                codes(&status, OVERDUE_MS_MIN + 101) == ["overdue_results"],
+                is_fault,
+                "{fields}"
+            );
         }
     }
 

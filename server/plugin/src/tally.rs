@@ -5,6 +5,7 @@
 //! ```text
 //! | the 9 counts: now, and at the start of the previous and the current period | period start | revision
 //! | deleted at + 1, or 0 | is flushed | for each input: count, sampled keys … | count, repeated from … |
+//! | partly late and rejected results, for the same three times | read at + 1, or 0 |
 //! ```
 
 use model::{PartitionIndex, Timestamp};
@@ -34,6 +35,10 @@ pub struct RecordCounts {
     pub deleted_unread: u64,
     /// The part of `used` that changed the table of a stream-table join.
     pub table_updates: u64,
+    /// Records in other counts that were too late for a part of their effect, such as some of their windows.
+    pub partly_late: u64,
+    /// Results that became dead letters. Their records are in other counts.
+    pub rejected_results: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -45,6 +50,8 @@ pub struct Tally {
     revision: u64,
     /// When the task last found that records were deleted unread.
     pub deleted_at_ms: Option<i64>,
+    /// When the task last read a record.
+    pub read_at_ms: Option<i64>,
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -86,6 +93,8 @@ impl RecordCounts {
             without_key: both(self.without_key, other.without_key),
             deleted_unread: both(self.deleted_unread, other.deleted_unread),
             table_updates: both(self.table_updates, other.table_updates),
+            partly_late: both(self.partly_late, other.partly_late),
+            rejected_results: both(self.rejected_results, other.rejected_results),
         }
     }
 }
@@ -122,7 +131,8 @@ impl Tally {
             numbers.extend_from_slice(&[it.used, it.filtered, it.unmatched, it.waiting, it.late]);
             numbers.extend_from_slice(&[it.rejected, it.without_key, it.deleted_unread, it.table_updates]);
         }
-        let deleted_at = self.deleted_at_ms.map_or(0, |it| it.unsigned_abs() + 1);
+        let [deleted_at, read_at] =
+            [self.deleted_at_ms, self.read_at_ms].map(|time| time.map_or(0, |it| it.unsigned_abs() + 1));
         numbers.extend([
             self.period_start_ms.cast_unsigned(),
             self.revision,
@@ -135,6 +145,10 @@ impl Tally {
         }
         numbers.push(self.repeated_from.len() as u64);
         numbers.extend(self.repeated_from.iter().map(|it| it.cast_unsigned()));
+        for it in [&self.counts, &self.periods[0], &self.periods[1]] {
+            numbers.extend([it.partly_late, it.rejected_results]);
+        }
+        numbers.push(read_at);
         numbers
     }
 
@@ -151,6 +165,7 @@ impl Tally {
                 without_key: numbers.next()?,
                 deleted_unread: numbers.next()?,
                 table_updates: numbers.next()?,
+                ..RecordCounts::default()
             })
         };
         let mut tally = Tally {
@@ -170,6 +185,11 @@ impl Tally {
         for _ in 0..numbers.next()? {
             tally.repeated_from.push(numbers.next()?.cast_signed());
         }
+        let mut optional = || numbers.next().unwrap_or(0);
+        for it in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
+            (it.partly_late, it.rejected_results) = (optional(), optional());
+        }
+        tally.read_at_ms = optional().checked_sub(1).map(u64::cast_signed);
         Some(tally)
     }
 
@@ -180,6 +200,9 @@ impl Tally {
             || now_ms.saturating_sub(self.period_start_ms) >= PERIOD_MS;
         if is_over && read > 0 {
             (self.periods, self.period_start_ms) = ([self.periods[1], counts], now_ms);
+        }
+        if read > 0 {
+            self.read_at_ms = now.map(Timestamp::millis);
         }
         self.counts = counts.plus(unused);
         // A record that began to wait in release 0.2.0 is counted as used.
@@ -305,7 +328,7 @@ mod tests {
 
     #[test]
     fn the_stored_form_stays() {
-        let stored = Vec::from_iter((1..=30).chain([1, 1, 7, 0, 2, 40, 41]));
+        let stored = Vec::from_iter((1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=57));
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
             (tally.counts.late, tally.deleted_at_ms, tally.is_flushed),
@@ -315,7 +338,9 @@ mod tests {
             (tally.keys[0].keys(), &tally.repeated_from[..]),
             (&[SampledKey(7)][..], &[40, 41][..])
         );
+        assert_eq!((tally.counts.rejected_results, tally.read_at_ms), (52, Some(56)));
         assert_eq!(tally.numbers(), stored);
+        assert!(Tally::from_numbers(stored.iter().copied().take(37)).is_some());
         assert_eq!(Tally::from_numbers(stored.into_iter().take(36)), None);
         assert_eq!([&b"a"[..], b"customer-17"].map(rank), [57_242_757, 1_301_607_607]);
     }

@@ -124,6 +124,8 @@ pub struct Task {
     /// Whether the task was restored from the commit of an earlier epoch, and has not committed since.
     is_inherited: bool,
     idle: idle::Idle,
+    /// See [`Task::note_rejected_results`]. The next step counts them.
+    rejected_results: u64,
     /// The number of consecutive back-offs.
     attempt: u32,
     state: TaskState,
@@ -197,6 +199,11 @@ impl Task {
         gaps.push((input, offsets));
     }
 
+    /// Reports results that their topic has refused.
+    pub fn note_rejected_results(&mut self, count: u64) {
+        self.rejected_results += count;
+    }
+
     /// Emits and commits what is due. Call it after a restore and after each back-off.
     pub fn resume(&mut self, effects: &mut Vec<Effect>) {
         self.advance(effects, |operator, step| {
@@ -259,7 +266,8 @@ impl Task {
     pub fn deadline(&self) -> Option<Monotonic> {
         let core = self.core();
         let wall_timer = core.entries.next_wall_timer().map(|at| core.monotonic(at));
-        [core.deadline(), wall_timer, self.idle.deadline(&core.options)]
+        let counting = (self.rejected_results > 0).then(|| core.schedule.now());
+        [core.deadline(), wall_timer, self.idle.deadline(&core.options), counting]
             .into_iter()
             .flatten()
             .min()
@@ -366,6 +374,11 @@ impl Task {
     ) {
         if matches!(self.state, TaskState::Stopped { .. }) {
             return;
+        }
+        if self.rejected_results > 0 {
+            let core = self.operator.core_mut();
+            core.tally.counts.rejected_results += std::mem::take(&mut self.rejected_results);
+            core.uncommitted.is_changed = true;
         }
         let (before, first, reopening) = (self.counters(), effects.len(), self.core().reopening.clone());
         let mut step = Step::new(effects, &self.options().limits, self.calls().guest_calls);

@@ -64,6 +64,29 @@ def many_late_or_keyless_records_are_faults_until_they_are_allowed():
 
 
 @case
+def records_that_miss_some_windows_or_lack_the_counted_field_are_faults():
+    events, hopping = source(), {"type": "hopping", "size_ms": 400, "advance_ms": 100, "grace_ms": 0}
+    send(events, ("a", {"shop": 1}, 1000), *[("a", {"shop": 1}, 750)] * 12)
+    with Processor(events, **counting(upload("window-aggregates"), hopping)) as windows:
+        assert counts(windows) == {"used": 13} and "12 of the last 13" in faults(windows)["late_records"]["detail"]
+    with Processor(events, table={"count_by": "shpo"}) as groups:
+        assert counts(groups) == {"without_key": 13} and '"shpo"' in faults(groups)["keyless_records"]["detail"]
+
+
+@case
+def a_result_that_its_topic_refuses_is_a_fault_also_after_a_restart():
+    with own_node() as node:
+        events, output = source(), source(**{"max.message.bytes": "1000"})
+        send(events, ("a", 1, 1), ("b", "x" * 2000, 1), ("c", 1, 1))
+        with Processor(events, table={}, output=output) as table:
+            server.wait_for(lambda: table.status()["faults"], "the refused result is counted")
+            node.stop()
+            node.start()
+            wait_ready()
+            assert faults(table)["rejected_results"]["detail"].startswith("1 of its recent results")
+
+
+@case
 def a_join_that_finds_no_partners_says_so():
     orders, customers = source(), source()
     send(customers, *[(f"c{number}", {}, 1) for number in range(50)])

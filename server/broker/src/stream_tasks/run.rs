@@ -11,9 +11,8 @@ use std::time::{Duration, Instant};
 
 use model::{Offset, PartitionIndex, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
-use plugin::json_field::split_unit;
 use plugin::logs::Level;
-use plugin::operation::{TimeSource, WindowSpec};
+use plugin::operation::WindowSpec;
 use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
@@ -36,9 +35,6 @@ const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
 const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
-
-/// Seconds that are read as milliseconds are below this.
-const FIRST_YEAR_MS: i64 = 365 * 86_400_000;
 
 /// A command from the supervisor to a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,7 +103,6 @@ pub(super) struct Job {
     pub(super) result_bytes: usize,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
-    pub(super) has_warned_of_time_unit: bool,
 }
 
 impl Job {
@@ -263,7 +258,6 @@ impl Job {
             let (effects, next);
             (task, call, effects) = self.call(task, call, size).await?;
             self.warn_of_partial_results(&task);
-            self.warn_of_time_unit(&task);
             (task, next) = self.execute(task, effects).await?;
             // The status never runs ahead of the changelog, so a crash does not move it back.
             if task.is_committed() {
@@ -306,21 +300,6 @@ impl Job {
             let message = format!(
                 "results may be partial: the grouping key differs from the record key, and each of the {count} \
                  partitions of {input} is processed separately; put a processor with --rekey before this one"
-            );
-            self.log(Level::Warn, message, Vec::new());
-        }
-    }
-
-    fn warn_of_time_unit(&mut self, task: &Task) {
-        if let TimeSource::Field(name) = &task.options().time
-            && !self.has_warned_of_time_unit
-            && task.stream_time().is_some_and(|time| time.millis() < FIRST_YEAR_MS)
-            && split_unit(name).is_none()
-        {
-            self.has_warned_of_time_unit = true;
-            let message = format!(
-                "the event times are in 1970; set time to field:{name}:s if they are seconds, or to field:{name}:ms if they \
-                 are milliseconds"
             );
             self.log(Level::Warn, message, Vec::new());
         }
@@ -369,7 +348,7 @@ impl Job {
     }
 
     async fn execute(&mut self, mut task: Task, effects: Vec<Effect>) -> Result<(Task, Next), Halt> {
-        let (mut next, emit) = (Next::Proceed, task.options().definition.emit());
+        let (mut next, emit, refused) = (Next::Proceed, task.options().definition.emit(), self.refused);
         for effect in effects {
             match effect {
                 Effect::Deliver(delivery) => self.deliver(delivery, emit).await?,
@@ -390,6 +369,7 @@ impl Job {
                 Effect::StoreFailed { reason } => next = Next::Halt(Halt::Store(reason)),
             }
         }
+        task.note_rejected_results(self.refused - refused);
         Ok((task, next))
     }
 

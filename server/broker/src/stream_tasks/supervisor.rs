@@ -301,7 +301,6 @@ impl Supervision {
             result_bytes: wanted.identity.result_bytes,
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
-            has_warned_of_time_unit: false,
         };
         let task = self.tasks.spawn(job.run());
         self.keys.insert(task.id(), key.clone());

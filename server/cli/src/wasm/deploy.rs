@@ -35,12 +35,14 @@ Examples:
   millstream wasm deploy enrich --input orders --join stream-table --with customers \\
       --output-topic enriched-orders";
 
-const ALLOWANCES: [&str; 7] = [
+const ALLOWANCES: [&str; 9] = [
     "late",
     "unmatched",
     "without_key",
+    "without_value",
     "rejected",
     "split_keys",
+    "idle",
     "loop",
     "none",
 ];
@@ -97,8 +99,8 @@ pub(crate) struct DeployArgs {
     from: From,
     /// What is intended, and therefore neither refused nor a fault. Separate several with commas.
     ///
-    /// A high share of late, unmatched, without_key or rejected records, one key in several partitions (split_keys), or a loop
-    /// of processors. An existing processor keeps its list unless you give one, or `none`.
+    /// A high share of late, unmatched, without_key, without_value or rejected records, one key in several partitions
+    /// (split_keys), results that wait for an idle partition, or a loop of processors. An existing processor keeps its list unless you give one, or `none`.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = ALLOWANCES)]
     allow: Vec<String>,
     /// Module setting (repeatable).

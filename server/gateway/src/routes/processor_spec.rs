@@ -117,8 +117,8 @@ pub(crate) enum Emit {
     Interval,
 }
 
-/// A high share of `late`, `unmatched`, `without_key` or `rejected` records, one key in several partitions, or a `loop` of
-/// processors.
+/// A high share of `late`, `unmatched`, `without_key`, `without_value` or `rejected` records, one key in several partitions,
+/// results that wait for an `idle` partition, or a `loop` of processors.
 #[derive(ToSchema)]
 #[schema(rename_all = "snake_case")]
 #[allow(dead_code, reason = "it only describes `Allowance` in the OpenAPI document")]
@@ -126,8 +126,10 @@ pub(crate) enum ProcessorAllowance {
     Late,
     Unmatched,
     WithoutKey,
+    WithoutValue,
     Rejected,
     SplitKeys,
+    Idle,
     Loop,
 }
 

@@ -84,7 +84,10 @@ impl Outcome {
     pub(super) fn bury(&mut self, mut letter: DeadLetter) {
         plugin::error::shorten(&mut letter.reason);
         self.counters.rejected += 1;
-        self.unused.rejected += u64::from(matches!(letter.source, DeadLetterSource::Row(_)));
+        match letter.source {
+            DeadLetterSource::Row(_) => self.unused.rejected += 1,
+            DeadLetterSource::Window(_) | DeadLetterSource::Result(_) => self.unused.rejected_results += 1,
+        }
         self.dead_letters.push(letter);
     }
 
@@ -100,6 +103,7 @@ impl Outcome {
                 self.counters.late += u64::from(windows);
                 self.counters.late_rows += u64::from(windows == of);
                 self.unused.late += u64::from(windows == of);
+                self.unused.partly_late += u64::from(windows < of);
             }
         }
         let (input, offset) = (row.input(), row.offset());

@@ -182,6 +182,7 @@ impl Restoration {
             operator,
             is_inherited,
             idle: Idle::default(),
+            rejected_results: 0,
             attempt: 0,
             state: TaskState::Running,
         })

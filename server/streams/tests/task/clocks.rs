@@ -110,6 +110,7 @@ fn a_table_forgets_what_is_older_than_its_history() {
     assert_eq!((trial.take().late.len(), stored(&mut trial)), (1, 2));
     trial.push(&rows(0, 0, &[("0", 10), ("0", 9)])).unwrap();
     assert_eq!(values(&mut trial), ["[0,2]", "[0,null]"]);
+    assert_eq!(trial.task().tally().counts.partly_late, 1);
     trial.push(&rows(1, 4, &[("", 21)])).unwrap();
     trial.push(&rows(0, 2, &[("0", 31)])).unwrap();
     assert_eq!(stored(&mut trial), 3);

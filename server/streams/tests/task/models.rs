@@ -99,6 +99,9 @@ impl Model {
                 &mut counts.filtered
             }
             _ if !has_key => &mut counts.without_key,
+            Definition::Table(it) if it.count_by.is_some() && has_value && group(record).is_none() => {
+                &mut counts.without_key
+            }
             Definition::Sliding(_) if !has_value => &mut counts.filtered,
             Definition::StreamStream(_) | Definition::StreamTable(_) if self.matched.contains(offset) => {
                 &mut counts.used
@@ -172,6 +175,7 @@ impl Model {
             return self.late.push(record.offset);
         }
         self.accepted.push(record.clone());
+        self.counts.partly_late += u64::from(record.time.max(size_ms) < self.now - grace_ms);
         for ((key, start), rows) in self.sliding_windows(size_ms) {
             let (end, old) = (start + size_ms, before.get(&(key, start)));
             let is_open = |now| end >= now - grace_ms;
@@ -222,6 +226,7 @@ impl Model {
         match (&record.value, record.key) {
             (None, _) => {}
             (_, Some(key)) if !is_closed(record) => {
+                let mut was_alone = false;
                 for other in self
                     .accepted
                     .clone()
@@ -235,10 +240,12 @@ impl Model {
                     };
                     if (left.time - rules.before_ms..=left.time + rules.after_ms).contains(&right.time) {
                         self.give_pair(record.key, [Some(left), Some(right)], left.time.max(right.time));
+                        was_alone |= self.done.contains(&(key, other.offset)) && !self.matched.contains(&other.offset);
                         self.done.extend([(key, left.offset), (key, right.offset)]);
                         self.matched.extend([left.offset, right.offset]);
                     }
                 }
+                self.counts.partly_late += u64::from(was_alone);
                 self.accepted.push(record.clone());
             }
             _ if is_preserved(record) => self.give_pair(record.key, alone(record), record.time),

@@ -48,8 +48,9 @@ impl StreamStream {
         time + self.before_ms + self.after_ms + self.grace_ms + 1
     }
 
-    /// Counts a stored row as used when it gets its first partner.
-    fn note_partner(&self, entry: &[u8], row: &Stored, call: &mut Call<'_>) -> Result<(), Setback> {
+    /// Counts a stored row as used when it gets its first partner. Returns whether it has that partner only now and is not
+    /// marked. On a preserved side, such a row has been emitted alone.
+    fn note_partner(&self, entry: &[u8], row: &Stored, call: &mut Call<'_>) -> Result<bool, Setback> {
         let expires_at = self.expires_at(row.time);
         if row.is_marked {
             call.outcome.released += 1;
@@ -57,8 +58,9 @@ impl StreamStream {
             call.entries().cancel_timer(Clock::EventTime, expires_at + 1, entry);
             call.set_timer_again(expires_at, entry);
             call.outcome.released += 1;
+            return Ok(true);
         }
-        Ok(())
+        Ok(false)
     }
 }
 
@@ -96,8 +98,9 @@ impl Pattern for StreamStream {
         let is_alone = partners.is_empty();
         let is_marked = is_preserved && is_alone;
         call.outcome.unused.waiting += u64::from(is_alone);
+        let mut meets_unmarked = false;
         for (entry, partner) in partners {
-            self.note_partner(&entry, &partner, call)?;
+            meets_unmarked |= self.note_partner(&entry, &partner, call)?;
             if partner.is_marked {
                 call.entries().put(
                     &entry,
@@ -113,6 +116,7 @@ impl Pattern for StreamStream {
             })));
             call.check_pending()?;
         }
+        call.outcome.unused.partly_late += u64::from(meets_unmarked && self::is_preserved(self.kind, 1 - input));
         let entry = Key::new(side_table(input))
             .bytes(key)
             .number(time)

@@ -45,6 +45,8 @@ impl Pattern for definition::Table {
             call.late(event, now);
             return Ok(());
         }
+        let lacks_field = self.count_by.is_some() && group.is_none() && event.row.value().is_some();
+        call.outcome.unused.without_key += u64::from(lacks_field);
         let needs_old = self.history_ms.is_some() || self.count_by.is_some();
         let old = if needs_old { call.entries().get(&entry)? } else { None };
         let is_older = |old: &Stored| old.time <= event.time || event.follows_tombstone(old);

@@ -55,8 +55,10 @@ impl Versions {
             true => versions.clone().end(),
             false => versions.clone().number(time + 1),
         };
-        let version = call.entries().last(&versions, &to)?;
-        Ok(version.map(|(_, stored)| stored).filter(|stored| stored.time <= time))
+        let mut version = call.entries().last(&versions, &to)?.map(|(_, stored)| stored);
+        // The value that the key had at that time may have been forgotten.
+        call.outcome.unused.partly_late += u64::from(version.take_if(|stored| stored.time > time).is_some());
+        Ok(version)
     }
 
     /// Forgets a deleted key once stream time has passed the history of its tombstone.
