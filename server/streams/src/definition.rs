@@ -161,6 +161,16 @@ impl Definition {
         }
     }
 
+    /// The same windows with another grace period. `None` if the task has no windows.
+    pub(crate) fn with_window_grace(&self, grace_ms: i64) -> Option<Self> {
+        match *self {
+            Definition::Aligned(rules) => Some(Definition::Aligned(Aligned { grace_ms, ..rules })),
+            Definition::Sliding(rules) => Some(Definition::Sliding(Sliding { grace_ms, ..rules })),
+            Definition::Session(rules) => Some(Definition::Session(Session { grace_ms, ..rules })),
+            _ => None,
+        }
+    }
+
     /// What identifies the state in the changelog.
     pub(crate) fn layout(&self) -> Layout {
         match *self {

@@ -87,6 +87,20 @@ def a_result_that_its_topic_refuses_is_a_fault_also_after_a_restart():
 
 
 @case
+def the_grace_period_can_be_raised_without_losing_the_state():
+    events = source()
+    send(events, ("a", 1, 1000), ("a", 1, 61_000))
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES, "final")) as minutes:
+        minutes.wait()
+        redeploy(minutes, window=MINUTES | {"grace_ms": 120_000})
+        for other in (MINUTES, MINUTES | {"grace_ms": 180_000, "size_ms": 1000}):
+            assert redeploy(minutes, 409, window=other)["code"] == "orphans_state"
+        send(events, ("a", 1, 2000), ("a", 1, 200_000), ("a", 1, 62_000), ("z", 1, 250_000))
+        assert minutes.results() == [(0, 60_000, "a", 1), (60_000, 120_000, "a", 2)]
+        assert counts(minutes) == {"used": 5, "late": 1}
+
+
+@case
 def a_join_that_finds_no_partners_says_so():
     orders, customers = source(), source()
     send(customers, *[(f"c{number}", {}, 1) for number in range(50)])

@@ -8,7 +8,7 @@ use model::spelling;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
 use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
-use plugin::operation::FieldError;
+use plugin::operation::{FieldError, TimeSource};
 use plugin::running::{Deployed, DeploymentError};
 use plugin::{ModuleError, Parameter};
 use streams::TaskOptions;
@@ -198,6 +198,10 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
 /// Checks that the existing state stays usable.
 fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), DeploymentError> {
     let (old, new) = (&known.operation, &deployment.operation);
+    // A longer grace period moves stream time ahead. With processing time, that would move the records too.
+    let has_longer_grace = new.grace_ms() > old.grace_ms() && new.time != TimeSource::Processing;
+    let is_extended = has_longer_grace && old.window_with_grace(new.grace_ms()) == new.window;
+    let old_window = if is_extended { &new.window } else { &old.window };
     let changed = [
         (
             "input",
@@ -209,7 +213,7 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
             encode_value(&old.kind().name()),
             encode_value(&new.kind().name()),
         ),
-        ("window", encode_value(&old.window), encode_value(&new.window)),
+        ("window", encode_value(old_window), encode_value(&new.window)),
         ("emit", encode_value(&old.emit), encode_value(&new.emit)),
         ("join", encode_value(&old.join), encode_value(&new.join)),
         ("table", encode_value(&old.table), encode_value(&new.table)),

@@ -109,7 +109,7 @@ pub(super) fn is_of(named: &[u8], input: TopicId) -> bool {
 pub(crate) fn check_kept(record: Record, definition: &Definition, input: TopicId) -> Option<Result<(), &'static str>> {
     let (record, named) = read(record).ok()?;
     let value = record.value.filter(|_| record.key == ChangelogKey::Progress.encode())?;
-    Some(if !Progress::decode(value).ok()?.fits(definition) {
+    Some(if Progress::decode(value).ok()?.adopted_by(definition).is_none() {
         Err("the kept state is for another kind of processor, or for other window, join, table or emit settings")
     } else if named.is_some_and(|named| !is_of(&named, input)) {
         Err("the kept state is for another input, or the input was deleted and recreated")

@@ -91,10 +91,27 @@ impl Progress {
         }
     }
 
-    /// Whether a task with this definition can take over the state.
+    /// The progress with which a task of this definition takes over the state. `None` if the state does not fit it.
+    ///
+    /// Windows can get a longer grace period. Stream time then gains the difference, so that closed windows stay closed.
     #[must_use]
-    pub fn fits(&self, definition: &Definition) -> bool {
-        self.layout == definition.layout() && self.positions.len() == definition.inputs()
+    pub fn adopted_by(self, definition: &Definition) -> Option<Self> {
+        let layout = definition.layout();
+        let gain_ms = match layout == self.layout {
+            true => 0,
+            false => {
+                let grace_ms = self.layout.grace_ms()?;
+                let is_same_otherwise = definition.with_window_grace(grace_ms)?.layout() == self.layout;
+                Some(layout.grace_ms()?.checked_sub(grace_ms)?).filter(|gain_ms| is_same_otherwise && *gain_ms > 0)?
+            }
+        };
+        let gained = |old: Timestamp| time("stream time", old.millis().saturating_add(gain_ms));
+        let stream_time = self.stream_time.map(gained).transpose().ok()?;
+        (self.positions.len() == definition.inputs()).then_some(Progress {
+            layout,
+            stream_time,
+            ..self
+        })
     }
 
     #[must_use]
@@ -220,6 +237,17 @@ impl Progress {
 }
 
 impl Layout {
+    fn grace_ms(&self) -> Option<i64> {
+        match self {
+            Layout::Fixed { grace_ms, .. } => Some(*grace_ms),
+            Layout::Described(text) => text
+                .split(' ')
+                .find_map(|word| word.strip_prefix("grace="))?
+                .parse()
+                .ok(),
+        }
+    }
+
     fn has_emitted_below(&self) -> bool {
         matches!(
             self,

@@ -131,10 +131,8 @@ impl Restoration {
             ..
         } = self;
         let initial = || Progress::initial(&options, vec![options.start; options.definition.inputs()]);
-        let mut progress = progress.unwrap_or_else(initial);
-        if !progress.fits(&options.definition) {
-            return Err(RestoreError::OtherWindows);
-        }
+        let progress = progress.unwrap_or_else(initial).adopted_by(&options.definition);
+        let mut progress = progress.ok_or(RestoreError::OtherWindows)?;
         if progress.epoch > options.epoch {
             return Err(RestoreError::Fenced {
                 mine: options.epoch,

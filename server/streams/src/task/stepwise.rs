@@ -74,6 +74,11 @@ trait Pattern: Send + Sync {
         Ok(())
     }
 
+    /// When the timer of an entry is due with the current grace period, if that can have been raised since the timer was set.
+    fn due_at(&self, _entry: &[u8]) -> Result<Option<i64>, ChangelogError> {
+        Ok(None)
+    }
+
     /// The table of one of [`Definition::stores`].
     fn table(&self, store: &str) -> Table {
         match store {
@@ -172,7 +177,10 @@ fn fire_timers(pattern: &dyn Pattern, call: &mut Call<'_>, limit: usize) -> Resu
         }
         call.entries().cancel_timer(Clock::EventTime, due.millis(), &entry);
         call.due = due.millis();
-        pattern.on_timer(&entry, call)?;
+        match pattern.due_at(&entry)?.filter(|later| *later > call.due) {
+            Some(later) => call.set_timer_again(later, &entry),
+            None => pattern.on_timer(&entry, call)?,
+        }
         (left, call.handled) = (left - 1, call.handled + 1);
     }
     Ok(true)

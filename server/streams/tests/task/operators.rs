@@ -390,3 +390,48 @@ proptest! {
         check(Definition::Transform, &scenario)?;
     }
 }
+
+fn world_of(window: &str, grace_ms: i64) -> World {
+    let operation = format!(r#"{{"window":{{"type":{window},"grace_ms":{grace_ms}}},"emit":"final"}}"#);
+    World {
+        options: TaskOptions::of(&serde_json::from_str(&operation).unwrap()).unwrap(),
+        shell: Shell::default(),
+        store: DiskStore::default(),
+        now: Monotonic::default(),
+        written: Vec::new(),
+        copied: 0,
+    }
+}
+
+proptest! {
+    /// A short grace period acts like a long one in which a row of another key runs ahead of each row by the difference.
+    #[test]
+    fn a_raised_grace_period_reopens_no_window_and_keeps_the_open_ones_longer(
+        window in prop::sample::select(vec![
+            r#""tumbling","size_ms":5"#, r#""hopping","size_ms":6,"advance_ms":2"#, r#""sliding","size_ms":5"#, r#""session","gap_ms":3"#,
+        ]),
+        (short_ms, gain_ms) in (0..4i64, 1..12i64),
+        drawn in prop::collection::vec((prop::sample::select(vec!["a", "b"]), 0..12i64), 2..40),
+        raised_at in any::<prop::sample::Index>(),
+    ) {
+        let row = |offset, key, time| Record { offset, input: 0, key: Some(key), value: Some("1".to_owned()), time };
+        let mut rows = Vec::from_iter((0..).zip(drawn).map(|(at, (key, ahead))| row(2 * at, key, at + ahead)));
+        let (before, mut led) = (raised_at.index(rows.len()), Vec::new());
+        rows.push(row(1000, "~", 10_000));
+        for (at, it) in rows.iter().enumerate() {
+            led.push(it.clone());
+            led.extend((at < before).then(|| row(it.offset + 1, "~", it.time + gain_ms)));
+        }
+        let (mut raised, mut long) = (world_of(window, short_ms), world_of(window, short_ms + gain_ms));
+        raised.finish(raised.restore(), &rows[..before]);
+        raised.options = long.options.clone();
+        raised.finish(raised.restore(), &rows);
+        long.finish(long.restore(), &led);
+        let results = |world: &World| {
+            let mut own = Vec::from_iter(world.shell.results.iter().filter(|it| it.key != "~").cloned());
+            own.sort_by_key(|it| (it.key.clone(), it.start));
+            own
+        };
+        prop_assert_eq!(results(&raised), results(&long));
+    }
+}

@@ -93,6 +93,10 @@ impl Pattern for Session {
         Ok(())
     }
 
+    fn due_at(&self, entry: &[u8]) -> Result<Option<i64>, ChangelogError> {
+        Ok(Some(self.closes_at(time_of(entry)?)))
+    }
+
     fn place(&self, mut rest: Parts<'_>, first: i64) -> Result<(Option<Window>, i64), ChangelogError> {
         let last = rest.number()?;
         Ok((Some(window(first, last)), last))

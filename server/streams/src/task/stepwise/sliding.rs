@@ -176,6 +176,14 @@ impl Pattern for Sliding {
         Ok(())
     }
 
+    fn due_at(&self, entry: &[u8]) -> Result<Option<i64>, ChangelogError> {
+        let mut parts = Parts::of(entry)?;
+        // A row is kept until the window that starts after it has closed.
+        let after_ms = i64::from(parts.is_in(Table::Rows));
+        parts.bytes()?;
+        Ok(Some(self.closes_at(parts.number()? + after_ms)))
+    }
+
     fn place(&self, mut rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
         Ok((Some(self.window(rest.number()?)), time))
     }
