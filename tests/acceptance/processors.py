@@ -57,9 +57,9 @@ class Node:
     def connect(self):
         """Creates new clients without cached state."""
         self.admin = AdminClient({"bootstrap.servers": self.server.bootstrap, "logger": acknowledged.quiet_logger()})
-        self.producer = Producer(
-            {"bootstrap.servers": self.server.bootstrap, "acks": "all", "linger.ms": 2, "logger": acknowledged.quiet_logger()}
-        )
+        # Only this client id may write modules and deployments.
+        settings = {"client.id": "millstream", "acks": "all", "linger.ms": 2, "logger": acknowledged.quiet_logger()}
+        self.producer = Producer({"bootstrap.servers": self.server.bootstrap, **settings})
 
     @property
     def stores(self):

@@ -1,10 +1,21 @@
-//! The names of Kafka's internal topics.
+//! The names of the internal topics.
 
 use model::TopicName;
 
 /// The offsets topic. Each of its partitions has one group coordinator.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
+/// Whether the topic is one of Kafka's internal topics, to which no request can write.
 pub(crate) fn is_internal(topic: &TopicName) -> bool {
     [OFFSETS_TOPIC, "__transaction_state", "__share_group_state"].contains(&topic.as_str())
+}
+
+/// Whether clients should leave the topic out of their lists and patterns.
+pub(crate) fn is_marked_internal(topic: &TopicName) -> bool {
+    is_internal(topic) || is_own(topic)
+}
+
+/// Whether the nodes keep their own state in the topic. They write to it with Produce requests.
+pub(crate) fn is_own(topic: &TopicName) -> bool {
+    topic.as_str().starts_with("__millstream_") && metadata::controller::is_internal_topic(topic.as_str())
 }

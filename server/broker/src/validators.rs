@@ -11,7 +11,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::ErrorCode;
+use model::{ErrorCode, TopicName};
+use plugin::deployment::{CHANGELOG_SUFFIX, ProcessorName};
 use plugin::validator::{VALIDATORS_TOPIC, can_have_validator};
 use storage::ValidatedBatch;
 use tokio::sync::{Semaphore, watch};
@@ -67,6 +68,14 @@ impl Validators {
             Binding::Bound(_) => true,
             Binding::Unknown => broker.view().image.topics.by_name(VALIDATORS_TOPIC).is_some(),
         }
+    }
+
+    /// Whether a processor that this broker knows keeps its state in the topic.
+    pub(crate) fn is_changelog(&self, topic: &TopicName) -> bool {
+        let name = topic.as_str().strip_suffix(CHANGELOG_SUFFIX);
+        let name = name.and_then(|name| ProcessorName::new(name).ok());
+        name.zip(self.sources.get())
+            .is_some_and(|(name, (deployments, _))| deployments.processor(&name).is_some())
     }
 
     /// Passes a batch to the topic's validator. `checked` and the result are the batch after the log's own validation,

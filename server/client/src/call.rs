@@ -76,7 +76,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         Options {
-            client_id: "millstream".to_owned(),
+            client_id: crate::NODE_CLIENT_ID.to_owned(),
             listener: "PLAINTEXT".into(),
             call_wait_max: Duration::from_secs(30),
             metadata_age_max: Duration::from_secs(60),

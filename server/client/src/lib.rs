@@ -26,3 +26,6 @@ pub use routing::{Node, Partition, Topic};
 
 /// The future of a call that much code is behind. As an `async fn`, that code would be compiled again in each calling crate.
 pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The `client.id` of the requests that a node makes for its HTTP API and its processors.
+pub const NODE_CLIENT_ID: &str = "millstream";

@@ -40,7 +40,7 @@ mod topic_deletion;
 pub use activation::bootstrap_records;
 pub use broker_sessions::BrokerHeartbeats;
 pub use features::mark_millstream_broker;
-pub use internal_topics::complete_internal_topic;
+pub use internal_topics::{complete_internal_topic, is_internal_topic};
 use log_comparison::ReportedLogs;
 use maintenance::Maintenance;
 pub use producer_ids::PRODUCER_ID_BLOCK;

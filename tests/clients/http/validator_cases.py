@@ -15,7 +15,7 @@ from messages import Request
 from plugin_files import upload
 from processors import Processor
 
-LEADER_NOT_AVAILABLE, INVALID_RECORD = 5, 87
+LEADER_NOT_AVAILABLE, INVALID_TOPIC, INVALID_RECORD = 5, 17, 87
 GOOD, BAD = '{"id":1}', '{"name":1}'
 MISSING = 'the field "id" is missing'
 
@@ -115,12 +115,27 @@ def kafka_producers_go_on_after_a_validator_refuses_a_batch():
 
 
 @case
+def kafka_clients_cannot_write_to_the_own_topics_of_the_node_or_to_a_changelog():
+    with own_node() as node, Processor(topic(), table={}) as table:
+        unrelated = "streams-store-changelog"
+        call("POST", "/api/v1/topics", {"name": unrelated}, ok=201)
+        names = ["__millstream_deployments", "__millstream_plugins", f"{table.name}-changelog", unrelated]
+        upload("required-fields")
+        errors = [produce(node, name, wire.batch(b"{}", b"key"))["ErrorCode"] for name in names]
+        assert errors == [INVALID_TOPIC] * 3 + [0], errors
+        described = Request(node.port, "metadata", 12, {"Topics": [{"Name": name} for name in names]}).response()["Topics"]
+        assert {it["Name"] for it in described if it["IsInternal"]} == set(names[:2]), described
+
+
+@case
 def writes_are_retried_while_a_validator_cannot_start():
     with own_node() as node:
         name, other, errors = bind(topic()), topic(), []
         # The HTTP API would refuse this binding, because the module does not start without its setting.
         broken = json.dumps({"validator": upload("required-fields")}).encode()
-        assert produce(node, "__millstream_deployments", wire.batch(broken, f"topic/{name}".encode()))["ErrorCode"] == 0
+        as_node = librdkafka(node, **{"client.id": "millstream"})
+        as_node.produce("__millstream_deployments", broken, f"topic/{name}")
+        assert as_node.flush(TIMEOUT) == 0
         until_equal(LEADER_NOT_AVAILABLE, lambda: produce(node, name, batch(BAD))["ErrorCode"], "the error")
         write(other, [{"value": 1}])
         statistics = []

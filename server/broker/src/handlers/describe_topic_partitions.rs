@@ -124,7 +124,7 @@ fn render(
     let rendered = DescribeTopicPartitionsResponseTopic {
         name: Some(Text::from(topic.name.as_str())),
         topic_id: topic.id,
-        is_internal: crate::internal_topics::is_internal(&topic.name),
+        is_internal: crate::internal_topics::is_marked_internal(&topic.name),
         partitions,
         topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()

@@ -153,7 +153,7 @@ fn refuse(version: i16, asked: &MetadataRequestTopic, code: ErrorCode) -> Metada
         },
         topic_id: asked.topic_id,
         is_internal: code == ErrorCode::UnknownTopicOrPartition
-            && name.is_some_and(|name| crate::internal_topics::is_internal(&name)),
+            && name.is_some_and(|name| crate::internal_topics::is_marked_internal(&name)),
         topic_authorized_operations: OPERATIONS_NOT_ASKED,
         ..Default::default()
     }
@@ -163,7 +163,7 @@ fn render_topic(view: &View, context: &RequestContext, topic: &TopicImage) -> Me
     MetadataResponseTopic {
         name: Some(Text::from(topic.name.as_str())),
         topic_id: topic.id,
-        is_internal: crate::internal_topics::is_internal(&topic.name),
+        is_internal: crate::internal_topics::is_marked_internal(&topic.name),
         partitions: topic
             .partitions
             .iter()

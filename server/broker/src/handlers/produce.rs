@@ -7,6 +7,7 @@
 //! - acks=all responds when the high watermark has passed the batch, or fails with REQUEST_TIMED_OUT.
 //! - A batch may state the offset that it must get. See [`client::conditional`].
 //! - A topic's validator plugin can refuse records. See [`crate::validators`].
+//! - Only nodes write to their own topics and to the changelogs of processors.
 //! - No batch of an idempotent producer overtakes one that was refused. See [`replication::RefusedBatches`].
 //! - Transactional batches are rejected, because there is no transaction coordinator.
 
@@ -125,6 +126,7 @@ async fn accept(
             let sequence = ordering::sequence_of(&topic, data);
             let checked = async {
                 let (partition, batch) = check(broker, version, request.acks, transactional, &topic, data)?;
+                check_writer(workers, &started.context, &partition)?;
                 let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
                 let validators = &workers.topic_validators;
                 if validators.may_apply(broker, &partition) {
@@ -202,6 +204,18 @@ fn check(
         partition.check_in_sync_replicas()?;
     }
     Ok((partition, batch))
+}
+
+/// Keeps a tool that writes to all topics from deleting processors or corrupting their state. This is no access control: any
+/// client can claim the id.
+fn check_writer(workers: &Workers, context: &RequestContext, partition: &Partition) -> Result<(), Refusal> {
+    let topic = partition.topic();
+    let holds_state = crate::internal_topics::is_own(topic) || workers.topic_validators.is_changelog(topic);
+    if !holds_state || context.client_id.as_deref() == Some(client::NODE_CLIENT_ID) {
+        return Ok(());
+    }
+    let message = format!("topic {topic} holds the state of the cluster or of a processor; only the nodes write to it");
+    Err(Refusal::new(ErrorCode::InvalidTopicException, message))
 }
 
 /// Appends the batches for one partition. If the log does not know one of their producers, each batch depends on the

@@ -322,7 +322,7 @@ pub(crate) async fn delete(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Whether the topic stores the node's own state. Kafka clients see it as an ordinary topic.
+/// Whether the topic stores the node's own state. Kafka brokers and release 0.2.0 do not mark it as internal.
 pub(super) fn is_own_topic(name: &TopicName) -> bool {
     [
         PLUGINS_TOPIC,

@@ -171,7 +171,9 @@ impl Controller {
     }
 }
 
-pub(super) fn is_internal(topic: &str) -> bool {
+/// Whether the cluster keeps its own state in a topic of this name.
+#[must_use]
+pub fn is_internal_topic(topic: &str) -> bool {
     InternalTopic::named(topic).is_some()
 }
 
@@ -191,7 +193,7 @@ pub(super) fn check_cleanup_policy(resource: &ConfigResource, key: &str, value: 
 
 /// Refuses new partitions for an internal topic. The partition count decides where a key's state is looked up.
 pub(super) fn check_new_partitions(topic: &str) -> Result<(), Refusal> {
-    if !is_internal(topic) {
+    if !is_internal_topic(topic) {
         return Ok(());
     }
     let message =
