@@ -5,6 +5,7 @@
 
 mod lock;
 mod log;
+mod recent;
 mod shadow;
 mod start;
 mod topics;
@@ -26,6 +27,7 @@ use crate::gateway::{Gateway, Shared};
 use crate::problem::Problem;
 use log::{Entry, InternalTopic};
 
+pub(crate) use recent::RecentLookup;
 pub(crate) use shadow::Shadow;
 pub(crate) use start::await_start;
 pub(crate) use topics::{check_time, delete_changelog, prepare_topics};
@@ -106,7 +108,11 @@ impl<'a> Writer<'a> {
             topics::ensure_internal_topic(self, &marker).await?;
         }
         let key = DeploymentsKey::Topic(topic.clone()).encode();
-        self.write_deployment((key, plugins.map(encode_value))).await
+        self.write_deployment((key, plugins.map(encode_value))).await?;
+        if self.holder.is_some() {
+            tokio::time::sleep(recent::LOOKUP_VALID_FOR).await;
+        }
+        Ok(())
     }
 
     pub(crate) async fn write_redrive(

@@ -12,6 +12,7 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use crate::coders::Coders;
 use crate::compaction::Compaction;
 use crate::consumers::Consumers;
+use crate::deployments::RecentLookup;
 use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::metrics::Metrics;
@@ -123,6 +124,7 @@ pub(crate) struct Shared {
     pub(crate) host: Arc<dyn Host>,
     /// Serializes this node's changes to modules and deployments.
     pub(crate) changes: Arc<Mutex<()>>,
+    pub(crate) recent_lookup: RecentLookup,
     /// Lets one test of a processor run at a time.
     pub(crate) trials: Arc<Mutex<()>>,
     /// Serializes this node's redrives.
@@ -173,6 +175,7 @@ impl Shared {
             plugins: parts.plugins,
             host: parts.host,
             changes: Arc::default(),
+            recent_lookup: RecentLookup::default(),
             trials: Arc::default(),
             redrives: Arc::default(),
             metrics: Metrics::new(&parts.build),

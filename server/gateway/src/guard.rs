@@ -27,8 +27,6 @@ const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
 /// Maximum time a request waits for deployments to load.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
-/// Maximum time that records wait for a change from another node, which most likely concerns another topic.
-const RECORDS_WAIT_MAX: Duration = Duration::from_secs(2);
 const RECORDS_ROUTES: [&str; 5] = [
     "/api/v1/groups/{group}/consumers/{name}/poll",
     "/api/v1/topics/{topic}/records",
@@ -139,7 +137,7 @@ async fn caught_up(gateway: &Shared, has_records: bool) -> Result<(), Problem> {
     {
         let current = deployments::catch_up(gateway);
         return match has_records {
-            true => tokio::time::timeout(RECORDS_WAIT_MAX, current).await.unwrap_or(Ok(())),
+            true => gateway.recent_lookup.ensure(current).await,
             false => current.await,
         };
     }
