@@ -1,12 +1,15 @@
 """Every broker serves the whole cluster over HTTP."""
 
+import contextlib
+import http.client
+import json
 import re
 
 from cluster import until, until_equal
 from steps.admin import config_on
 from steps.group import OFFSETS_TOPIC, Group
 from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import Topic, numbered
+from steps.topic import NO_LEADER, Topic, numbered
 
 
 def write(node, topic, value):
@@ -95,3 +98,21 @@ def metrics_show_lag_and_changes_of_in_sync_replicas(cluster, admin):
     admin.throttle(topic, None, ["leader"])
     expect_metrics(leader, under_replicated_partitions=0, isr_expansions_total=1)
     expect_metrics(follower, lag_max_records=0)
+
+
+@scenario
+def writes_that_wait_for_a_dead_partition_leave_memory_for_others(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1)
+    healthy, dead = admin.create("healthy", [1]), admin.create("dead", [2])
+    second.stop()
+    until(lambda: dead.seen_by(first)[0].leader == NO_LEADER, "the partition is offline")
+    body = json.dumps({"records": [{"value": "x" * 900_000}]})
+    with contextlib.ExitStack() as stack:
+        waiting = []
+        # Together they need more than the node's 24 MiB.
+        for _ in range(32):
+            connection = http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=120)
+            waiting.append(stack.enter_context(contextlib.closing(connection)))
+            connection.request("POST", f"/api/v1/topics/{dead.name}/records", body, {"content-type": "application/json"})
+            first.api("POST", f"topics/{healthy.name}/records", body)
+        equal(True, json.load(waiting[0].getresponse())["retryable"], "whether a failed write may be repeated")

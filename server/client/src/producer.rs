@@ -48,6 +48,9 @@ const LANES_IDLE_MAX: usize = 10_000;
 /// The maximum number of records in one call.
 const SEND_RECORDS_MAX: usize = 1_000_000;
 
+/// A partition is stalled if one batch has taken this long.
+const STALLED_AFTER: Duration = Duration::from_secs(2);
+
 /// Producer settings.
 #[derive(Clone, Debug)]
 pub struct ProducerOptions {
@@ -181,6 +184,21 @@ impl Producer {
     /// If the topic is unknown or access is denied.
     pub async fn partition_count(&self, topic: &TopicName) -> Result<usize, Error> {
         Ok(self.inner.topic(topic).await?.partitions.len())
+    }
+
+    /// Fails the records of stalled partitions, so that their memory is free for others. Returns whether any partition had
+    /// undelivered records.
+    #[must_use]
+    pub fn shed_stalled(&self) -> bool {
+        let mut is_sending = false;
+        for lane in self.inner.lanes.lock().unwrap_or_else(PoisonError::into_inner).values() {
+            let since = lane.sending_since();
+            is_sending |= since.is_some();
+            if since.is_some_and(|since| since.elapsed() >= STALLED_AFTER) {
+                lane.shed.notify_waiters();
+            }
+        }
+        is_sending
     }
 
     /// Writes records to a topic and returns their results in the same order. Records for one partition keep their

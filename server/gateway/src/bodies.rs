@@ -5,7 +5,7 @@ mod streamed;
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{FromRequest, Request};
@@ -16,7 +16,7 @@ use http_body_util::BodyExt;
 use plugin::host::MODULE_BYTES_MAX;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use self::encoding::{ContentEncoding, utf8_text};
@@ -30,6 +30,9 @@ pub(crate) const JSON: &str = "application/json";
 const WASM: &str = "application/wasm";
 /// Maximum size of a body that contains no records.
 pub(crate) const SMALL_BYTES_MAX: usize = 256 * 1024;
+/// How long a body waits for memory that writes hold, and how often it looks for stalled ones meanwhile.
+const MEMORY_WAIT_MAX: Duration = Duration::from_secs(15);
+const SHED_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Bytes as they are stored.
 #[derive(utoipa::ToSchema)]
@@ -192,8 +195,13 @@ async fn gather(mut body: Body, gateway: &Gateway, limit: usize) -> Result<(Byte
         if bytes.len() + piece.len() > limit {
             return Err(too_large(limit));
         }
+        if bytes.len() + piece.len() > bytes.capacity() {
+            // The request may have to wait for the memory, so it pays before it allocates.
+            memory
+                .grow_to((bytes.len() + piece.len()).max(2 * bytes.capacity()))
+                .await?;
+        }
         bytes.extend_from_slice(&piece);
-        memory.grow_to(bytes.capacity())?;
     }
     Ok((bytes.freeze(), memory))
 }
@@ -201,7 +209,7 @@ async fn gather(mut body: Body, gateway: &Gateway, limit: usize) -> Result<(Byte
 /// The memory that one body is charged for. It is released on drop.
 struct BodyMemory {
     /// `None` if `held` already covers the largest body.
-    budget: Option<Arc<Semaphore>>,
+    gateway: Option<Gateway>,
     held: Option<OwnedSemaphorePermit>,
 }
 
@@ -209,7 +217,7 @@ impl BodyMemory {
     /// An empty share of the memory for all JSON bodies.
     fn shared(gateway: &Gateway) -> Self {
         BodyMemory {
-            budget: Some(gateway.bodies.clone()),
+            gateway: Some(gateway.clone()),
             held: None,
         }
     }
@@ -217,24 +225,42 @@ impl BodyMemory {
     /// The memory that comes with an upload slot.
     fn reserved(slot: OwnedSemaphorePermit) -> Self {
         BodyMemory {
-            budget: None,
+            gateway: None,
             held: Some(slot),
         }
     }
 
-    fn grow_to(&mut self, bytes: usize) -> Result<(), Problem> {
-        let Some(budget) = self.budget.clone() else {
+    async fn grow_to(&mut self, bytes: usize) -> Result<(), Problem> {
+        let Some(gateway) = &self.gateway else {
             return Ok(());
         };
         let paid = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let owed = u32::try_from(bytes.div_ceil(BODY_PERMIT_BYTES).saturating_sub(paid)).unwrap_or(u32::MAX);
-        let permit = budget.try_acquire_many_owned(owed).map_err(|_| overloaded())?;
+        let permit = match gateway.bodies.clone().try_acquire_many_owned(owed) {
+            Ok(permit) => permit,
+            Err(_) => Box::pin(await_memory(gateway, owed)).await?,
+        };
         match &mut self.held {
             Some(held) => held.merge(permit),
             None => self.held = Some(permit),
         }
         Ok(())
     }
+}
+
+/// Writes hold their bodies until they are acknowledged. Those that wait for a stalled partition must give way.
+async fn await_memory(gateway: &Gateway, permits: u32) -> Result<OwnedSemaphorePermit, Problem> {
+    let mut acquiring = std::pin::pin!(gateway.bodies.clone().acquire_many_owned(permits));
+    let until = Instant::now() + MEMORY_WAIT_MAX;
+    while Instant::now() < until {
+        let is_sending = gateway.producer.shed_stalled();
+        match timeout(SHED_INTERVAL, &mut acquiring).await {
+            Ok(permit) => return Ok(permit.expect("the semaphore is never closed")),
+            Err(_) if is_sending => {}
+            Err(_) => break,
+        }
+    }
+    Err(overloaded())
 }
 
 pub(crate) fn unsupported(detail: impl Into<String>) -> Problem {

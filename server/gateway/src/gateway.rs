@@ -24,7 +24,7 @@ use crate::search::Searches;
 pub struct Limits {
     /// Maximum size of a request body.
     pub body_bytes_max: usize,
-    /// Maximum memory for all request bodies. Requests beyond it fail with a retryable error.
+    /// Maximum memory for all request bodies. Beyond it, writes to stalled partitions fail first, and then new requests.
     pub bodies_bytes_max: usize,
     /// Timeout for reading a body.
     pub body_wait_max: Duration,

@@ -272,8 +272,25 @@ async fn append(
     // The encoded batch and the producer position written into it.
     let mut sealed: Option<(ProducerPosition, Bytes)> = None;
     let mut outcome_open = false;
+    let mut shed = std::pin::pin!(lane.shed.notified());
     loop {
-        let mut failure = match attempt(producer, lane, position, &mut sealed, batch, retry.remaining()).await {
+        let (mut has_begun, left) = (false, retry.remaining());
+        let attempted = tokio::select! {
+            biased;
+            () = &mut shed => None,
+            attempted = async {
+                has_begun = true;
+                attempt(producer, lane, position, &mut sealed, batch, left).await
+            } => Some(attempted),
+        };
+        let Some(attempted) = attempted else {
+            outcome_open |= has_begun && sealed.is_some();
+            if outcome_open {
+                give_up_identity(producer, position, sealed);
+            }
+            return Err(stalled(outcome_open));
+        };
+        let mut failure = match attempted {
             Ok(appended) => {
                 if let Some((at, _)) = sealed {
                     let count =
@@ -320,6 +337,17 @@ async fn append(
             topic = %lane.partition.topic, partition = %lane.partition.partition, code = %failure.code,
             "retrying batch"
         );
+    }
+}
+
+fn stalled(outcome_open: bool) -> Failure {
+    Failure {
+        code: ErrorCode::RequestTimedOut,
+        message: Some("the partition accepts no writes, and other writes need the memory".into()),
+        is_retriable: true,
+        outcome_open,
+        records: BTreeMap::new(),
+        scope: FailureScope::Lane,
     }
 }
 

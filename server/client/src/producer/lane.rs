@@ -55,6 +55,8 @@ pub(super) struct Lane {
     queue: Mutex<Queue>,
     /// The producer identity and next sequence number. Only the draining task uses it.
     pub(super) position: tokio::sync::Mutex<Option<ProducerPosition>>,
+    /// Tells the draining task to fail all records.
+    pub(super) shed: Notify,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -67,6 +69,8 @@ pub(super) struct ProducerPosition {
 struct Queue {
     waiting: VecDeque<Pending>,
     is_driven: bool,
+    /// When the batch in flight was taken.
+    sending_since: Option<Instant>,
 }
 
 impl Lane {
@@ -75,6 +79,7 @@ impl Lane {
             partition,
             queue: Mutex::default(),
             position: tokio::sync::Mutex::default(),
+            shed: Notify::new(),
         }
     }
 
@@ -97,11 +102,16 @@ impl Lane {
             }
             count += 1;
         }
+        queue.sending_since = (count > 0).then(Instant::now);
         if count == 0 {
             queue.is_driven = false;
             return None;
         }
         Some(queue.waiting.drain(..count).collect())
+    }
+
+    pub(super) fn sending_since(&self) -> Option<Instant> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner).sending_since
     }
 
     /// Removes and returns the matching records without marking the lane idle.

@@ -108,6 +108,29 @@ async fn a_disk_that_is_full_is_told_soon_and_for_all_that_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn shedding_fails_the_records_of_a_partition_only_once_it_is_stalled() {
+    let node = FakeNode::with_partitions(1);
+    let producer = producer_with(&node, small_batches());
+    assert!(!producer.shed_stalled());
+    node.fail_next(ApiKey::Produce, forever(Fault::Refuse(ErrorCode::NotEnoughReplicas)));
+    let shedding = async {
+        for _ in 0..2 {
+            tokio::time::sleep(STALLED_AFTER * 3 / 4).await;
+            assert!(producer.shed_stalled());
+        }
+    };
+    let (one, other, ()) = tokio::join!(send(&producer, &["a", "b"]), send(&producer, &["c"]), shedding);
+    for error in one.iter().chain(&other).map(|outcome| outcome.as_ref().unwrap_err()) {
+        assert!(
+            error.to_string().contains("need the memory") && !error.outcome_open,
+            "{error}"
+        );
+    }
+    node.state().faults.clear();
+    assert_eq!(offsets(&send(&producer, &["d"]).await), [0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_a_call_brings_after_a_failure_is_not_written_without_what_failed() {
     let node = FakeNode::with_partitions(1);
     let producer = producer_with(

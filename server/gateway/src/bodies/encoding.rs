@@ -77,7 +77,7 @@ fn read_all(mut decoder: impl Read, name: &str, limit: usize, memory: &mut BodyM
             return Err(Problem::of_status(StatusCode::PAYLOAD_TOO_LARGE, detail));
         }
         decoded.extend_from_slice(&step[..count]);
-        memory.grow_to(decoded.len())?;
+        tokio::runtime::Handle::current().block_on(memory.grow_to(decoded.len()))?;
     }
 }
 

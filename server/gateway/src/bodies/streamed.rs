@@ -77,7 +77,7 @@ impl StreamedBody {
             return Err(Problem::of_status(StatusCode::PAYLOAD_TOO_LARGE, detail));
         }
         let deadline = if self.bytes.len() > READ_AHEAD_BYTES {
-            self.memory.grow_to(self.bytes.len())?;
+            self.memory.grow_to(self.bytes.len()).await?;
             Some(*self.deadline.get_or_insert(Instant::now() + limits.body_wait_max))
         } else {
             limits.idle_max.and_then(|idle| Instant::now().checked_add(idle))
