@@ -77,6 +77,8 @@ pub(crate) struct Tally {
     pub(crate) bytes: u64,
     pub(crate) errors: u64,
     pub(crate) first_error: Option<String>,
+    /// The first error that is not about an absent field. Its record may be one that the caller wants.
+    pub(crate) first_doubt: Option<String>,
 }
 
 /// The partitions of a search, each with the offsets that are left.
@@ -231,11 +233,28 @@ impl Default for Searches {
     }
 }
 
+impl Tally {
+    pub(crate) fn of(verdict: matcher::Verdict) -> Self {
+        let error = verdict.err();
+        Tally {
+            records: 1,
+            bytes: 0,
+            errors: error.is_some().into(),
+            first_doubt: error
+                .as_ref()
+                .filter(|it| !it.is_absent_field)
+                .map(|it| it.text.clone()),
+            first_error: error.map(|it| it.text),
+        }
+    }
+}
+
 impl AddAssign for Tally {
     fn add_assign(&mut self, later: Tally) {
         self.records += later.records;
         self.bytes += later.bytes;
         self.errors += later.errors;
         self.first_error = self.first_error.take().or(later.first_error);
+        self.first_doubt = self.first_doubt.take().or(later.first_doubt);
     }
 }

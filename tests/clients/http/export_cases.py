@@ -5,7 +5,7 @@ import csv
 import io
 import json
 
-from api import KEEPS, call, case, read, records, topic, write
+from api import KEEPS, Events, call, case, read, records, topic, write
 
 NDJSON = "application/x-ndjson"
 AS_BYTES = "?key_format=base64&value_format=base64"
@@ -69,6 +69,19 @@ def an_export_has_every_match_across_pages():
         "?text=absent": [],
     }.items():
         assert [row["value"] for row in lines(export(name, query))] == list(expected), query
+
+
+@case
+def records_that_a_filter_fails_on_are_not_left_out_silently():
+    name, query = topic(), "?filter=value.amount%3E100"
+    write(name, [{"value": value} for value in ({"amount": 200}, {"amount": None}, {}, None)])
+    assert len(lines(export(name, query))) == 1
+    write(name, [{"value": {"amount": "300"}}])
+    assert "skip_errors" in call("GET", f"/api/v1/topics/{name}/export{query}").problem(400, "invalid_filter")["detail"]
+    assert len(lines(export(name, f"{query}&skip_errors=true"))) == 1
+    with Events(records(name, f"{query}&from=earliest")) as stream:
+        pings = (json.loads(data) for event, data in iter(stream.next, (None, "")) if event == "ping")
+        assert next(it for it in pings if it.get("filter_errors") == 4)["first_filter_error"]
 
 
 @case

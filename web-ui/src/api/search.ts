@@ -58,7 +58,7 @@ export async function fetchSearchStep({ topic, format, ...query }: SearchQuery, 
 export type FileFormat = "ndjson" | "csv";
 
 /** `fields` become additional columns of a CSV file. */
-export function exportUrl({ topic, format, ...query }: SearchQuery, file: FileFormat, fields: string[]): string {
+export function exportUrl({ topic, format, ...query }: SearchQuery, file: FileFormat, fields: string[], skipsErrors = false): string {
   const columns = file === "csv" ? fields.join(",") : undefined;
-  return topicUrl(topic, "export", { format: file, ...query, ...formatParameters(format), columns });
+  return topicUrl(topic, "export", { format: file, ...query, ...formatParameters(format), columns, skip_errors: skipsErrors ? "true" : undefined });
 }

@@ -23,6 +23,7 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
   const [zone] = useZone();
   const [file, setFile] = useState<FileFormat>("ndjson");
   const [isRaw, setRaw] = useState(format === "base64");
+  const [skipsErrors, setSkipsErrors] = useState(false);
   const [until, setUntil] = useState("");
   const [since, setSince] = useState(() => {
     const [start, argument] = startOf(search.from);
@@ -37,6 +38,7 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
     { topic, text, filter, partition, ...period, order: "oldest", format: isRaw ? "base64" : decoded },
     file,
     fields,
+    skipsErrors,
   );
   return (
     <Dialog title="Download messages" onClose={closeDialog}>
@@ -64,6 +66,12 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
         <div className="whole">
           <Check label="Keys and values as stored bytes, in base64" checked={isRaw} onChange={setRaw} />
         </div>
+        {isFiltered(search) && (
+          <div className="whole">
+            <Check label="Leave out messages that the filter fails on" checked={skipsErrors} onChange={setSkipsErrors} />
+            <p className="quiet">Otherwise the download fails at such a message, unless it only lacks a field.</p>
+          </div>
+        )}
       </div>
       <DialogButtons>
         {sinceError === null && untilError === null && (

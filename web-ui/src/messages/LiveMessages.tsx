@@ -6,7 +6,7 @@ import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { follow, type StreamState } from "../api/events";
 import { readRecord, type RecordRow, recordsUrl } from "../api/records";
 import { formatCount, formatQuantity, formatRate } from "../format";
-import { Empty, Fault } from "../parts/Notice";
+import { Empty, Fault, Note } from "../parts/Notice";
 import { StreamBadge } from "../parts/StreamBadge";
 import { Ring } from "../ring";
 import { ListActions } from "./ListActions";
@@ -26,7 +26,7 @@ export function LiveMessages() {
   const [pausedAt, setPausedAt] = useState<number | null>(null);
   const isPaused = pausedAt !== null || search.open !== undefined;
   const first = pausedAt ?? 0;
-  const { view, state, rate } = useTail(recordsUrl({ topic, partition, text, filter, format, from: "latest" }), isPaused);
+  const { view, state, rate, ping } = useTail(recordsUrl({ topic, partition, text, filter, format, from: "latest" }), isPaused);
   const rows = useMemo(
     () => view.rows.slice(first, first + PAGE_ROWS).map((json) => readRecord(json, format)),
     [view.rows, first, format],
@@ -55,6 +55,11 @@ export function LiveMessages() {
         <ListActions />
       </div>
       {state.phase === "ended" && <Fault error={state.error} title="The stream ended" />}
+      {ping.filter_errors !== undefined && (
+        <Note tone="warn">
+          The filter failed on {formatQuantity(ping.filter_errors, "message")}: {ping.first_filter_error}
+        </Note>
+      )}
       {state.phase !== "ended" && view.total === 0 && <Empty>Waiting for the next {noun}.</Empty>}
       <MessageList rows={rows} sample={sample}>
         {view.rows.length > PAGE_ROWS && (
@@ -78,6 +83,7 @@ function useTail(url: string, isPaused: boolean) {
   const [ring] = useState(() => new Ring<string>((publish) => setTimeout(publish, RENDER_EVERY_MS)));
   const [state, setState] = useState<StreamState>({ phase: "connecting" });
   const [rate, setRate] = useState(0);
+  const [ping, setPing] = useState<{ filter_errors?: number; first_filter_error?: string }>({});
   const view = useSyncExternalStore(ring.subscribe, ring.snapshot);
   useEffect(() => ring.setPaused(isPaused), [ring, isPaused]);
   useEffect(() => {
@@ -88,6 +94,7 @@ function useTail(url: string, isPaused: boolean) {
       onState: setState,
       onEvent: ({ event, data }) => {
         if (event === "record") ring.push(data, performance.now(), data.length);
+        else if (event === "ping") setPing(JSON.parse(data));
       },
     });
     const timer = setInterval(() => setRate(ring.rate(performance.now())), RATE_EVERY_MS);
@@ -96,5 +103,5 @@ function useTail(url: string, isPaused: boolean) {
       clearInterval(timer);
     };
   }, [ring, url]);
-  return { view, state, rate };
+  return { view, state, rate, ping };
 }

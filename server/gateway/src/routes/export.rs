@@ -50,6 +50,10 @@ pub(crate) struct FileOptions {
     /// Maximum number of records. By default, all matches are exported.
     #[param(minimum = 1)]
     limit: Option<usize>,
+    /// Leave out the records that the filter or a serde fails on. By default, the export fails at such a record, unless it
+    /// only lacks a field.
+    #[serde(default)]
+    skip_errors: bool,
 }
 
 /// The format of an exported file.
@@ -72,6 +76,7 @@ struct Export {
     records_left: usize,
     /// Whether the filter has returned true or false for any record.
     has_verdict: bool,
+    skips_errors: bool,
 }
 
 /// Export records
@@ -114,6 +119,7 @@ pub(crate) async fn export(
         format,
         columns,
         has_verdict: false,
+        skips_errors: file.skip_errors,
         records_left: file.limit.unwrap_or(usize::MAX),
     };
     first += &export.next_page().await?;
@@ -170,6 +176,12 @@ impl Export {
         self.has_verdict |= page.tally.errors < page.tally.records;
         if let (0, false, Some(error)) = (self.records_left, self.has_verdict, page.tally.first_error) {
             return Err(invalid_filter(format!("the filter fails on every record: {error}")));
+        }
+        if let Some(error) = page.tally.first_doubt.filter(|_| !self.skips_errors) {
+            return Err(invalid_filter(format!(
+                "the conditions cannot be checked on some records: {error}; correct them, or leave those records out with \
+                 `skip_errors=true`"
+            )));
         }
         if self.format == ExportFormat::Ndjson {
             return Ok(self.formats.lines(gateway, &self.topic, &page.records).await);

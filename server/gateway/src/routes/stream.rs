@@ -31,12 +31,14 @@ use tokio::time::{Instant, timeout_at};
 use super::consume::Formats;
 use crate::problem::Problem;
 use crate::read::{Cursor, Reader, size_bytes};
-use crate::search::Matcher;
+use crate::search::{Matcher, Tally};
 use crate::server::stopped;
 use crate::stream_permit::StreamPermit;
 
 /// Idle time after which a ping is sent.
 const PING_AFTER: Duration = Duration::from_secs(15);
+/// The first filter error is reported at once, and later ones after this time.
+const ERRORS_PING_AFTER: Duration = Duration::from_secs(1);
 /// Stored bytes rendered per write.
 const PIECE_BYTES: usize = 64 * 1024;
 /// Approximate overhead per event.
@@ -64,10 +66,12 @@ pub(super) async fn open(
         tail,
         formats,
         matcher,
+        tally: Tally::default(),
         ends: BTreeMap::new(),
         cursor: start,
         waiting: None,
         next_ping: Instant::now(),
+        errors_due: None,
         is_over: false,
     };
     let pieces = unfold(stream, async |mut stream| {
@@ -95,6 +99,7 @@ struct Stream {
     tail: Tail,
     formats: Formats,
     matcher: Option<Arc<Matcher>>,
+    tally: Tally,
     /// The last known end offset of each partition.
     ends: BTreeMap<PartitionIndex, Offset>,
     /// The position after the last event written.
@@ -102,6 +107,8 @@ struct Stream {
     /// The unsent records of a chunk, and the offset that follows them.
     waiting: Option<(PartitionIndex, std::vec::IntoIter<Record>, Offset)>,
     next_ping: Instant,
+    /// When a ping must report new filter errors, even if records flow.
+    errors_due: Option<Instant>,
     is_over: bool,
 }
 
@@ -109,6 +116,11 @@ struct Stream {
 struct Ping<'a> {
     /// The offset of the next record of each partition.
     tail: &'a BTreeMap<i32, i64>,
+    /// The records of this connection that the filter has failed on. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    filter_errors: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first_filter_error: Option<&'a str>,
 }
 
 impl Stream {
@@ -122,10 +134,15 @@ impl Stream {
             if self.is_over {
                 return None;
             }
+            let ping_due = self.errors_due.map_or(self.next_ping, |due| due.min(self.next_ping));
+            // A filter can keep the tail busy, so the timeout below would never fire.
+            if self.matcher.is_some() && Instant::now() >= ping_due {
+                return Some(self.ping());
+            }
             let chunk = tokio::select! {
                 biased;
                 () = stopped(&mut self.stop) => return None,
-                chunk = timeout_at(self.next_ping, self.tail.next()) => chunk,
+                chunk = timeout_at(ping_due, self.tail.next()) => chunk,
             };
             match chunk {
                 // This also happens when the stream opens, so the client gets a cursor immediately.
@@ -136,10 +153,6 @@ impl Stream {
                 },
                 Ok(Some(Err(error))) => return Some(self.error(&error.into())),
                 Ok(None) => return None,
-            }
-            // A filter that matches nothing can keep the tail busy, so the timeout above would never fire.
-            if self.matcher.is_some() && self.waiting.is_none() && Instant::now() >= self.next_ping {
-                return Some(self.ping());
             }
         }
     }
@@ -156,10 +169,19 @@ impl Stream {
             (rest, verdicts) = matcher
                 .judge(&self.open.gateway, &chunk.partition, rest, usize::MAX)
                 .await?;
-            let judged = rest.drain(..verdicts.len()).zip(verdicts);
-            chunk
-                .records
-                .extend(judged.filter_map(|(record, verdict)| verdict.ok()?.then_some(record)));
+            for (record, verdict) in rest.drain(..verdicts.len()).zip(verdicts) {
+                chunk.records.extend((verdict == Ok(true)).then_some(record));
+                if verdict.is_err() {
+                    let wait = if self.tally.errors == 0 {
+                        Duration::ZERO
+                    } else {
+                        ERRORS_PING_AFTER
+                    };
+                    let due = Instant::now() + wait;
+                    self.errors_due = self.errors_due.or(Some(due));
+                    self.tally += Tally::of(verdict);
+                }
+            }
         }
         Ok(chunk)
     }
@@ -206,10 +228,16 @@ impl Stream {
     }
 
     fn ping(&mut self) -> Bytes {
+        self.errors_due = None;
         self.next_ping = Instant::now() + PING_AFTER;
         let ends = self.ends.iter().map(|(index, end)| (index.get(), end.get()));
         let tail = ends.gather();
-        let data = serde_json::to_string(&Ping { tail: &tail }).expect("numbers are plain data");
+        let ping = Ping {
+            tail: &tail,
+            filter_errors: Some(self.tally.errors).filter(|count| *count > 0),
+            first_filter_error: self.tally.first_error.as_deref(),
+        };
+        let data = serde_json::to_string(&ping).expect("a ping is plain data");
         let mut text = String::new();
         write_event(&mut text, Some(&self.event_id()), "ping", &data);
         Bytes::from(text)

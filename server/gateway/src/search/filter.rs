@@ -32,10 +32,20 @@ const ITERATION_COST: usize = 8;
 /// Messages of the interpreter can quote a whole value.
 const ERROR_CHARACTERS_MAX: usize = 200;
 
+const NULL_TYPE: &str = "null_type";
+
 static STANDARD: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::stdlib()));
 
 type Function =
     Box<dyn for<'a, 'v> Fn(&mut FunctionContext<'a, 'v>) -> Result<CowVal<'a, 'v>, ExecutionError> + Send + Sync>;
+
+/// Why a filter cannot tell whether a record matches.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FilterError {
+    pub(crate) text: String,
+    /// The record lacks a field that the filter uses, or the field is null. Nobody expects such a record to match.
+    pub(crate) is_absent_field: bool,
+}
 
 /// A compiled filter. It evaluates one record at a time.
 pub(super) struct Filter {
@@ -81,7 +91,7 @@ impl Filter {
         })
     }
 
-    pub(super) fn matches(&self, subject: Subject<'_>) -> Result<bool, String> {
+    pub(super) fn matches(&self, subject: Subject<'_>) -> Result<bool, FilterError> {
         self.budget.store(BUDGET, Ordering::Relaxed);
         let mut scope = self.functions.new_inner_scope();
         for (variable, fields) in &self.uses {
@@ -90,16 +100,41 @@ impl Filter {
         match Value::resolve_val(&self.expression, &scope) {
             Ok(result) => match result.downcast_ref::<CelBool>() {
                 Some(matches) => Ok(*matches.inner()),
-                None => Err(format!(
-                    "the filter returns {}, not true or false",
-                    result.get_type().name()
-                )),
+                None => Err(format!("the filter returns {}, not true or false", result.get_type().name()).into()),
             },
             Err(_) if self.budget.load(Ordering::Relaxed) < 0 => {
-                Err("the filter is too costly for this record; use fewer loops".to_owned())
+                Err("the filter is too costly for this record; use fewer loops"
+                    .to_owned()
+                    .into())
             }
-            Err(error) => Err(error.to_string().chars().take(ERROR_CHARACTERS_MAX).collect()),
+            Err(error) => Err(FilterError {
+                text: error.to_string().chars().take(ERROR_CHARACTERS_MAX).collect(),
+                is_absent_field: is_absent_field(&error),
+            }),
         }
+    }
+}
+
+impl From<String> for FilterError {
+    fn from(text: String) -> Self {
+        FilterError {
+            text,
+            is_absent_field: false,
+        }
+    }
+}
+
+fn is_absent_field(error: &ExecutionError) -> bool {
+    match error {
+        ExecutionError::NoSuchKey(_)
+        | ExecutionError::ValuesNotComparable(Value::Null, _)
+        | ExecutionError::ValuesNotComparable(_, Value::Null) => true,
+        // The first is the selection of a field from a value that has none, such as a text.
+        ExecutionError::NoSuchOverload(it) => {
+            it.function() == "_._" || it.argument_types().iter().any(|it| it == NULL_TYPE)
+        }
+        ExecutionError::FunctionError { message, .. } => message.contains(NULL_TYPE),
+        _ => false,
     }
 }
 
@@ -122,7 +157,10 @@ fn matching(patterns: Vec<Regex>) -> Function {
             let pattern = patterns.get(usize::try_from(*number.downcast_ref::<CelInt>()?.inner()).ok()?)?;
             Some(pattern.is_match(text.downcast_ref::<CelString<'_>>()?.inner()))
         });
-        let found = found.ok_or_else(|| ExecutionError::function_error("matches", "the argument is not a string"))?;
+        let found = found.ok_or_else(|| {
+            let given = call.args.first().map_or("nothing", |it| it.get_type().name());
+            ExecutionError::function_error("matches", format!("the argument is {given}, not a string"))
+        })?;
         Ok(CowVal::owned(CelBool::from(found)))
     })
 }

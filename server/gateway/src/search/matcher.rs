@@ -12,7 +12,7 @@ use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 use plugin::serde::Part;
 use regex::bytes::{Regex, RegexBuilder};
 
-use super::filter::{Filter, Subject};
+use super::filter::{Filter, FilterError, Subject};
 use crate::decoded::{serde_for, show_part};
 use crate::format::{ReadFormat, plain_text};
 use crate::gateway::Shared;
@@ -25,7 +25,7 @@ const TURN_MAX: Duration = Duration::from_millis(50);
 const RECORDS_PER_CLOCK_READ: usize = 8;
 
 /// Whether a record matches, or why the filter cannot tell.
-pub(crate) type Verdict = Result<bool, String>;
+pub(crate) type Verdict = Result<bool, FilterError>;
 
 /// What a record must satisfy. An empty text or filter is no condition.
 #[derive(Default)]
@@ -111,7 +111,7 @@ impl Matcher {
                 }),
                 failure,
             ) {
-                (Ok(false) | Err(_), Some(failure)) => Err(failure.clone()),
+                (Ok(false) | Err(_), Some(failure)) => Err(failure.clone().into()),
                 (verdict, _) => verdict,
             };
             matches_left -= usize::from(verdict == Ok(true));

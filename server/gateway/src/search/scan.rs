@@ -139,10 +139,8 @@ impl PartitionScan {
                 });
             }
             *self.found.back_mut().map_or(&mut *tally, |it| &mut it.tally) += Tally {
-                records: 1,
                 bytes: size as u64 - 1,
-                errors: verdict.is_err().into(),
-                first_error: verdict.err(),
+                ..Tally::of(verdict)
             };
         }
         self.skip_to(reached);

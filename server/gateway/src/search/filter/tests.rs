@@ -8,7 +8,7 @@ use super::*;
 const ORDER: &str = r#" {"id":9223372036854775807,"big":18446744073709551615,"amount":12.5,"count":3,
     "user":{"name":"Zo\u00eb"},"tags":["a","bc"],"a-b":null,"paid":true}"#;
 
-fn run(filter: &str, value: &[u8]) -> Result<bool, String> {
+fn judge(filter: &str, value: &[u8]) -> Result<bool, FilterError> {
     let record = &Record {
         offset: Offset::new(7),
         timestamp: Timestamp::from_millis(86_400_000),
@@ -26,6 +26,30 @@ fn run(filter: &str, value: &[u8]) -> Result<bool, String> {
         key,
         value,
     })
+}
+
+fn run(filter: &str, value: &[u8]) -> Result<bool, String> {
+    judge(filter, value).map_err(|error| error.text)
+}
+
+#[test]
+fn an_absent_field_is_told_from_other_errors() {
+    for (filter, value, is_absent) in [
+        ("value.a > 1", "{}", true),
+        ("value.a > 1", "plain text", true),
+        ("value.a > 1", r#"{"a":null}"#, true),
+        ("value.a.b == 1", r#"{"a":null}"#, true),
+        ("value.a * 2 > 1", r#"{"a":null}"#, true),
+        ("value.a.startsWith('x')", r#"{"a":null}"#, true),
+        ("value.a.matches('x')", r#"{"a":null}"#, true),
+        ("headers.trace == 'x'", "{}", true),
+        ("value.a > 1", r#"{"a":"7"}"#, false),
+        ("value.a * 2 > 1", r#"{"a":"7"}"#, false),
+        ("1 / value.a > 1", r#"{"a":0}"#, false),
+    ] {
+        let error = judge(filter, value.as_bytes()).unwrap_err();
+        assert_eq!(error.is_absent_field, is_absent, "{filter} on {value}: {}", error.text);
+    }
 }
 
 #[test]
