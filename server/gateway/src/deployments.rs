@@ -30,7 +30,7 @@ use log::{Entry, InternalTopic};
 pub(crate) use recent::RecentLookup;
 pub(crate) use shadow::Shadow;
 pub(crate) use start::await_start;
-pub(crate) use topics::{check_time, delete_changelog, prepare_topics};
+pub(crate) use topics::{check_changelog_exists, check_time, delete_changelog, prepare_topics};
 
 /// How long a read waits for the leader of an internal topic before it uses what this node has.
 const LOOKUP_WAIT_MAX: Duration = Duration::from_secs(2);

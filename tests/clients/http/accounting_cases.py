@@ -226,3 +226,35 @@ def results_can_be_as_large_as_their_topics_allow():
     write(events, [{"key": "a", "value": large}])
     with Processor(events, table={}) as table:
         assert (counts(table), everything(table.output)[0]["value"] == large) == ({"used": 1}, True)
+
+
+@case
+def a_replay_or_a_deployment_that_would_falsify_results_is_refused():
+    events = source()
+    send(events, ("a", {"shop": 1}, 1), ("a", "not an object", 1))
+    with Processor(events, rekey={"field": "shop"}) as first, Processor(first.wait().output, table={}) as second:
+
+        def replay(**body):
+            return call("POST", f"{first.path}/replay", body)
+
+        assert second.name in replay(**{"from": "earliest"}).problem(409, "output_in_use")["detail"]
+        call("DELETE", f"/api/v1/topics/{first.name}-changelog", ok=204)
+        assert redeploy(first, 409)["code"] == "changelog_missing"
+        assert replay(**{"from": "latest"}).status == 200
+        assert call("GET", f"{first.path}/rejections", ok=200).json["pending"] == 1
+        assert replay(**{"from": "earliest", "output": first.output}).status == 200
+        assert len(first.results()) == 2 and redeploy(first)["name"] == first.name
+
+
+@case
+def a_redrive_holds_a_record_from_the_right_side_of_a_join():
+    orders, customers = source(), source()
+    send(customers, ("a", {"at": "soon"}, 1))
+    with Processor(orders, **join(customers), time="field:at:ms") as joined:
+
+        def redrive(**body):
+            return {name: it for name, it in call("POST", f"{joined.path}/redrive", body, ok=200).json.items() if it}
+
+        joined.wait()
+        assert redrive() == redrive() == {"held": 1, "held_because": "right_side"}
+        assert (redrive(skip_right_side=True), redrive()) == ({"skipped": 1}, {})

@@ -105,8 +105,8 @@ def a_redrive_counts_each_record_once_and_cannot_loop():
     write(name, [row({"amount": n}) for n in range(5)])
     with Processor(name, "amuont") as processor, Processor(name, "amount") as neighbour:
         assert processor.redrive(limit=2) == {"sent": 2, "remaining": 3}
-        assert processor.redrive() == {"sent": 3, "held": 2}
-        assert processor.redrive() == {"held": 5}
+        assert processor.redrive() == {"sent": 3, "held": 2, "held_because": "rejected_again"}
+        assert processor.redrive() == {"held": 5, "held_because": "rejected_again"}
         assert all(it["redriven"] for it in processor.rejections()["latest"])
         processor.deploy("amount")
         with concurrent.futures.ThreadPoolExecutor() as pool:

@@ -3,6 +3,7 @@ import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useEffect, useRef, useState } from "react";
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
+import { Check } from "../parts/Controls";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { usageQuery } from "../topics/queries";
@@ -13,6 +14,10 @@ type Rejections = Schemas["Rejections"];
 type Progress = Schemas["Redriven"];
 
 const GROUP_NAMES_MAX = 5;
+const HOLDS = {
+  rejected_again: "this version rejected a redriven record again. Edit the processor first.",
+  right_side: "records from the right side of a join cannot be redriven. Write them again yourself, then pass over them here.",
+};
 
 export function Redrive({ rejections }: { rejections: Rejections }) {
   const [isOpen, setOpen] = useState(false);
@@ -29,8 +34,9 @@ export function Redrive({ rejections }: { rejections: Rejections }) {
 }
 
 function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejections: Rejections; onClose: () => void }) {
-  const { name, input, version } = useProcessor();
-  const { sending, progress } = useRedrive(name);
+  const { name, input, version, join } = useProcessor();
+  const [skipsRightSide, setSkipsRightSide] = useState(false);
+  const { sending, progress } = useRedrive(name, skipsRightSide);
   const usage = useQuery({ ...usageQuery(input), refetchOnMount: "always" });
   return (
     <Dialog title="Redrive dead letters" onClose={onClose}>
@@ -42,6 +48,9 @@ function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejection
         <Note tone="warn">
           Records that version {version} rejected will probably be rejected again. Edit the processor first.
         </Note>
+      )}
+      {join !== undefined && (
+        <Check label={`Pass over the records of ${join.with}`} checked={skipsRightSide} onChange={setSkipsRightSide} />
       )}
       <QueryState query={usage} what="the topic's consumer groups" />
       {usage.data !== undefined && <Readers usage={usage.data} />}
@@ -70,7 +79,7 @@ function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejection
 }
 
 /** Redrives the confirmed number of dead letters in batches. Closing the dialog stops after the current batch. */
-function useRedrive(name: string) {
+function useRedrive(name: string, skipsRightSide: boolean) {
   const queries = useQueryClient();
   const [progress, setProgress] = useState<Progress | null>(null);
   const isOpen = useRef(false);
@@ -84,7 +93,7 @@ function useRedrive(name: string) {
     mutationFn: async (count: number) => {
       let [sent, skipped] = [0, 0];
       while (isOpen.current && sent + skipped < count) {
-        const batch = await redrive(name, count - sent - skipped);
+        const batch = await redrive(name, count - sent - skipped, skipsRightSide);
         sent += batch.sent;
         skipped += batch.skipped;
         setProgress({ ...batch, sent, skipped });
@@ -108,13 +117,12 @@ function Readers({ usage: { groups, complete } }: { usage: Schemas["TopicUsage"]
   );
 }
 
-function progressText({ sent, skipped, remaining, held }: Progress): string {
+function progressText({ sent, skipped, remaining, held, held_because: cause }: Progress): string {
   const sentences = [
     `Sent ${formatQuantity(sent, "record")}.`,
     skipped > 0 && `Skipped ${formatCount(skipped)}: results, duplicates and incomplete records cannot be redriven.`,
     remaining > 0 && `${formatCount(remaining)} remaining.`,
-    held > 0 &&
-      `Held back ${formatCount(held)}, because this version rejected a redriven record again. Edit the processor first.`,
+    cause !== undefined && `Held back ${formatCount(held)}, because ${HOLDS[cause]}`,
   ];
   return sentences.filter(Boolean).join(" ");
 }

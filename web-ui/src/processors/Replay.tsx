@@ -28,13 +28,13 @@ function ReplayDialog({ onClose }: { onClose: () => void }) {
   const processor = useProcessor();
   const { name, output } = processor;
   const [draft, setDraft] = useState<Draft>(() => ({ ...draftOf(undefined, processor), from: "earliest", fromValue: "" }));
-  const body = { from: startOf(draft), output: draft.output || output };
+  const body = { from: startOf(draft), output: draft.output || undefined };
   const sending = useAction(
     () => responseBody(api.POST("/api/v1/processors/{name}/replay", { params: { path: { name } }, body })),
     onClose,
   );
   const form = { draft, errors: new Map(), set: (part: Partial<Draft>) => setDraft((before) => changed(before, part, [])) };
-  const hint = body.output === output ? "The new results follow the earlier ones" : "The processor writes here from now on";
+  const hint = (body.output ?? output) === output ? "The new results follow the earlier ones" : "The processor writes here from now on";
   const fields = (
     <div className="form replay">
       <StartFields form={form} />

@@ -92,8 +92,8 @@ export function rejectionsQuery(name: string) {
 }
 
 /** Redrives one batch of at most `count` dead letters. */
-export function redrive(name: string, count: number): Promise<Schemas["Redriven"]> {
-  const body = { limit: Math.min(count, REDRIVE_BATCH_MAX) };
+export function redrive(name: string, count: number, skipsRightSide: boolean): Promise<Schemas["Redriven"]> {
+  const body = { limit: Math.min(count, REDRIVE_BATCH_MAX), skip_right_side: skipsRightSide };
   return responseBody(api.POST("/api/v1/processors/{name}/redrive", { params: { path: { name } }, body }));
 }
 

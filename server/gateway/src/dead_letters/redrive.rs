@@ -48,8 +48,20 @@ pub(crate) struct Redriven {
     skipped: usize,
     /// Left for the next request.
     remaining: i64,
-    /// Left until the processor has a new version, because this version has rejected a copy again.
+    /// Left for the cause in `held_because`, with the dead letters after them.
     held: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, nullable = false)]
+    held_because: Option<Hold>,
+}
+
+/// `rejected_again`: this version has rejected a copy again, so deploy a new one. `right_side`: a record from the right side of a
+/// join cannot be redriven, so write it again yourself and then pass over it with `skip_right_side`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Hold {
+    RejectedAgain,
+    RightSide,
 }
 
 /// The work of one request.
@@ -65,6 +77,7 @@ pub(crate) struct Redrive<'a> {
     copied: BTreeSet<(i32, i64)>,
     copies: Vec<ProduceRecord>,
     size_bytes: usize,
+    skips_right_side: bool,
     pub(crate) outcome: Redriven,
 }
 
@@ -75,6 +88,7 @@ impl<'a> Redrive<'a> {
         context: &'a CallContext,
         deployed: &'a Deployed,
         limit: usize,
+        skips_right_side: bool,
     ) -> Result<Self, Problem> {
         let client = &gateway.client;
         let input = client.describe_topic(context, &deployed.deployment.input).await?;
@@ -96,6 +110,8 @@ impl<'a> Redrive<'a> {
             copied: BTreeSet::new(),
             copies: Vec::new(),
             size_bytes: 0,
+            // An unconfirmed request has already decided about the dead letters that it covers.
+            skips_right_side: skips_right_side || earlier.is_some(),
             outcome: Redriven::default(),
         };
         if let Some(earlier) = &earlier {
@@ -109,10 +125,11 @@ impl<'a> Redrive<'a> {
                 Some(earlier) => (earlier.until.get(&index).copied().unwrap_or(0), LETTERS_MAX),
                 None => (offsets.end, limit),
             };
-            let (next, is_held) = redrive
+            let (next, hold) = redrive
                 .select(&partition, offsets.start..end.clamp(offsets.start, offsets.end), limit)
                 .await?;
-            let left = if is_held {
+            redrive.outcome.held_because = redrive.outcome.held_because.max(hold);
+            let left = if hold.is_some() {
                 &mut redrive.outcome.held
             } else {
                 &mut redrive.outcome.remaining
@@ -181,24 +198,27 @@ impl<'a> Redrive<'a> {
         Ok(())
     }
 
-    /// Returns the first offset that was not selected, and whether it waits for a new version.
+    /// Returns the first offset that was not selected, and why it is held.
     async fn select(
         &mut self,
         partition: &TopicPartition,
         offsets: Range<i64>,
         limit: usize,
-    ) -> Result<(i64, bool), Problem> {
+    ) -> Result<(i64, Option<Hold>), Problem> {
         let (mut next, earlier_bytes) = (offsets.start, self.size_bytes);
         let mut scan = Scan::new(&self.gateway.client, self.context, partition, offsets.clone());
         while self.outcome.sent + self.outcome.skipped < limit && self.size_bytes < LETTER_BYTES_MAX {
             let Some(record) = scan.next().await? else {
-                return Ok((offsets.end, false));
+                return Ok((offsets.end, None));
             };
             let letter = Letter::new(&record);
             if RedriveTarget::of(&record) == Some(self.target)
                 && letter.version() == Some(self.deployed.deployment.version)
             {
-                return Ok((next, true));
+                return Ok((next, Some(Hold::RejectedAgain)));
+            }
+            if !self.skips_right_side && self.is_of_right_side(&letter) {
+                return Ok((next, Some(Hold::RightSide)));
             }
             match self.copy(&letter) {
                 Some(copy) => self.copies.push(copy),
@@ -207,7 +227,12 @@ impl<'a> Redrive<'a> {
             self.outcome.sent = self.copies.len();
             (next, self.size_bytes) = (record.offset.get() + 1, earlier_bytes + scan.size_bytes);
         }
-        Ok((next, false))
+        Ok((next, None))
+    }
+
+    fn is_of_right_side(&self, letter: &Letter<'_>) -> bool {
+        let side = |topic| self.deployed.deployment.inputs().position(|it| it.as_str() == topic);
+        !letter.is_result() && letter.source().is_some_and(|(topic, ..)| side(topic) == Some(1))
     }
 
     /// A task may write a dead letter again after a crash. Only the first is copied.

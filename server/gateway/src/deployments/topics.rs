@@ -243,6 +243,17 @@ async fn check_changelog(
     Ok(())
 }
 
+/// With a new changelog, a processor would lose its state and its position without a sign.
+pub(crate) async fn check_changelog_exists(writer: &Writer<'_>, name: &ProcessorName) -> Result<(), Problem> {
+    let changelog = name.changelog_topic();
+    if find(writer, &changelog).await?.is_some() {
+        return Ok(());
+    }
+    let detail =
+        format!("topic {changelog} was deleted, and with it the state of processor {name}; replay the processor first");
+    Err(Problem::new(StatusCode::CONFLICT, "changelog_missing", detail))
+}
+
 /// All tasks have written the same kind of state, so one commit is enough to check it.
 async fn check_kept_state(writer: &Writer<'_>, deployment: &Deployment, changelog: &Topic) -> Result<(), Problem> {
     let (client, context) = (&writer.gateway.client, writer.context);

@@ -24,7 +24,7 @@ use super::processor_spec::{Emit, ProcessorAllowance, ProcessorSpec};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
 use crate::dead_letters::redrive::dismiss_inherited;
-use crate::deployments::{Shadow, Writer, blocking, delete_changelog, prepare_topics};
+use crate::deployments::{Shadow, Writer, blocking, check_changelog_exists, delete_changelog, prepare_topics};
 use crate::fields::{check_parameters, shown_config};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -238,6 +238,7 @@ pub(crate) async fn deploy(
     // A client that does not know these fields must be able to repeat its request without changing the processor.
     if let Some(current) = &current {
         check_not_shadow(current)?;
+        check_changelog_exists(&writer, &name).await?;
         wanted.state = spec.state(current.deployment.state)?;
         wanted.allow = spec.allow()?.unwrap_or_else(|| current.deployment.allow.clone());
         if !spec.sets_max_future() {

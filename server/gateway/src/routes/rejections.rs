@@ -125,6 +125,9 @@ pub(crate) struct RedriveRequest {
     /// Report the numbers without sending anything.
     #[serde(default)]
     dry_run: bool,
+    /// Pass over records from the right side of a join, which cannot be redriven. By default they are held.
+    #[serde(default)]
+    skip_right_side: bool,
 }
 
 /// List a processor's rejected and late records by reason
@@ -207,7 +210,7 @@ pub(crate) async fn redrive(
         let _turn = turn;
         let mut writer = Writer::begin(&gateway, &context).await?;
         let deployed = find(&gateway, &name)?;
-        let redrive = Redrive::plan(&gateway, &context, &deployed, limit).await?;
+        let redrive = Redrive::plan(&gateway, &context, &deployed, limit, wanted.skip_right_side).await?;
         if wanted.dry_run {
             Ok(redrive.outcome)
         } else {

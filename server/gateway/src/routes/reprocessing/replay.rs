@@ -5,8 +5,10 @@
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::StatusCode;
 use model::TopicName;
-use plugin::Deployment;
+use plugin::deployment::From;
+use plugin::{Deployment, ProcessorName};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -28,7 +30,8 @@ pub(crate) struct Replay<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = String, required, pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<&'a RawValue>,
-    /// The output topic from now on. It is created if it is missing. Defaults to the current one.
+    /// The output topic from now on. It is created if it is missing. Defaults to the current one. If another processor
+    /// reads that, you must name it.
     #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     output: Option<&'a RawValue>,
@@ -69,6 +72,9 @@ pub(crate) async fn replay(
         paused: true,
         ..Deployment::clone(&current)
     };
+    if output.is_none() && from != From::Latest {
+        check_no_reader(&gateway, &name, &current.output)?;
+    }
     let mut next = Deployment {
         output: output.unwrap_or_else(|| current.output.clone()),
         paused: false,
@@ -81,9 +87,26 @@ pub(crate) async fn replay(
     writer.write_processor(&name, Some(&paused)).await?;
     writer.confirm_turn().await?;
     delete_changelog(&writer, &name).await?;
-    dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
+    if from != From::Latest {
+        dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
+    }
     next.first_partitions = prepare_topics(&writer, &name, &next, false).await?;
     writer.write_processor(&name, Some(&next)).await?;
     await_start(&writer, &name).await;
     Ok(Json(Processor::show(&gateway, &name, &next)))
+}
+
+/// A processor that reads the output would get each result a second time.
+fn check_no_reader(gateway: &Gateway, name: &ProcessorName, output: &TopicName) -> Result<(), Problem> {
+    let processors = gateway.plugins.processors();
+    let mut readers = processors
+        .iter()
+        .filter(|it| it.deployment.inputs().any(|input| input == output));
+    let Some(reader) = readers.next() else { return Ok(()) };
+    let detail = format!(
+        "processor {} reads {output} and would get the results of {name} twice; replay to a new output topic, or name {output} \
+         as the output to accept that",
+        reader.name
+    );
+    Err(Problem::new(StatusCode::CONFLICT, "output_in_use", detail).of_field("output"))
 }
