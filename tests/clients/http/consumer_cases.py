@@ -83,7 +83,8 @@ def a_consumer_follows_trimmed_recreated_and_other_topics():
     with Consumer(name) as consumer:
         assert values(consumer.poll()) == [0, 1, 2, 3]
         call("DELETE", records(name), {"partitions": [{"partition": 0, "before": 2}]}, ok=200)
-        assert values(consumer.poll()) == [2, 3]
+        for page in (consumer.poll(), consumer.poll()):
+            assert (values(page), page["deleted_unread"]) == ([2, 3], [{"topic": name, "partition": 0, "start": 0, "end": 2}])
         call("DELETE", f"/api/v1/topics/{name}", ok=204)
         call("POST", "/api/v1/topics", {"name": name}, ok=201)
         produce(name, "abcdef")

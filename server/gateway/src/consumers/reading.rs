@@ -3,13 +3,14 @@
 //! Reading moves no position. [`Consumer::hand_over`] does, once the response is ready, so a request that fails or
 //! whose client disconnects skips nothing.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::{Error, FetchLimits, Fetched, Isolation, Start, TailOptions};
 use model::record_batch::Record;
-use model::{ErrorCode, Gather, LeaderEpoch, TopicPartition};
+use model::{ErrorCode, Gather, LeaderEpoch, Offset, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::consumer::{Consumer, State};
@@ -44,6 +45,8 @@ pub(crate) struct Page {
     pub(crate) records: Vec<(TopicPartition, Vec<Record>)>,
     /// The position after this page, for each partition in which it moves.
     pub(crate) next: Offsets,
+    /// The offsets that were deleted before the consumer read them.
+    pub(crate) deleted_unread: Vec<(TopicPartition, Range<Offset>)>,
     leader_epochs: Epochs,
     count: usize,
     bytes: usize,
@@ -276,10 +279,16 @@ impl Consumer {
                 truncated_to,
                 ..
             }) if self.settings.reset != Reset::Fail => {
+                let gap = match start {
+                    Start::Resume(position, _) if position < log_start => Some(position..log_start),
+                    _ => None,
+                };
+                // Without the seek, each poll reports the gap again until the client commits.
+                let repeats = gap.is_some() && self.settings.delivery == Delivery::UntilCommitted;
                 let skips = self.settings.reset == Reset::Latest && self.settings.delivery != Delivery::UntilCommitted;
                 let start = truncated_to.unwrap_or(if skips { log_end } else { log_start });
                 self.update(|state| {
-                    if page.is_current(state) {
+                    if page.is_current(state) && !repeats {
                         state.progress.seek(&[(partition.clone(), start)].into());
                     }
                 });
@@ -287,6 +296,7 @@ impl Consumer {
                     .client
                     .fetch(&self.context, partition, Start::Offset(start), &room)
                     .await?;
+                page.deleted_unread.extend(gap.map(|gap| (partition.clone(), gap)));
                 page.add(partition, fetched, limits);
             }
             Err(error) => return Err(error),

@@ -81,6 +81,18 @@ pub(crate) struct PolledRecords {
     records: Vec<PolledRecord>,
     /// The offsets that commit these records.
     offsets: Vec<ConsumerOffset>,
+    /// Records that were deleted before the group committed them. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    deleted_unread: Vec<DeletedOffsets>,
+}
+
+/// The offsets of a partition from `start` up to, but not including, `end`.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct DeletedOffsets {
+    topic: String,
+    partition: i32,
+    start: i64,
+    end: i64,
 }
 
 /// A stored record and its topic.
@@ -180,8 +192,15 @@ pub(crate) async fn poll(
     if !consumer.hand_over(&page) {
         return Ok(Json::default());
     }
+    let deleted = page.deleted_unread.iter().map(|(name, offsets)| DeletedOffsets {
+        topic: name.topic.to_string(),
+        partition: name.partition.get(),
+        start: offsets.start.get(),
+        end: offsets.end.get(),
+    });
     Ok(Json(PolledRecords {
         records,
+        deleted_unread: deleted.collect(),
         offsets: shown(page.next),
     }))
 }
