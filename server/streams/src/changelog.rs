@@ -114,7 +114,7 @@ impl ChangelogKey {
     /// If the bytes are malformed or use an unsupported format.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
-        if let [ENTRY, 1..=9, ..] | [EVENT_TIMER | WALL_TIMER, _, _, _, _, _, _, _, _, ENTRY, ..] = bytes[..] {
+        if let [ENTRY, 1..=10, ..] | [EVENT_TIMER | WALL_TIMER, _, _, _, _, _, _, _, _, ENTRY, ..] = bytes[..] {
             return Ok(ChangelogKey::Entry(bytes));
         }
         match bytes.try_get_u8().map_err(|_| ChangelogError::NoKey)? {

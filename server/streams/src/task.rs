@@ -286,8 +286,8 @@ impl Task {
     /// Like [`Task::query`], but an aggregation gives its accumulators.
     ///
     /// # Errors
-    /// If the query is invalid or the store fails.
-    pub fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError> {
+    /// See [`Task::query`].
+    pub fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         // Only its module knows the stores of a transform. Any other name is an empty store.
         let definition = &self.options().definition;
         match *definition == Definition::Transform || definition.stores().contains(&query.store.as_str()) {

@@ -125,7 +125,7 @@ impl Operator for Aggregation {
         Ok(window.map(|window| Timestamp::from_millis(window.end.millis() + self.rules.grace_ms)))
     }
 
-    fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError> {
+    fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         self.page(query)
     }
 

@@ -98,7 +98,9 @@ impl Core {
     }
 
     pub(super) fn is_cache_full(&self) -> bool {
-        self.cache.size_bytes() + self.buffered_tombstone_bytes + self.entries.memory_bytes() > self.options.cache_bytes
+        let cache_bytes = self.options.cache_bytes;
+        let stepwise_bytes = self.entries.memory_bytes() + self.busy_keys.size_bytes(cache_bytes);
+        self.cache.size_bytes() + self.buffered_tombstone_bytes + stepwise_bytes > cache_bytes
     }
 
     /// Whether the tombstones of closed panes call for a checkpoint on their own.

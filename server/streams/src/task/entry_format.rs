@@ -41,6 +41,8 @@ pub(super) enum Table {
     Timers = 8,
     /// Key, kind, start, end: the results that wait for the next interval.
     Unemitted = 9,
+    /// Key: its sliding windows are merged when they close. Release 0.2.0 cannot do that, and refuses this table.
+    Busy = 10,
 }
 
 #[derive(Clone, PartialEq, Eq)]

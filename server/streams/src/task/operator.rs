@@ -14,6 +14,7 @@ use super::commit::Uncommitted;
 use super::entries::Entries;
 use super::schedule::Schedule;
 use super::step::Step;
+use super::stepwise::BusyKeys;
 use super::work::{Halt, Setback};
 use super::{Calls, Commit, Counters, QueryError, TaskOptions};
 use crate::definition::Definition;
@@ -88,7 +89,7 @@ pub(super) trait Operator: Send {
     fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError>;
 
     /// A page of a store that the task has.
-    fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError>;
+    fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError>;
 
     /// Replaces accumulators with their results.
     fn render(&mut self, _page: &mut StatePage) -> Result<(), CallError> {
@@ -103,6 +104,8 @@ pub(super) struct Core {
     pub cache: Cache,
     /// The state of all other operators, and the local store.
     pub entries: Entries,
+    /// Partial merges of sliding windows.
+    pub busy_keys: BusyKeys,
     pub uncommitted: Uncommitted,
     pub schedule: Schedule,
     /// The memory of the pane tombstones that the store has buffered since the last checkpoint.

@@ -29,6 +29,9 @@ pub struct Limits {
     pub firings_per_call: usize,
     /// Maximum stored rows or windows of its key that a row may need. A row with more goes to the dead-letter topic.
     pub entries_per_row: usize,
+    /// Maximum rows in reach of a row for which final sliding windows are kept up to date. With more, the key is busy,
+    /// and its windows are merged when they close.
+    pub quiet_key_rows: usize,
     /// Maximum accumulator bytes per call. A single row may exceed it.
     pub call_bytes: usize,
     /// Maximum changelog bytes per commit, so that the batch fits the topic's message limit. A row whose panes exceed
@@ -60,6 +63,7 @@ impl Default for Limits {
             folds_per_call: 65_536,
             firings_per_call: 4_096,
             entries_per_row: 32_768,
+            quiet_key_rows: 16,
             call_bytes: 8 << 20,
             commit_bytes: Limits::PANE_BYTES,
             pane_bytes: Limits::PANE_BYTES,

@@ -14,7 +14,7 @@ use super::entry_format::Stored;
 use super::idle::Idle;
 use super::operator::{Core, Operator, Plugin};
 use super::schedule::Schedule;
-use super::stepwise::Stepwise;
+use super::stepwise::{BusyKeys, Stepwise};
 use super::transform::Transforming;
 use super::{Calls, Task, TaskOptions, TaskState};
 use crate::changelog::{ChangelogError, ChangelogKey, ChangelogRecord, ENTRY, PaneState, Progress, TaskEpoch};
@@ -149,6 +149,7 @@ impl Restoration {
         let mut core = Core {
             cache: Cache::new(options.hash_key),
             entries: Entries::restored(store)?,
+            busy_keys: BusyKeys::default(),
             uncommitted: Uncommitted::default(),
             schedule: Schedule::default(),
             buffered_tombstone_bytes: 0,

@@ -19,6 +19,8 @@ mod table_table;
 mod updates;
 mod versions;
 
+pub(super) use sliding::BusyKeys;
+
 use bytes::Bytes;
 use model::{Offset, Timestamp};
 use plugin::state::{Clock, LEFT_STORE, StateEntry, StatePage, StateQuery, WINDOWS_STORE};
@@ -77,6 +79,11 @@ trait Pattern: Send + Sync {
     /// When the timer of an entry is due with the current grace period, if that can have been raised since the timer was set.
     fn due_at(&self, _entry: &[u8]) -> Result<Option<i64>, ChangelogError> {
         Ok(None)
+    }
+
+    /// Adds what the stored entries of a query's page lack. It must not write.
+    fn complete(&self, _page: &mut StatePage, _call: &mut Call<'_>) -> Result<(), Setback> {
+        Ok(())
     }
 
     /// The table of one of [`Definition::stores`].
@@ -176,12 +183,12 @@ fn fire_timers(pattern: &dyn Pattern, call: &mut Call<'_>, limit: usize) -> Resu
             return Ok(false);
         }
         call.entries().cancel_timer(Clock::EventTime, due.millis(), &entry);
-        call.due = due.millis();
+        // A timer that fails is counted, so that the one before it is not blamed.
+        (left, call.handled, call.due) = (left - 1, call.handled + 1, due.millis());
         match pattern.due_at(&entry)?.filter(|later| *later > call.due) {
             Some(later) => call.set_timer_again(later, &entry),
             None => pattern.on_timer(&entry, call)?,
         }
-        (left, call.handled) = (left - 1, call.handled + 1);
     }
     Ok(true)
 }
@@ -238,6 +245,7 @@ impl Operator for Stepwise {
             }
             let (mut handled, is_giving_up) = (0, given_up.is_some());
             let done = self.attempt(step, |pattern, call| {
+                call.is_giving_up = is_giving_up;
                 let done = match due {
                     Due::Timers => fire_timers(pattern, call, limit).map(drop),
                     Due::Updates(from) => call.emit_updates(&from, limit),
@@ -291,9 +299,10 @@ impl Operator for Stepwise {
         self.core.entries.next_event_timer()
     }
 
-    fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError> {
+    fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         let table = Key::new(self.pattern.table(&query.store));
-        self.core
+        let mut page = self
+            .core
             .entries
             .page(table, query, |mut parts, Stored { time, value, .. }| {
                 let key = parts.bytes()?;
@@ -305,7 +314,10 @@ impl Operator for Stepwise {
                     timestamp,
                     value,
                 }))
-            })
+            })?;
+        let mut call = Call::new(&mut self.core, &mut self.plugin);
+        self.pattern.complete(&mut page, &mut call)?;
+        Ok(page)
     }
 
     fn render(&mut self, page: &mut StatePage) -> Result<(), CallError> {

@@ -258,7 +258,7 @@ impl Operator for Transforming {
         self.core.entries.next_event_timer()
     }
 
-    fn entries(&self, query: &StateQuery) -> Result<StatePage, QueryError> {
+    fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         stores::page(&self.core, query)
     }
 }

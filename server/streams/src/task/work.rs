@@ -9,6 +9,7 @@ use std::ops::Range;
 use model::Offset;
 use plugin::{Batch, CallError, ColumnsError, Failure, Trap, TrapKind};
 
+use super::QueryError;
 use super::operator::{Core, Operator};
 use super::step::Step;
 use crate::changelog::ChangelogError;
@@ -79,6 +80,19 @@ impl From<Trap> for Setback {
 impl From<ColumnsError> for Setback {
     fn from(error: ColumnsError) -> Self {
         Setback::Trap(error.into())
+    }
+}
+
+impl From<Setback> for QueryError {
+    fn from(setback: Setback) -> Self {
+        let reason = match setback {
+            Setback::Trap(trap) => return QueryError::Plugin(trap.into()),
+            Setback::TooLarge(reason)
+            | Setback::Invalid(reason)
+            | Setback::Halt(Halt::BackOff(reason) | Halt::Stop(reason) | Halt::Store(reason)) => reason,
+            Setback::Halt(Halt::Yield) => unreachable!("a query has no step that could yield"),
+        };
+        StoreError(reason.into()).into()
     }
 }
 

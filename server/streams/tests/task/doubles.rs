@@ -79,6 +79,8 @@ pub(crate) struct PluginControls {
     pub(crate) failures: Vec<Option<CallError>>,
     /// Trap when one of these windows (by start) is fired.
     pub(crate) trap_at_firing: Vec<i64>,
+    /// Trap when this accumulator is merged.
+    pub(crate) trap_at_merging: Option<&'static str>,
     /// Leave the origins of results out.
     pub(crate) no_origins: bool,
     /// Give out no result for the first firing of a call.
@@ -88,6 +90,7 @@ pub(crate) struct PluginControls {
     /// The observed firing reasons and accumulator bytes per call.
     pub(crate) reasons: Vec<FiringReason>,
     pub(crate) accumulator_bytes: Vec<usize>,
+    pub(crate) merged_pairs: usize,
 }
 
 /// The accumulator is a text: the offsets of its rows, in the order in which they came, separated by commas.
@@ -184,6 +187,13 @@ impl WindowAggregator for Listing {
     }
 
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap> {
+        let mut wishes = self.wishes.lock().expect("no test panics while it holds the wishes");
+        wishes.merged_pairs += pairs.len();
+        if let Some(bad) = wishes.trap_at_merging
+            && pairs.iter().any(|(left, right)| left == bad || right == bad)
+        {
+            return Err(Trap::new(TrapKind::Fault, format!("merging {bad}")));
+        }
         Ok(pairs
             .iter()
             .map(|(left, right)| Bytes::from([left, &b","[..], right].concat()))
@@ -380,7 +390,7 @@ pub(crate) fn listing() -> Plugin {
 }
 
 /// The open windows with their accumulators.
-pub(crate) fn panes(task: &Task) -> Vec<StateEntry> {
+pub(crate) fn panes(task: &mut Task) -> Vec<StateEntry> {
     task.entries(&StateQuery::all("windows", usize::MAX))
         .expect("the store works")
         .entries

@@ -1,6 +1,8 @@
 //! Tests tasks with naive models, worked examples and misbehaving plugins.
 
 #[cfg(test)]
+mod busy_keys;
+#[cfg(test)]
 mod clocks;
 #[cfg(test)]
 mod disk_store;

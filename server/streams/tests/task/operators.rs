@@ -105,6 +105,7 @@ struct Scenario {
     /// Rows per call, timers per call, results per step, cache bytes and the commit interval.
     limits: (usize, usize, usize, usize, u64),
     emit_interval_ms: u64,
+    quiet_key_rows: usize,
 }
 
 fn any_scenario() -> impl Strategy<Value = Scenario> {
@@ -120,11 +121,14 @@ fn any_scenario() -> impl Strategy<Value = Scenario> {
     );
     let size = |small: std::ops::Range<usize>| prop_oneof![small, Just(1 << 20)];
     let limits = (size(1..4), size(1..4), size(1..4), size(0..3_000), 0..3u64);
-    (drawn, steps, limits, 1..4u64).prop_map(|(drawn, steps, limits, emit_interval_ms)| Scenario {
-        drawn,
-        steps,
-        limits,
-        emit_interval_ms,
+    (drawn, steps, limits, 1..4u64, 0..6usize).prop_map(|(drawn, steps, limits, emit_interval_ms, quiet_key_rows)| {
+        Scenario {
+            drawn,
+            steps,
+            limits,
+            emit_interval_ms,
+            quiet_key_rows,
+        }
     })
 }
 
@@ -259,6 +263,7 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
         options.cache_bytes,
         interval_ms,
     ) = scenario.limits;
+    limits.quiet_key_rows = scenario.quiet_key_rows;
     (options.commit_interval, options.keeps_late_rows) = (Duration::from_millis(interval_ms), true);
     options.emit_interval = Duration::from_millis(scenario.emit_interval_ms);
     let (shell, store, now, written, copied) = Default::default();
@@ -410,7 +415,7 @@ proptest! {
         window in prop::sample::select(vec![
             r#""tumbling","size_ms":5"#, r#""hopping","size_ms":6,"advance_ms":2"#, r#""sliding","size_ms":5"#, r#""session","gap_ms":3"#,
         ]),
-        (short_ms, gain_ms) in (0..4i64, 1..12i64),
+        (short_ms, gain_ms, quiet_key_rows) in (0..4i64, 1..12i64, 0..12usize),
         drawn in prop::collection::vec((prop::sample::select(vec!["a", "b"]), 0..12i64), 2..40),
         raised_at in any::<prop::sample::Index>(),
     ) {
@@ -423,6 +428,7 @@ proptest! {
             led.extend((at < before).then(|| row(it.offset + 1, "~", it.time + gain_ms)));
         }
         let (mut raised, mut long) = (world_of(window, short_ms), world_of(window, short_ms + gain_ms));
+        (raised.options.limits.quiet_key_rows, long.options.limits.quiet_key_rows) = (quiet_key_rows, quiet_key_rows);
         raised.finish(raised.restore(), &rows[..before]);
         raised.options = long.options.clone();
         raised.finish(raised.restore(), &rows);

@@ -225,7 +225,7 @@ fn a_window_that_outgrows_a_commit_takes_no_more_rows() {
         "{}",
         shell.dead[0].reason
     );
-    let pane = &panes(&task)[0];
+    let pane = &panes(&mut task)[0];
     assert!(pane.value.as_ref().unwrap().starts_with(b"0,1,2,3,4,5,6,7,8,9"));
     assert_eq!(task.counters().processed, 100);
 }

@@ -281,7 +281,7 @@ proptest! {
         prop_assert_eq!(causes, expected.causes);
         prop_assert_eq!(task.counters(), expected.counters);
         prop_assert_eq!(task.stream_time(), expected.stream_time.map(Timestamp::from_millis));
-        let panes: Vec<_> = panes(&task).into_iter().map(|pane| {
+        let panes: Vec<_> = panes(&mut task).into_iter().map(|pane| {
             let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
             let place = (pane.window.unwrap().start.millis(), text(&pane.key));
             (place, (text(&pane.value.unwrap()), pane.timestamp.unwrap().millis()))
@@ -326,10 +326,10 @@ proptest! {
             let Some(next) = page.next else { break };
             pages.cursor = Some(next);
         }
-        prop_assert_eq!(paged, panes(&task).into_iter().filter(|pane| pane.key == "a").collect::<Vec<_>>());
+        prop_assert_eq!(paged, panes(&mut task).into_iter().filter(|pane| pane.key == "a").collect::<Vec<_>>());
         // The store and the compacted changelog each have the whole state.
         prop_assert_eq!(world.store.end(), shell.changelog.len());
-        let open = panes(&task);
+        let open = panes(&mut task);
         prop_assert_eq!(open.len(), expected.open.len());
         for mut restored in [world.restore(), restore(options, Box::default(), shell.compacted())] {
             prop_assert_eq!((restored.counters(), restored.position()), (expected.counters, offset(events.len())));
@@ -338,7 +338,7 @@ proptest! {
                 [counts.read(), counts.late, counts.rejected, counts.without_key, counts.used],
                 [it.processed, it.late_rows, it.rejected, it.null_keys, it.processed - it.late_rows - it.rejected - it.null_keys]
             );
-            prop_assert_eq!(&panes(&restored), &open);
+            prop_assert_eq!(&panes(&mut restored), &open);
             let mut after = Shell::default();
             after.run(&mut restored, Task::resume);
             prop_assert_eq!(after.results, []);

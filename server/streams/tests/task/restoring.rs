@@ -94,7 +94,7 @@ fn the_commits_of_an_owner_that_lost_the_task_are_passed_over() {
     shell.changelog.extend(zombie.changelog);
     let mut task = restore(&options(10, 3), Box::default(), shell.changelog);
     assert_eq!(task.position(), offset(2));
-    let panes = panes(&task);
+    let panes = panes(&mut task);
     assert_eq!(panes.iter().map(|pane| &pane.key[..]).collect::<Vec<_>>(), [b"k"]);
     let mut effects = Vec::new();
     task.resume(&mut effects);
@@ -161,9 +161,9 @@ fn a_store_that_holds_the_beginning_needs_only_the_rest() {
         for record in &shell.changelog[kept..] {
             restoration.apply(record.clone()).unwrap();
         }
-        let restored = restoration.finish(listing()).unwrap();
+        let mut restored = restoration.finish(listing()).unwrap();
         assert_eq!(restored.position(), task.position());
-        assert_eq!(panes(&restored), panes(&task));
+        assert_eq!(panes(&mut restored), panes(&mut task));
     }
 }
 
@@ -178,10 +178,10 @@ fn a_store_that_holds_everything_needs_nothing_of_the_changelog() {
     let mut task = restored();
     feed(&mut task, &[event("k", 1), event("k", 2), event("k", 13)], &mut shell);
     shell.run(&mut task, Task::flush);
-    let again = restored();
+    let mut again = restored();
     assert_eq!((again.position(), again.counters()), (task.position(), task.counters()));
     assert_eq!(again.stream_time(), task.stream_time());
-    assert_eq!(panes(&again), panes(&task));
+    assert_eq!(panes(&mut again), panes(&mut task));
 }
 
 /// A store whose panes cannot be read.

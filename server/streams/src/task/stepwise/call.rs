@@ -1,5 +1,7 @@
 //! What a pattern can do during one call: read and write entries, merge accumulators and ask for results.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use model::{Offset, Timestamp};
 use plugin::state::Clock;
@@ -8,6 +10,7 @@ use plugin::{Batch, Pane, Trap, TrapKind, Window};
 use super::Event;
 use super::rekey::SeenKeys;
 use super::results::Pending;
+use super::sliding::BusyKey;
 use crate::store::ScanLimit;
 use crate::task::Refused;
 use crate::task::entries::Entries;
@@ -23,12 +26,18 @@ pub(super) struct Call<'a> {
     pub(super) pending: Pending,
     /// The input and offset of the row that is the reason for the next results.
     pub cause: Option<(u32, Offset)>,
-    /// The number of timers that have fired and of waiting results that were emitted.
+    /// The number of timers that have begun to fire and of waiting results that were emitted.
     pub handled: usize,
     /// The time of the timer that is firing.
     pub due: i64,
     /// Saves a rekey from reading its only entry for each row.
     pub seen_keys: Option<SeenKeys>,
+    /// The results of this call become dead letters.
+    pub is_giving_up: bool,
+    /// The busy keys that this call has used. They are forgotten if it fails.
+    busy_keys: BTreeMap<Bytes, BusyKey>,
+    /// The size of the rows that were read for busy keys.
+    pub loaded_bytes: usize,
 }
 
 impl<'a> Call<'a> {
@@ -40,6 +49,9 @@ impl<'a> Call<'a> {
             handled: 0,
             due: 0,
             seen_keys: None,
+            is_giving_up: false,
+            busy_keys: BTreeMap::new(),
+            loaded_bytes: 0,
             core,
             plugin,
         }
@@ -88,6 +100,9 @@ impl<'a> Call<'a> {
         self.core.entries.check_call(&self.core.options.limits)?;
         self.compute_results()?;
         self.outcome.check_results(&self.core.options)?;
+        for (key, busy) in self.busy_keys {
+            self.core.busy_keys.put_back(key, busy, self.core.options.cache_bytes);
+        }
         Ok(self.outcome)
     }
 
@@ -97,6 +112,21 @@ impl<'a> Call<'a> {
         self.core.entries.written_bytes() > limits.call_state_bytes() / 4
             || self.pending.size_bytes > limits.call_bytes / 4
             || self.pending.len() >= limits.firings_per_call.max(1)
+            || self.has_loaded_enough()
+    }
+
+    pub(super) fn has_loaded_enough(&self) -> bool {
+        self.loaded_bytes > self.core.options.limits.call_bytes
+    }
+
+    /// What is remembered about a busy key. It is forgotten unless it is passed to [`Call::keep_busy`].
+    pub(super) fn take_busy(&mut self, key: &[u8]) -> BusyKey {
+        let used = self.busy_keys.remove(key);
+        used.or_else(|| self.core.busy_keys.take(key)).unwrap_or_default()
+    }
+
+    pub(super) fn keep_busy(&mut self, key: &[u8], busy: BusyKey) {
+        self.busy_keys.insert(Bytes::copy_from_slice(key), busy);
     }
 
     pub(super) fn entries(&mut self) -> &mut Entries {
@@ -105,21 +135,32 @@ impl<'a> Call<'a> {
 
     /// All entries in a range. A row that needs more of them than fit into a call is rejected.
     pub(super) fn all(&self, from: &[u8], to: &[u8]) -> Result<Vec<(Bytes, Stored)>, Setback> {
+        let (found, bytes) = self.up_to_limits(from, to)?;
+        self.check_limits(found.len(), bytes)?;
+        Ok(found)
+    }
+
+    /// The entries in a range, and their size. If these are not all, they fail [`Call::check_limits`].
+    pub(super) fn up_to_limits(&self, from: &[u8], to: &[u8]) -> Result<(Vec<(Bytes, Stored)>, usize), Setback> {
         let limits = &self.core.options.limits;
-        // Any page that is cut short exceeds one of the limits below.
         let page = ScanLimit {
             entries: limits.entries_per_row + 1,
             bytes: limits.call_bytes.saturating_add(limits.pane_bytes),
         };
         let found = self.core.entries.scan(from, to, page)?;
-        let size = |(key, stored): &(Bytes, Stored)| key.len() + stored.size_bytes();
-        if found.len() > limits.entries_per_row || found.iter().map(size).sum::<usize>() > limits.call_bytes {
+        let bytes = found.iter().map(|(key, stored)| entry_bytes(key, stored)).sum();
+        Ok((found, bytes))
+    }
+
+    pub(super) fn check_limits(&self, entries: usize, bytes: usize) -> Result<(), Setback> {
+        let limits = &self.core.options.limits;
+        if entries > limits.entries_per_row || bytes > limits.call_bytes {
             return Err(Setback::TooLarge(format!(
                 "the key has more than {} records or {} bytes in reach of this record",
                 limits.entries_per_row, limits.call_bytes
             )));
         }
-        Ok(found)
+        Ok(())
     }
 
     /// Sets a timer on stream time.
@@ -204,4 +245,8 @@ impl<'a> Call<'a> {
             .map(|mut list| list.pop().unwrap_or_default())
             .collect())
     }
+}
+
+pub(super) fn entry_bytes(key: &[u8], stored: &Stored) -> usize {
+    key.len() + stored.size_bytes()
 }

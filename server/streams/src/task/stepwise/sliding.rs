@@ -10,12 +10,22 @@
 //! Windows | key | start          ──►   time: the greatest event time, value: accumulator
 //! Rows    | key | time | offset  ──►   value: the row's accumulator, kept while a new window could need it
 //! ```
+//!
+//! A row is merged into all its windows when it arrives, unless results are final and its key is [busy].
+
+mod busy;
+mod busy_keys;
+mod merge_tree;
+
+pub(in crate::task) use busy_keys::{BusyKey, BusyKeys};
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use bytes::Bytes;
 use model::Timestamp;
 use plugin::Window;
+use plugin::state::StatePage;
 
 use super::call::Call;
 use super::updates::Update;
@@ -26,6 +36,7 @@ use crate::emit::Emit;
 use crate::task::Refused;
 use crate::task::entry_format::{Key, Parts, Stored, Table, time_of};
 use crate::task::work::Setback;
+use busy::busy_until;
 
 /// A window that a row changes or creates.
 struct Changed {
@@ -53,50 +64,24 @@ impl Sliding {
         }
     }
 
-    /// The rows that can share a window with a row at `time`, or begin one for it, in the order of their arrival.
-    fn rows_in_reach(&self, key: &[u8], time: i64, call: &Call<'_>) -> Result<Vec<Kept>, Setback> {
-        let rows = Key::new(Table::Rows).bytes(key);
-        let (from, to) = (
-            rows.clone().number(time - self.size_ms - 1),
-            rows.number(time + self.size_ms + 2),
-        );
-        let mut kept = Vec::new();
-        for (entry, row) in call.all(&from, &to)? {
-            let mut parts = Parts::of(&entry)?;
-            let (_, time, offset) = (parts.bytes()?, parts.number()?, parts.number()?);
-            kept.push(Kept {
-                offset,
-                time,
-                accumulator: row.value.unwrap_or_default(),
-            });
-        }
-        kept.sort_unstable_by_key(|row| row.offset);
-        Ok(kept)
+    /// The start of the earliest window that has not closed. It may be negative.
+    fn first_open(&self, call: &Call<'_>) -> i64 {
+        call.stream_time() - self.size_ms - self.grace_ms
     }
-}
 
-impl Pattern for Sliding {
-    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
-        let Some(key) = call.key(event) else { return Ok(()) };
-        if call.value(event).is_none() {
-            return Ok(());
-        }
-        let (time, now) = (event.time, call.observe(event));
-        if now >= self.closes_at(time) {
-            call.late(event, now);
-            return Ok(());
-        }
-        let row = Key::new(Table::Rows)
-            .bytes(key)
-            .number(time)
-            .number(event.row.offset().get());
-        call.entries()
-            .insert(&row, &Stored::new(time, Some(event.accumulator.clone())));
-        call.set_timer(self.closes_at(time + 1), &row);
+    fn left_start(&self, time: i64) -> i64 {
+        (time - self.size_ms).max(0)
+    }
 
-        let (windows, left) = (Key::new(Table::Windows).bytes(key), (time - self.size_ms).max(0));
-        let first_open = now - self.size_ms - self.grace_ms;
-        let rows = self.rows_in_reach(key, time, call)?;
+    /// The rows that can share a window with a row at `time`, or begin one for it.
+    fn rows_in_reach(&self, key: &[u8], time: i64, call: &Call<'_>) -> Result<Vec<Kept>, Setback> {
+        rows(key, time - self.size_ms - 1..time + self.size_ms + 2, call)
+    }
+
+    /// Merges a row into the open windows that cover it, and creates its own from the `rows` in reach.
+    fn update_windows(&self, key: &[u8], event: &Event<'_>, rows: &[Kept], call: &mut Call<'_>) -> Result<(), Setback> {
+        let (time, left, first_open) = (event.time, self.left_start(event.time), self.first_open(call));
+        let windows = Key::new(Table::Windows).bytes(key);
         let previous = rows.iter().map(|row| row.time).filter(|other| *other < time).max();
         let own = [left, time + 1]
             .into_iter()
@@ -132,9 +117,6 @@ impl Pattern for Sliding {
                 lists.push(inside.map(|row| row.accumulator.clone()).collect());
             }
         }
-        if left < first_open {
-            call.outcome.refuse(&event.row, Refused::Late { windows: 1, of: 2 });
-        }
         for (Changed { start, time, is_new }, accumulator) in changed.into_iter().zip(call.merge(lists)?) {
             let (entry, stored) = (
                 windows.clone().number(start),
@@ -156,14 +138,54 @@ impl Pattern for Sliding {
         }
         Ok(())
     }
+}
+
+impl Pattern for Sliding {
+    fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        let Some(key) = call.key(event) else { return Ok(()) };
+        if call.value(event).is_none() {
+            return Ok(());
+        }
+        let (time, now) = (event.time, call.observe(event));
+        if now >= self.closes_at(time) {
+            call.late(event, now);
+            return Ok(());
+        }
+        let row = Key::new(Table::Rows)
+            .bytes(key)
+            .number(time)
+            .number(event.row.offset().get());
+        call.entries()
+            .insert(&row, &Stored::new(time, Some(event.accumulator.clone())));
+        call.set_timer(self.closes_at(time + 1), &row);
+        if self.left_start(time) < self.first_open(call) {
+            call.outcome.refuse(&event.row, Refused::Late { windows: 1, of: 2 });
+        }
+
+        let is_final = self.emit == Emit::Final;
+        if is_final && let Some(until) = busy_until(key, call)? {
+            return self.on_busy_row((key, Some(until)), (event, &row), call);
+        }
+        let rows = self.rows_in_reach(key, time, call)?;
+        if is_final && rows.len() > call.core.options.limits.quiet_key_rows {
+            return self.on_busy_row((key, None), (event, &row), call);
+        }
+        self.update_windows(key, event, &rows, call)
+    }
 
     fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
         let mut parts = Parts::of(entry)?;
+        if parts.is_in(Table::Busy) {
+            return self.on_busy_timer(entry, call);
+        }
         if self.emit == Emit::Final
             && parts.is_in(Table::Windows)
-            && let Some(window) = call.entries().get(entry)?
+            && let Some(mut window) = call.entries().get(entry)?
         {
             let (key, start) = (parts.bytes()?, parts.number()?);
+            if busy_until(&key, call)?.is_some() {
+                window = (self.merge_closed(&key, start, call)?).unwrap_or(Stored::new(window.time, None));
+            }
             call.fire(
                 &key,
                 self.window(start),
@@ -178,13 +200,37 @@ impl Pattern for Sliding {
 
     fn due_at(&self, entry: &[u8]) -> Result<Option<i64>, ChangelogError> {
         let mut parts = Parts::of(entry)?;
+        if parts.is_in(Table::Busy) {
+            return Ok(None);
+        }
         // A row is kept until the window that starts after it has closed.
         let after_ms = i64::from(parts.is_in(Table::Rows));
         parts.bytes()?;
         Ok(Some(self.closes_at(parts.number()? + after_ms)))
     }
 
+    fn complete(&self, page: &mut StatePage, call: &mut Call<'_>) -> Result<(), Setback> {
+        self.merge_page(page, call)
+    }
+
     fn place(&self, mut rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
         Ok((Some(self.window(rest.number()?)), time))
     }
+}
+
+/// The stored rows of a key in a range of time, in the order of their arrival.
+fn rows(key: &[u8], times: Range<i64>, call: &Call<'_>) -> Result<Vec<Kept>, Setback> {
+    let at = |time| Key::new(Table::Rows).bytes(key).number(time);
+    let mut kept = Vec::new();
+    for (entry, row) in call.all(&at(times.start), &at(times.end))? {
+        let mut parts = Parts::of(&entry)?;
+        let (_, time, offset) = (parts.bytes()?, parts.number()?, parts.number()?);
+        kept.push(Kept {
+            offset,
+            time,
+            accumulator: row.value.unwrap_or_default(),
+        });
+    }
+    kept.sort_unstable_by_key(|row| row.offset);
+    Ok(kept)
 }
