@@ -29,7 +29,7 @@ def a_stream_is_taken_up_again_after_the_last_event():
     assert sorted(seen) == list(range(300)), f"{len(seen)} records, {len(set(seen))} different"
     with Events(records(name, "?partition=1&from=offset:98")) as stream:
         assert [row["value"] for row in stream.records(2)] == [295, 298]
-        assert stream.last.removesuffix("@0") == "1:100", stream.last
+        assert stream.last.partition("~")[0].removesuffix("@0") == "1:100", stream.last
 
 
 @case

@@ -32,7 +32,7 @@ def times_in_1970_are_reported_unless_their_unit_is_named():
     write(events, [{"key": "a", "value": {"at": 120}}])
     for time, start, warns in (("field:at", 0, True), ("field:at:ms", 0, False), ("field:at:s", 120_000, False)):
         with Processor(events, **counts, time=time) as processor:
-            assert (processor.results()[0][0], "field:at:s if they are seconds" in log(processor)) == (start, warns), time
+            assert (processor.results()[0][0], "`--time field:at:s`" in log(processor)) == (start, warns), time
 
 
 @case
