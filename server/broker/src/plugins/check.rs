@@ -427,7 +427,7 @@ mod tests {
                 deployment.operation.window = hopping(90_000, 30_000, 0)
             }),
             ("window", |deployment| {
-                deployment.operation.window = hopping(60_000, 30_000, 1)
+                deployment.operation.window = hopping(60_000, 20_000, 1)
             }),
             ("emit", |deployment| deployment.operation.emit = Some(EmitSpec::Final)),
         ];
