@@ -1631,6 +1631,16 @@ export interface components {
              */
             version: number | null;
         };
+        /** @description The offsets of a partition from `start` up to, but not including, `end`. */
+        DeletedOffsets: {
+            /** Format: int64 */
+            end: number;
+            /** Format: int32 */
+            partition: number;
+            /** Format: int64 */
+            start: number;
+            topic: string;
+        };
         /** @description A former member of a group. */
         DepartedMember: {
             client_host: string;
@@ -1748,6 +1758,8 @@ export interface components {
              * @description Total lag of all partitions whose lag is known.
              */
             lag: number;
+            /** @description False if `lag` leaves out a partition, because its lag is unknown. */
+            lag_complete: boolean;
             members: components["schemas"]["Member"][];
             /** @description The partitions that have committed offsets or are assigned to a member. */
             offsets: components["schemas"]["GroupOffset"][];
@@ -1808,7 +1820,7 @@ export interface components {
             group: string;
             /**
              * Format: int64
-             * @description End offsets minus committed offsets.
+             * @description End offsets minus committed offsets. Null if an assigned partition has records but no committed offset.
              */
             lag: number | null;
             /**
@@ -1816,6 +1828,7 @@ export interface components {
              * @description An estimate of how long the oldest unread record has waited.
              */
             lag_ms: number | null;
+            lag_range?: components["schemas"]["LagRange"] | null;
             members: number;
             /** @description The former number of members, if some left in the last 3 hours and were not replaced. */
             members_before: number | null;
@@ -1902,6 +1915,19 @@ export interface components {
          * @enum {string}
          */
         JoinType: "stream-table" | "stream-stream" | "table-table";
+        /** @description The limits of a group's lag. */
+        LagRange: {
+            /**
+             * Format: int64
+             * @description `min` plus all records of the other assigned partitions.
+             */
+            max: number;
+            /**
+             * Format: int64
+             * @description The lag in the partitions that have a committed offset.
+             */
+            min: number;
+        };
         /**
          * @description How a group's lag has developed in the last minutes. A group that is not behind is `keeping_up`. `stalled`: it is
          *     behind and reads nothing.
@@ -2248,6 +2274,8 @@ export interface components {
         };
         /** @description Records that the group has not committed. */
         PolledRecords: {
+            /** @description Records that were deleted before the group committed them. Absent if there are none. */
+            deleted_unread?: components["schemas"]["DeletedOffsets"][];
             /** @description The offsets that commit these records. */
             offsets: components["schemas"]["ConsumerOffset"][];
             records: components["schemas"]["PolledRecord"][];
@@ -2385,11 +2413,11 @@ export interface components {
             window: components["schemas"]["ProcessorWindow"];
         };
         /**
-         * @description A high share of `late`, `unmatched`, `without_key` or `rejected` records, one key in several partitions, or a `loop` of
-         *     processors.
+         * @description A high share of `late`, `unmatched`, `without_key`, `without_value` or `rejected` records, one key in several partitions,
+         *     results that wait for an `idle` partition, or a `loop` of processors.
          * @enum {string}
          */
-        ProcessorAllowance: "late" | "unmatched" | "without_key" | "rejected" | "split_keys" | "loop";
+        ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "loop";
         /** @description A reason why the results of a processor lack records. */
         ProcessorFault: {
             /** @description `deleted_unread`, `split_keys`, `late_records`, `unmatched_records`, `keyless_records` or `rejected_records`. */
@@ -2927,14 +2955,22 @@ export interface components {
             dry_run?: boolean;
             /** @description Maximum number of dead letters to handle. Defaults to 10,000. */
             limit?: number | null;
+            /** @description Pass over records from the right side of a join, which cannot be redriven. By default they are held. */
+            skip_right_side?: boolean;
         };
         /** @description The result of a redrive, in numbers of dead letters. */
         Redriven: {
             /**
              * Format: int64
-             * @description Left until the processor has a new version, because this version has rejected a copy again.
+             * @description Left for the cause in `held_because`, with the dead letters after them.
              */
             held: number;
+            /**
+             * @description `rejected_again`: this version has rejected a copy again, so deploy a new one. `right_side`: a record from the right side of a
+             *     join cannot be redriven, so write it again yourself and then pass over it with `skip_right_side`.
+             * @enum {string}
+             */
+            held_because?: "rejected_again" | "right_side";
             /**
              * Format: int64
              * @description Left for the next request.
@@ -2973,7 +3009,10 @@ export interface components {
         Replay: {
             /** @description The start position in every partition: `earliest`, `latest`, `offset:N` or `time:T`, as in a deployment. */
             from: string;
-            /** @description The output topic from now on. It is created if it is missing. Defaults to the current one. */
+            /**
+             * @description The output topic from now on. It is created if it is missing. Defaults to the current one. If another processor
+             *     reads that, you must name it.
+             */
             output?: string | null;
         };
         /** @description One replica. Its lag and size are null if its broker does not report them. */
@@ -5536,6 +5575,11 @@ export interface operations {
                 columns?: string;
                 /** @description Maximum number of records. By default, all matches are exported. */
                 limit?: number;
+                /**
+                 * @description Leave out the records that the filter or a serde fails on. By default, the export fails at such a record, unless it
+                 *     only lacks a field.
+                 */
+                skip_errors?: boolean;
             };
             header?: never;
             path: {
@@ -5832,6 +5876,15 @@ export interface operations {
                     "application/json": components["schemas"]["Records"];
                     "text/event-stream": string;
                     "application/x-ndjson": string;
+                };
+            };
+            /** @description The cursor belongs to another topic, or to a deleted one of this name */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description The offset is before the start of the log; see `log_start` */
