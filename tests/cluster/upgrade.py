@@ -20,8 +20,8 @@ OLD_BINARY = os.environ.get("OLD_MILLSTREAM")
 MODULES = harness.TESTS / "released" / "dd51b38" / "plugins.tar.xz"
 SETTINGS = {"default.replication.factor": 3, "min.insync.replicas": 2}
 PARTITIONS = range(3)
-# A row's event time is its number. Windows overlap, so a task always has open state when it moves.
-SIZE_MS, ADVANCE_MS = 10, 5
+# A row's event time is its number after FIRST_MS. Windows overlap, so a task always has open state when it moves.
+FIRST_MS, SIZE_MS, ADVANCE_MS = 1_700_000_000_000, 10, 5
 PAUSE_SECONDS = 0.02
 
 
@@ -35,7 +35,7 @@ class Windows:
             module = cluster[1].api("POST", "modules", files.extractfile("window-aggregates.wasm").read())
         window = {"type": "hopping", "size_ms": SIZE_MS, "advance_ms": ADVANCE_MS, "grace_ms": 0}
         body = {"module": module["sha256"], "input": "numbers", "from": "earliest", "output": "lists"}
-        body |= {"window": window, "emit": "final", "time": "field:number"}
+        body |= {"window": window, "emit": "final", "time": "field:at"}
         cluster[1].api("PUT", "processors/lists", {**body, "config": {"aggregate": "list", "value_field": "number"}})
         self._stops = threading.Event()
         self._feeder = threading.Thread(target=self._feed, args=[new_producer_id(cluster[1])], daemon=True)
@@ -45,7 +45,8 @@ class Windows:
         try:
             while not self._stops.wait(PAUSE_SECONDS):
                 for partition in PARTITIONS:
-                    row = batch(json.dumps({"number": self.count}), producer_id, self.count, f"key-{partition}")
+                    value = json.dumps({"number": self.count, "at": FIRST_MS + self.count})
+                    row = batch(value, producer_id, self.count, f"key-{partition}")
                     equal(self.count, self.input.append(row, partition=partition), "the offset of a row")
                 self.count += 1
         except Exception as error:
@@ -77,7 +78,8 @@ class Windows:
             for record in page["records"]:
                 found[record["key"]].add(tuple(record["value"]))
             position = f"cursor={page['next']}"
-        closed = {tuple(range(start, start + SIZE_MS)) for start in range(0, self.count - SIZE_MS, ADVANCE_MS)}
+        starts = range(ADVANCE_MS - SIZE_MS, self.count - SIZE_MS, ADVANCE_MS)
+        closed = {tuple(range(max(start, 0), start + SIZE_MS)) for start in starts}
         for partition in PARTITIONS:
             equal(set(), closed ^ found[f"key-{partition}"], f"wrong or missing results of partition {partition}")
 
