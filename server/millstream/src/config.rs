@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use metadata::Image;
-use metadata::config_keys::{BrokerSettings, Configs, DEFAULT_LOG_DIRECTORY, ServerProperties, Setting, decode_text};
+use metadata::config_keys::{
+    BrokerSettings, ConfigError, Configs, DEFAULT_LOG_DIRECTORY, Scope, ServerProperties, Setting, decode_text, lookup,
+};
 use metadata::image::ConfigResource;
 use storage::log_directory::META_PROPERTIES;
 use tracing::warn;
@@ -56,11 +58,12 @@ impl NodeConfig {
     pub(crate) fn load(mut args: ServeArgs) -> anyhow::Result<Self> {
         args.config = args.config.or(args.config_file.take());
         let properties = merge_sources(&args)?;
-        let mut loaded = properties.clone().load()?;
+        let explained = |error| blame_quotes(&properties, error);
+        let mut loaded = properties.clone().load().map_err(explained)?;
         for notice in &loaded.notices {
             warn!("{notice}");
         }
-        let mut settings = BrokerSettings::resolve(&loaded.configs)?;
+        let mut settings = BrokerSettings::resolve(&loaded.configs).map_err(explained)?;
         if let Some(left_out) = args
             .data_dir
             .as_deref()
@@ -90,6 +93,28 @@ impl NodeConfig {
             chosen_controller_port,
             command_line_keys: args.settings.into_iter().map(|setting| setting.name).collect(),
         })
+    }
+}
+
+/// Names the key whose quotes cause the error, if there is one. As in Kafka, quotes are part of a value.
+fn blame_quotes(properties: &ServerProperties, error: ConfigError) -> anyhow::Error {
+    let is_cause = |name: &String, value: &str| {
+        let unquote = |quote| value.trim().strip_prefix(quote)?.strip_suffix(quote);
+        let unquoted = unquote('"').or_else(|| unquote('\''));
+        unquoted
+            .filter(|_| lookup(Scope::Broker, name).is_some())
+            .is_some_and(|value| {
+                let (name, value) = (name.clone(), value.to_owned());
+                let loaded = properties.clone().with_settings([Setting { name, value }]).load();
+                let settings = loaded.and_then(|loaded| BrokerSettings::resolve(&loaded.configs));
+                settings.err().as_ref() != Some(&error)
+            })
+    };
+    match properties.values().iter().find(|(name, value)| is_cause(name, value)) {
+        Some((name, _)) => anyhow::Error::new(error).context(format!(
+            "remove the quotes around the value of {name}, because they count as part of the value"
+        )),
+        None => error.into(),
     }
 }
 
@@ -236,6 +261,36 @@ mod tests {
         assert_eq!(left_out(&data, &elsewhere), Some(log));
         let named = [elsewhere[0].clone(), format!("{}/./log", data.display())];
         assert_eq!(left_out(&data, &named), None);
+    }
+
+    #[test]
+    fn quotes_are_named_only_if_they_cause_the_error() {
+        let temporary = tempfile::tempdir().unwrap();
+        let refusal = |lines: &str| {
+            let file = temporary.path().join("server.properties");
+            std::fs::write(&file, format!("broker.rack=\"a\"\n{lines}")).unwrap();
+            let loaded = NodeConfig::load(ServeArgs {
+                config: Some(file),
+                config_file: None,
+                data_dir: Some(temporary.path().join("data")),
+                settings: Vec::new(),
+            });
+            format!("{:#}", loaded.err().unwrap())
+        };
+        for (name, lines) in [
+            ("auto.create.topics.enable", "auto.create.topics.enable=\"false\""),
+            ("num.partitions", "num.partitions = '3' "),
+            ("listeners", "listeners=\"PLAINTEXT://127.0.0.1:9092\""),
+            ("log.cleanup.policy", "log.cleanup.policy=\"compact,delete\""),
+        ] {
+            let refusal = refusal(lines);
+            assert!(
+                refusal.starts_with(&format!("remove the quotes around the value of {name},")),
+                "{refusal}"
+            );
+        }
+        let refusal = refusal("num.partitions=many");
+        assert!(refusal.starts_with("Invalid value many"), "{refusal}");
     }
 
     #[test]

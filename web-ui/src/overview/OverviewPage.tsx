@@ -13,6 +13,7 @@ import { useZone } from "../parts/zone";
 import { FirstTopic } from "../topics/FirstTopic";
 import { BrokerRows } from "./BrokerRows";
 import { FaultAction } from "./FaultAction";
+import { headline } from "./headline";
 import { Warnings } from "./Warnings";
 
 const route = getRouteApi("/");
@@ -34,7 +35,7 @@ export function OverviewPage() {
         <div>
           {/* An old answer must not keep saying that all is well. */}
           <PageHead
-            title={query.isSuccess ? headline(query.data) : "Overview"}
+            title={query.isSuccess ? headline(query.data.faults) : "Overview"}
             documentTitle={["Overview"]}
             summary={overview !== undefined && inventory(overview)}
           />
@@ -57,12 +58,6 @@ export function OverviewPage() {
       {hasWarnings && faults.length === 0 && <Warnings overview={overview} />}
     </>
   );
-}
-
-function headline({ faults }: Overview): string {
-  const count = faults.filter(({ severity }) => severity !== "recovering").length;
-  if (count > 0) return `${formatQuantity(count, "fault needs", "faults need")} attention`;
-  return faults.length === 0 ? "All is well" : "The cluster is recovering";
 }
 
 function inventory({ topics, groups, processors }: Overview): string {

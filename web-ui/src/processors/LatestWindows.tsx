@@ -43,7 +43,8 @@ export function LatestWindows({ view, state, isPartial, tasks, stepMs }: Followe
   const fields = [...new Set(shown.flatMap(({ latest }) => Array.from(numericFields(latest).keys())))];
   const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
   const streamTimes = tasks.map((task) => task.stream_time);
-  const scale = { field, slots, ...extentOf(shown, field), isOpen: openTest(streamTimes, window?.grace_ms ?? 0) };
+  const liveStart = view.results.findLast(({ arrival }) => arrival > view.caughtUpAt)?.start;
+  const scale = { field, slots, ...extentOf(shown, field), isOpen: openTest(streamTimes, window?.grace_ms ?? 0, liveStart) };
   const newest = results.at(-1);
   const selected = (shown.find(({ key }) => key === chart) ?? shown[0])?.key;
   const actions = (
@@ -111,7 +112,7 @@ function barsColumn(scale: BarScale, selected: string | undefined, to: number, s
     header: "Windows by start time",
     headerContent: <TimeAxis from={to - scale.slots * stepMs} to={to} end="newest" />,
     className: "w60 full",
-    cell: ({ key, bars }) => <WindowBars bars={bars} scale={scale} isTall={key === selected} />,
+    cell: (row) => <WindowBars row={row} scale={scale} isTall={row.key === selected} />,
   };
 }
 

@@ -1,9 +1,8 @@
 // The windows of one key as bars. The Results tab has the same data as text.
 import { formatCount } from "../format";
 import { percent, valueTicks } from "../parts/geometry";
-import type { Bar } from "./bars";
+import type { KeyBars, OpenTest } from "./bars";
 import { plottedValue } from "./fields";
-import type { WindowResult } from "./results";
 
 /** As a share of a slot. */
 const BAR_WIDTH = 0.86;
@@ -15,15 +14,15 @@ export interface BarScale {
   /** At most 0, and less than `max`. */
   min: number;
   max: number;
-  isOpen: (result: WindowResult) => boolean;
+  isOpen: OpenTest;
 }
 
 export function WindowBars({
-  bars,
+  row: { bars, latest },
   scale: { field, slots, min, max, isOpen },
   isTall,
 }: {
-  bars: Bar[];
+  row: KeyBars;
   scale: BarScale;
   isTall: boolean;
 }) {
@@ -33,7 +32,7 @@ export function WindowBars({
   for (const { result, age } of bars) {
     const value = plottedValue(result, field);
     if (value !== null)
-      shapes[isOpen(result) ? "open" : "done"] += `M${slots - 1 - age} ${yOf(0)}V${yOf(value)}h${BAR_WIDTH}V${yOf(0)}z`;
+      shapes[isOpen(result, latest) ? "open" : "done"] += `M${slots - 1 - age} ${yOf(0)}V${yOf(value)}h${BAR_WIDTH}V${yOf(0)}z`;
   }
   return (
     <span className={isTall ? "bars big" : "bars"} aria-hidden="true">

@@ -11,8 +11,16 @@ it("keys share an axis that ends at the newest window, whatever its timestamp", 
   expect(slots).toBe(36);
 });
 
-it("a window is open until every task has passed its end and the grace period", () => {
-  expect([at("a", 0n), at("a", 1n), at("a", 1n, "final")].map(openTest([900, null, 15], 5))).toEqual([false, true, false]);
+it("a window is open until every task that can have written it has passed its end and the grace period", () => {
+  const isOpen = openTest([900, null, 15], 5);
+  expect([at("a", 0n), at("a", 1n), at("a", 1n, "final")].map((result) => isOpen(result, at("a", 1n)))).toEqual([false, true, false]);
+  expect([at("b", 880n), at("b", 890n)].map((result) => isOpen(result, at("b", 890n)))).toEqual([false, true]);
+});
+
+it("results that are newer than the polled stream times close the earlier windows", () => {
+  const isOpen = openTest([100, 95], 0, 300);
+  expect([at("a", 280n), at("a", 290n), at("a", 300n)].map((result) => isOpen(result, at("a", 300n)))).toEqual([false, false, true]);
+  expect([at("rare", 200n), at("rare", 290n)].map((result) => isOpen(result, result))).toEqual([false, true]);
 });
 
 it("a busier key does not replace the keys that are shown", () => {

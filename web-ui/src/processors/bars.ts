@@ -43,8 +43,21 @@ export function mostActive(rows: KeyBars[], selected: string | undefined, shown:
   return ranked.slice(0, KEYS_MAX).sort(byKey);
 }
 
-/** Tells whether a result may still change. A result does not name its task, so the slowest task decides. */
-export function openTest(streamTimes: (Millis | null)[], graceMs: number): (result: WindowResult) => boolean {
-  const [slowest] = streamTimes.filter((time) => time !== null).sort(compareMillis);
-  return ({ kind, end }) => kind !== "final" && (slowest === undefined || BigInt(end) + BigInt(graceMs) > slowest);
+/** Tells whether a result may still change, given the latest result of its key. */
+export type OpenTest = (result: WindowResult, latest: WindowResult) => boolean;
+
+/**
+ * A result does not name its task, so the slowest task that has reached the key's latest window decides.
+ *
+ * Stream times are polled, while results arrive at once. If `liveStart`, the start of the newest window that has arrived live,
+ * is ahead of all tasks, they count as having advanced by that much since the poll.
+ */
+export function openTest(streamTimes: (Millis | null)[], graceMs: number, liveStart?: Millis): OpenTest {
+  const polled = streamTimes.filter((time) => time !== null).sort(compareMillis);
+  const ahead = BigInt(liveStart ?? 0) - BigInt(polled.at(-1) ?? 0);
+  const times = polled.map((time) => BigInt(time) + (liveStart !== undefined && ahead > 0n ? ahead : 0n));
+  return ({ kind, end }, latest) => {
+    const time = times.find((candidate) => candidate >= latest.start) ?? times[0];
+    return kind !== "final" && (time === undefined || BigInt(end) + BigInt(graceMs) > time);
+  };
 }

@@ -101,17 +101,23 @@ describe("results", () => {
     ] as const)
       store.take(result(key, start, "1"));
     const keys = (search: ResultsSearch) => searchSelector(search)(view()).map(({ key }) => key);
-    expect(keys({})).toEqual(["A", "a", "b"]);
+    expect(keys({})).toEqual(["a", "A", "b"]);
     expect(keys({ sort: "window" })).toEqual(["A", "b", "a"]);
     expect(keys({ sort: "key" })).toEqual(["A", "a", "b"]);
-    expect(keys({ sort: "recent", descending: "yes" })).toEqual(["b", "a", "A"]);
-    expect(keys({ filter: "a", descending: "yes" })).toEqual(["a", "A"]);
+    expect(keys({ sort: "recent", descending: "yes" })).toEqual(["b", "A", "a"]);
+    expect(keys({ filter: "a", descending: "yes" })).toEqual(["A", "a"]);
+  });
+
+  it("show the latest windows first although partitions arrive one after the other", () => {
+    const { store, view } = results();
+    for (const partition of [0, 1]) for (const start of [0, 10, 20]) store.take({ ...result(`key ${partition}`, start, "1"), partition });
+    expect(searchSelector({})(view()).map(({ start }) => start)).toEqual([20, 20, 10, 10, 0, 0]);
   });
 });
 
 it.each<[Shape, (string | null)[]]>([
-  ["windows", ["3", null, "2"]],
-  ["sessions", ["3", "2"]],
+  ["windows", ["2", "3", null]],
+  ["sessions", ["2", "3"]],
   ["keys", ["3"]],
   ["records", ["3", null, "2", "1"]],
 ])("results of the shape %s replace each other and leave %j", (shape, values) => {

@@ -192,7 +192,8 @@ const ORDERS: Record<Sort, Compare<WindowResult>> = {
   value: (a, b) => compareText(a.value ?? "", b.value ?? "") || byWindow(a, b),
   kind: (a, b) => compareText(a.kind, b.kind) || byWindow(a, b),
   updates: (a, b) => a.updates - b.updates || byWindow(a, b),
-  recent: (a, b) => b.arrival - a.arrival,
+  // Partitions are read in turns, so the order of arrival says little about time.
+  recent: (a, b) => compareMillis(b.end, a.end) || b.arrival - a.arrival,
 };
 
 /** Filters and sorts a view. It remembers its last answer, and for the next view applies only the changes. */

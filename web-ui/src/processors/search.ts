@@ -45,7 +45,7 @@ const SORTS = ["window", "key", "value", "kind", "updates", "recent"] as const;
 export type Sort = (typeof SORTS)[number];
 
 export interface ResultsSearch extends WindowsSearch {
-  /** `recent` if absent, so that changing results are on the first page. */
+  /** `recent` if absent, so that the latest windows are on the first page. */
   sort?: Sort;
   descending?: "yes";
   /** Starts at 1. */
