@@ -78,8 +78,10 @@ def stage(binary: Path, prefix: Path) -> None:
 
 
 def stage_licenses(directory: Path) -> None:
-    # The binary embeds the demo's plugin, which has dependencies of its own.
-    crates = libraries.server_crates("millstream") + libraries.plugin_crates("delay-statistics")
+    # The binary embeds example plugins, which have dependencies of their own.
+    crates = libraries.server_crates("millstream")
+    for module in ROOT.glob("demo/*.wasm"):
+        crates += libraries.plugin_crates(module.stem)
     write(directory / "rust-crates.txt", notices.render("Licenses of the crates that Millstream is built from", crates))
     write(directory / "web-ui.txt", notices.web_ui())
     toolchain = Path(output("rustc", "--print", "sysroot").strip())

@@ -33,7 +33,12 @@ def other_partitions_are_read_and_the_offline_one_is_named(cluster, admin):
         equal((503, "leader_not_available"), (status, json.loads(text)["code"]), path)
         contains(text, "orders-1 is offline")
 
-    command = [harness.binary(), "--bootstrap", first.bootstrap, "--timeout", "600", "topic", "consume", "orders", "-e"]
+    topics = [harness.binary(), "--bootstrap", first.bootstrap, "--timeout", "600", "topic"]
+    found = subprocess.run([*topics, "search", "orders", "e", "--http", first.http], capture_output=True, text=True)
+    equal((1, '"here"\n'), (found.returncode, found.stdout.split("\t")[-1]), "the search")
+    contains(found.stderr, "incomplete, because orders-1 is offline")
+
+    command = [*topics, "consume", "orders", "-e"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as consumer:
         try:
             contains(consumer.stdout.readline(), "orders-1 is offline")

@@ -1,7 +1,6 @@
 //! Runs the commands that manage a cluster.
 
 use std::pin::Pin;
-use std::time::Duration;
 
 use crate::options::ClusterArgs;
 use crate::{cluster, config, group, health, topic, wasm};
@@ -20,12 +19,11 @@ pub enum Command {
 impl Command {
     /// The future is boxed so that this crate compiles it. The caller would compile the body of an `async fn`.
     pub fn run(self, options: &ClusterArgs) -> Pin<Box<dyn Future<Output = anyhow::Result<()>> + '_>> {
-        let timeout = Duration::from_secs(options.timeout);
         match self {
             Command::Cluster(verb) => Box::pin(cluster::run(options, verb)),
             Command::Config(verb) => Box::pin(config::run(options, verb)),
             Command::Group(verb) => Box::pin(group::run(options, verb)),
-            Command::Health(args) => Box::pin(health::run(timeout, args)),
+            Command::Health(args) => Box::pin(health::run(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Wasm(args) => Box::pin(wasm::run(options, args)),
         }

@@ -13,10 +13,10 @@ use hyper::Method;
 use serde_json::json;
 
 use self::data::{DATA_SETS, DataSet};
+use crate::examples::DELAY_STATISTICS;
 use crate::http::{HttpClient, Payload, base_url};
 use crate::output::tell;
 
-const MODULE: &[u8] = include_bytes!("../../../demo/delay-statistics.wasm");
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(60);
 const SETUP_ATTEMPTS_MAX: u32 = 10;
 const SETUP_PAUSE: Duration = Duration::from_secs(1);
@@ -105,7 +105,7 @@ async fn deploy(api: &HttpClient, data: &DataSet) -> anyhow::Result<()> {
         .send(
             Method::POST,
             "/api/v1/modules",
-            Payload::Module(Bytes::from_static(MODULE)),
+            Payload::Module(Bytes::from_static(DELAY_STATISTICS)),
         )
         .await?;
     let deployment = json!({

@@ -1,13 +1,17 @@
 //! `group list|describe|seek|delete`: manages consumer groups and their offsets.
 
+mod lag;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
-use client::admin::{CommittedOffset, GroupDescription, OffsetSpec};
+use client::admin::{CommittedOffset, GroupDescription, GroupListing};
 use client::{Isolation, Start};
 use model::{GroupId, Offset, TopicName, TopicPartition};
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 
+use self::lag::{GroupProgress, Progress, TotalLag, add_log_offsets};
 use crate::config::{group_id, topic_name};
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
@@ -20,10 +24,14 @@ Examples:
 
 /// The state of a group without members.
 const STATE_EMPTY: &str = "Empty";
+/// How many groups `group list` reads at the same time.
+const GROUPS_AT_ONCE_MAX: usize = 16;
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// List consumer groups.
+    /// List consumer groups and their lag.
+    ///
+    /// The lag is a range while an assigned partition has records but no committed offset.
     List(OutputArgs),
     /// Show a group's members, committed offsets and lag.
     Describe {
@@ -88,30 +96,51 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
 
 async fn list(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
     let groups = session.client.list_groups(&session.context).await?;
+    let lags = total_lags(session, &groups).await;
+    let lag = |group: &GroupListing| lags.get(&group.id).copied().unwrap_or(TotalLag::Unknown);
     if output.is_json() {
         let rows = groups.iter().map(|group| {
-            json!({
+            lag(group).add_to(json!({
                 "id": group.id.as_str(),
                 "state": group.state,
                 "type": group.kind,
                 "protocol_type": group.protocol_type,
                 "coordinator": group.coordinator.get(),
-            })
+            }))
         });
         print_json(&rows.collect())?;
         return Ok(());
     }
-    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "COORDINATOR"]);
+    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "COORDINATOR", "LAG"]);
     for group in &groups {
         table.row([
             group.id.to_string(),
             dash(&group.state),
             dash(&group.kind),
             group.coordinator.to_string(),
+            lag(group).to_string(),
         ]);
     }
     table.print()?;
     Ok(())
+}
+
+/// Leaves out the groups that cannot be read, such as one that was deleted meanwhile.
+async fn total_lags(session: &Session, groups: &[GroupListing]) -> BTreeMap<GroupId, TotalLag> {
+    let mut found = Vec::new();
+    for chunk in groups.chunks(GROUPS_AT_ONCE_MAX) {
+        let mut asked = JoinSet::new();
+        for group in chunk {
+            let (client, context, id) = (session.client.clone(), session.context.clone(), group.id.clone());
+            asked.spawn(async move { GroupProgress::read(&client, &context, &id).await });
+        }
+        found.extend(asked.join_all().await.into_iter().flatten());
+    }
+    add_log_offsets(session, found.iter_mut().flat_map(|it| &mut it.partitions).collect()).await;
+    let totals = found
+        .into_iter()
+        .map(|it| (it.description.id, TotalLag::of(&it.partitions)));
+    totals.collect()
 }
 
 fn dash(text: &str) -> String {
@@ -122,25 +151,11 @@ fn dash(text: &str) -> String {
     }
 }
 
-/// A partition that is assigned to the group or has a committed offset.
-struct Progress {
-    partition: TopicPartition,
-    committed: Option<Offset>,
-    end: Option<Offset>,
-    member: Option<String>,
-}
-
-impl Progress {
-    fn lag(&self) -> Option<i64> {
-        Some(self.end?.since(self.committed?)).filter(|lag| *lag >= 0)
-    }
-}
-
 async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow::Result<()> {
-    let Session { client, context } = session;
-    let group = client.describe_group(context, id).await?;
-    let offsets = client.group_offsets(context, id, None, false).await?;
-    let progress = progress(session, &group, &offsets).await;
+    let mut found = GroupProgress::read(&session.client, &session.context, id).await?;
+    add_log_offsets(session, found.partitions.iter_mut().collect()).await;
+    let (group, progress) = (found.description, found.partitions);
+    let total = TotalLag::of(&progress);
     for row in progress
         .iter()
         .filter(|row| row.end.is_some() && row.committed > row.end)
@@ -151,7 +166,7 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         ));
     }
     if output.is_json() {
-        print_json(&group_json(&group, &progress))?;
+        print_json(&total.add_to(group_json(&group, &progress)))?;
         return Ok(());
     }
     let coordinator = group.coordinator.map_or_else(|| "-".to_owned(), |id| id.to_string());
@@ -174,43 +189,12 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         ]);
     }
     table.print()?;
+    let reason = match total {
+        TotalLag::Range { .. } => ", because assigned partitions have records but no committed offset",
+        _ => "",
+    };
+    print_line(&format!("\ntotal lag {total}{reason}"))?;
     Ok(())
-}
-
-async fn progress(
-    session: &Session,
-    group: &GroupDescription,
-    offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-) -> Vec<Progress> {
-    let mut readers: BTreeMap<&TopicPartition, &str> = BTreeMap::new();
-    for member in &group.members {
-        readers.extend(
-            member
-                .assignment
-                .iter()
-                .map(|partition| (partition, member.id.as_str())),
-        );
-    }
-    let partitions: BTreeSet<TopicPartition> = offsets.keys().chain(readers.keys().copied()).cloned().collect();
-    let specs = partitions
-        .iter()
-        .map(|partition| (partition.clone(), OffsetSpec::Latest))
-        .collect();
-    let mut ends = session
-        .client
-        .list_available_offsets(&session.context, &specs, Isolation::ReadUncommitted)
-        .await;
-    let rows = partitions.into_iter().map(|partition| Progress {
-        committed: offsets.get(&partition).map(|committed| committed.offset),
-        end: ends
-            .remove(&partition)
-            .and_then(Result::ok)
-            .flatten()
-            .map(|listed| listed.offset),
-        member: readers.get(&partition).map(|id| (*id).to_owned()),
-        partition,
-    });
-    rows.collect()
 }
 
 fn group_json(group: &GroupDescription, progress: &[Progress]) -> Value {

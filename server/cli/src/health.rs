@@ -1,13 +1,12 @@
 //! `health`: a readiness check for containers and scripts.
 
-use std::time::Duration;
-
 use anyhow::{Context, ensure};
 use clap::Args;
 use hyper::{Method, StatusCode, Uri};
 
-use crate::http::{HttpClient, Payload, URL_DEFAULT, base_url};
-use crate::output::print_line;
+use crate::http::{HttpClient, Payload, base_url};
+use crate::options::{BOOTSTRAP_DEFAULT, ClusterArgs};
+use crate::output::{print_line, tell};
 
 const READY_PATH: &str = "/health/ready";
 
@@ -16,13 +15,18 @@ const READY_PATH: &str = "/health/ready";
 /// Exits with 0 if GET /health/ready returns 200, with 1 for any other response, and with 3 if the node is unreachable.
 #[derive(Args, Debug)]
 pub struct HealthArgs {
-    /// Base URL of the node's HTTP API.
-    #[arg(long, alias = "http", env = "MILLSTREAM_URL", default_value = URL_DEFAULT, value_parser = node_url)]
-    url: Uri,
+    /// Base URL of the node's HTTP API. Default: http://127.0.0.1:8080, or that of a broker of --bootstrap if you give one.
+    #[arg(long, alias = "http", env = "MILLSTREAM_URL", value_parser = node_url)]
+    url: Option<Uri>,
 }
 
-pub(crate) async fn run(timeout: Duration, args: HealthArgs) -> anyhow::Result<()> {
-    let api = HttpClient::new(args.url, timeout);
+pub(crate) async fn run(cluster: &ClusterArgs, args: HealthArgs) -> anyhow::Result<()> {
+    let asks_brokers = args.url.is_none() && cluster.bootstrap != [BOOTSTRAP_DEFAULT];
+    let api = HttpClient::find(args.url, cluster).await?;
+    if asks_brokers {
+        // The answer holds for one node only.
+        tell(&format!("checking {}", api.url()));
+    }
     let (status, _) = api
         .send(Method::GET, READY_PATH, Payload::Nothing)
         .await

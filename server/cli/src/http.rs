@@ -23,7 +23,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of errors shown from one problem document.
 const ERRORS_SHOWN_MAX: usize = 5;
 const PORT_DEFAULT: u16 = 80;
-pub(crate) const URL_DEFAULT: &str = "http://127.0.0.1:8080";
+const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 
 /// HTTP connection options.
 #[derive(Args, Debug, Clone)]
@@ -35,17 +35,15 @@ pub(crate) struct HttpArgs {
 
 impl HttpArgs {
     pub(crate) async fn client(self, cluster: &ClusterArgs) -> anyhow::Result<HttpClient> {
-        let url = match self.http {
-            Some(url) => url,
-            None if cluster.bootstrap == [BOOTSTRAP_DEFAULT] => Uri::from_static(URL_DEFAULT),
-            None => url_of(&cluster.connect().await?).await?,
-        };
-        Ok(HttpClient::new(url, Duration::from_secs(cluster.timeout)))
+        HttpClient::find(self.http, cluster).await
     }
 }
 
-async fn url_of(Session { client, context }: &Session) -> anyhow::Result<Uri> {
-    for node in client.describe_cluster(context).await?.brokers {
+/// Prefers the brokers that `bootstrap` names to the others of their cluster.
+async fn url_of(Session { client, context }: &Session, bootstrap: &[String]) -> anyhow::Result<Uri> {
+    let mut brokers = client.describe_cluster(context).await?.brokers;
+    brokers.sort_by_key(|node| !bootstrap.contains(&node.address()));
+    for node in brokers {
         // Another broker may answer if this one does not.
         if let Some(address) = client.http_addresses(context, &node).await.unwrap_or_default().first() {
             return base_url(&format!("http://{address}")).map_err(anyhow::Error::msg);
@@ -103,6 +101,20 @@ impl HttpClient {
         HttpClient { url, timeout }
     }
 
+    /// Uses `url`, or else a broker of `--bootstrap` if that option is given.
+    pub(crate) async fn find(url: Option<Uri>, cluster: &ClusterArgs) -> anyhow::Result<Self> {
+        let url = match url {
+            Some(url) => url,
+            None if cluster.bootstrap == [BOOTSTRAP_DEFAULT] => Uri::from_static(URL_DEFAULT),
+            None => url_of(&cluster.connect().await?, &cluster.bootstrap).await?,
+        };
+        Ok(HttpClient::new(url, Duration::from_secs(cluster.timeout)))
+    }
+
+    pub(crate) fn url(&self) -> &Uri {
+        &self.url
+    }
+
     pub(crate) async fn get(&self, path: &str) -> anyhow::Result<Value> {
         Ok(self.send(Method::GET, path, Payload::Nothing).await?.1)
     }
@@ -122,17 +134,26 @@ impl HttpClient {
         path: &str,
         payload: Payload,
     ) -> anyhow::Result<(StatusCode, Value)> {
+        let (status, body) = self.send_unparsed(method, path, payload).await?;
+        if body.is_empty() {
+            return Ok((status, Value::Null));
+        }
+        Ok((
+            status,
+            serde_json::from_slice(&body).context("the response is not valid JSON")?,
+        ))
+    }
+
+    pub(crate) async fn send_unparsed(
+        &self,
+        method: Method,
+        path: &str,
+        payload: Payload,
+    ) -> anyhow::Result<(StatusCode, Bytes)> {
         let limit = self.timeout.saturating_add(compile_time(&payload));
         let whole = async {
             let response = self.exchange(method, path, payload, "application/json").await?;
-            let status = response.status();
-            let body = collect(response).await?;
-            let body = if body.is_empty() {
-                Value::Null
-            } else {
-                serde_json::from_slice(&body).context("the response is not valid JSON")?
-            };
-            Ok((status, body))
+            Ok((response.status(), collect(response).await?))
         };
         let late = || HttpError::Timeout {
             url: self.url.to_string(),

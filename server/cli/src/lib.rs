@@ -9,6 +9,7 @@ pub mod config;
 pub mod demo;
 mod digest;
 mod duration;
+mod examples;
 pub mod group;
 pub mod health;
 mod http;

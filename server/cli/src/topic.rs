@@ -1,6 +1,7 @@
 //! `topic`: topic administration.
 
 mod compaction;
+mod search;
 
 use std::collections::BTreeMap;
 
@@ -40,6 +41,7 @@ pub enum Verb {
     },
     Create(CreateArgs),
     Describe(DescribeArgs),
+    Search(search::SearchArgs),
     /// Change a topic's configuration.
     Alter {
         /// Topic name.
@@ -145,6 +147,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         Verb::List { internal, output } => list(&cluster.connect().await?, internal, output).await,
         Verb::Create(args) => create(&cluster.connect().await?, args).await,
         Verb::Describe(args) => describe(cluster, args).await,
+        Verb::Search(args) => search::run(cluster, args).await,
         Verb::Alter {
             topic,
             set,

@@ -41,8 +41,8 @@ pub(crate) enum Verb {
     Test(test::TestArgs),
     /// Upload a module to the cluster and print its digest.
     Upload {
-        /// WebAssembly component to upload.
-        #[arg(value_name = "FILE")]
+        /// WebAssembly component to upload, or the name of a built-in example such as window-aggregates.
+        #[arg(value_name = "FILE|EXAMPLE")]
         module: PathBuf,
         #[command(flatten)]
         output: OutputArgs,

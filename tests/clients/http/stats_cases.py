@@ -8,6 +8,7 @@ import time
 import confluent_kafka
 from api import KEEPS, call, case, own_node, topic, wait_ready, write
 from cluster import until, until_equal
+from processors import Processor
 
 HOUR_MS = 3_600_000
 
@@ -92,6 +93,15 @@ def configuration_keys_name_their_defaults_and_valid_values():
         expect(keys["retention.ms"], value="-1", default=str(2 * HOUR_MS), minimum=-1)
         expect(keys["min.cleanable.dirty.ratio"], minimum=0, maximum=1)
         assert sorted(keys["cleanup.policy"]["allowed_values"]) == ["compact", "delete"]
+        assert (keys["retention.ms"]["in_effect"], keys["preallocate"]["in_effect"]) == (True, False)
+
+
+@case
+def both_topics_of_a_join_count_it_as_a_reader():
+    left, right = topic(), topic()
+    with Processor(left, join={"type": "stream-table", "with": right, "kind": "inner"}):
+        for name in (left, right):
+            assert [it["processors"] for it in get(f"stats/topics?fresh=true&search={name}")["topics"] if it["name"] == name] == [1]
 
 
 @case

@@ -58,7 +58,8 @@ export function Modules() {
         <QueryState query={query} what="modules" />
         {modules?.length === 0 && (
           <Empty>
-            No modules yet. To build one from a Rust plugin, run <code>millstream wasm build</code> in its directory.
+            No modules yet. To add a built-in example, run <code>millstream wasm upload window-aggregates</code>. To build your own,
+            run <code>millstream wasm build</code> in a plugin's directory.
           </Empty>
         )}
         {modules !== undefined && modules.length > 0 && (

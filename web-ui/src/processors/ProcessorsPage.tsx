@@ -80,7 +80,7 @@ function FirstProcessor() {
     text: "A processor transforms, aggregates or joins topics. Upload a module below and deploy it, or use the command line.",
     command: [
       `millstream wasm deploy my-processor --http ${shellWord(serverUrl("/").replace(/\/$/, ""))}`,
-      "--module MODULE.wasm --input TOPIC --output-topic my-results",
+      "--module window-aggregates --config aggregate=count --input TOPIC --output-topic my-results",
       "--from earliest --window tumbling --size 1m --emit update",
     ].join(" \\\n  "),
   };

@@ -3,12 +3,14 @@ import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { Check, Find } from "../parts/Controls";
 import { Section } from "../parts/Head";
+import { Marked } from "../parts/Mark";
 import { Empty, QueryState } from "../parts/Notice";
 import { type Column, Rows, sortRows } from "../parts/Rows";
 import { withCode } from "../parts/Todo";
 import { TopicPlugins } from "../processors/TopicPlugins";
 import { ConfigEditor } from "./ConfigEditor";
 import { type Config, isOverride, readableValue } from "./configs";
+import { DeleteTopic } from "./DeleteTopic";
 import { configsQuery } from "./queries";
 import type { ConfigsSearch } from "./search";
 
@@ -18,7 +20,7 @@ const route = getRouteApi("/topics/$topic/configs");
 const COMMON_KEYS = ["retention.ms", "retention.bytes", "cleanup.policy", "min.insync.replicas", "max.message.bytes"];
 
 const COLUMNS: Column<Config>[] = [
-  { header: "Key", className: "w30", cell: ({ name }) => <span className="name">{name}</span> },
+  { header: "Key", className: "w30", cell: key },
   { header: "Value", className: "w20 wrap", cell: value },
   { header: "Source", className: "fit under", before: "Source:", cell: source },
   { header: "Description", className: "full quiet wrap", cell: ({ documentation }) => withCode(documentation ?? "") },
@@ -30,6 +32,7 @@ export function ConfigsPage() {
     <>
       <TopicPlugins topic={topic} />
       <Keys topic={topic} />
+      <DeleteTopic topic={topic} />
     </>
   );
 }
@@ -88,6 +91,14 @@ function Keys({ topic }: { topic: string }) {
 function selectConfigs(configs: Config[], { filter = "", only }: ConfigsSearch): Config[] {
   const found = configs.filter((config) => config.name.includes(filter.toLowerCase()) && (only === undefined || isOverride(config)));
   return sortRows(found, ({ name }) => (COMMON_KEYS.includes(name) ? COMMON_KEYS.indexOf(name) : null), false);
+}
+
+function key({ name, in_effect: isInEffect }: Config) {
+  return (
+    <>
+      <span className="name">{name}</span> {isInEffect === false && <Marked tone="off">no effect</Marked>}
+    </>
+  );
 }
 
 function value(config: Config) {

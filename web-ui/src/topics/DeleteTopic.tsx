@@ -1,12 +1,29 @@
-// The dialog that deletes a topic, after it has shown who uses it.
-import { useMutation, useQueryClient } from "@tanstack/react-query";
+// The section that deletes a topic. Its dialog first shows who uses the topic.
+import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
+import { useState } from "react";
 import { responseBody, api } from "../api/client";
+import { Section } from "../parts/Head";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
-import { forgetTopic } from "./queries";
+import { forgetTopic, topicQuery } from "./queries";
 import { useFreshUsage, UsersNote } from "./UsersNote";
 
-export function DeleteTopic({ topic, onClose }: { topic: string; onClose: () => void }) {
+export function DeleteTopic({ topic }: { topic: string }) {
+  const [isOpen, setOpen] = useState(false);
+  if (useQuery(topicQuery(topic)).data?.internal !== false) return null;
+  const action = (
+    <button type="button" className="button" onClick={() => setOpen(true)}>
+      Delete topic
+    </button>
+  );
+  return (
+    <Section title="Deletion" summary="Deletes the topic and all its messages." actions={action}>
+      {isOpen && <DeleteDialog topic={topic} onClose={() => setOpen(false)} />}
+    </Section>
+  );
+}
+
+function DeleteDialog({ topic, onClose }: { topic: string; onClose: () => void }) {
   const queries = useQueryClient();
   const navigate = useNavigate();
   const usage = useFreshUsage(topic);

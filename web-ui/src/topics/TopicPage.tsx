@@ -1,14 +1,12 @@
 // The head and the tabs of a topic.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet, useMatches, useNavigate } from "@tanstack/react-router";
-import { useState } from "react";
 import { formatBytes, formatQuantity, formatRate } from "../format";
 import { messagesSearch } from "../messages/search";
 import { PageHead } from "../parts/Head";
 import { QueryState } from "../parts/Notice";
 import { BoundPlugins } from "./BoundPlugins";
 import { retentionText } from "./configs";
-import { DeleteTopic } from "./DeleteTopic";
 import { recordCount, type TopicDetail, topicHistoryQuery, topicQuery } from "./queries";
 import { UnavailableNotice } from "./UnavailableNotice";
 
@@ -25,7 +23,6 @@ export function TopicPage() {
   const { topic } = route.useParams();
   const navigate = useNavigate();
   const tab = useMatches({ select: (matches) => TABS.find(({ to }) => to === matches.at(-1)?.routeId)?.name ?? "Messages" });
-  const [isDeleting, setDeleting] = useState(false);
   const query = useQuery(topicQuery(topic));
   const detail = query.data;
   const produce = () =>
@@ -38,14 +35,9 @@ export function TopicPage() {
     <>
       <PageHead title={topic} parent={<Link to="/topics">Topics</Link>} documentTitle={[topic, tab]} summary={detail && <Summary detail={detail} />}>
         {detail?.internal === false && (
-          <>
-            <button type="button" className="button" onClick={produce}>
-              Produce
-            </button>
-            <button type="button" className="button" onClick={() => setDeleting(true)}>
-              Delete topic
-            </button>
-          </>
+          <button type="button" className="button" onClick={produce}>
+            Produce
+          </button>
         )}
       </PageHead>
       <QueryState query={query} what="the topic">
@@ -68,7 +60,6 @@ export function TopicPage() {
           <Outlet />
         </>
       )}
-      {isDeleting && <DeleteTopic topic={topic} onClose={() => setDeleting(false)} />}
     </>
   );
 }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use client::admin::ConfigHints;
-use metadata::config_keys::{Check, ConfigEntry, Configs, Described, Scope, describe, lookup};
+use metadata::config_keys::{Check, ConfigEntry, Configs, Described, KeySupport, Scope, describe, lookup};
 use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{ErrorCode, TopicName};
 use network::Answer;
@@ -83,12 +83,14 @@ fn configs(
 }
 
 fn hints(default: ConfigEntry) -> ConfigHints {
+    let key = lookup(Scope::Topic, &default.name);
     let mut hints = ConfigHints {
         default: default.value,
+        in_effect: key.map(|key| key.support == KeySupport::InEffect),
         ..ConfigHints::default()
     };
     let range = |least: &dyn ToString, most: &dyn ToString| (Some(least.to_string()), Some(most.to_string()));
-    match lookup(Scope::Topic, &default.name).map_or(&Check::Any, |key| &key.check) {
+    match key.map_or(&Check::Any, |key| &key.check) {
         Check::AtLeast(least) => hints.minimum = Some(least.to_string()),
         Check::Between(least, most) => (hints.minimum, hints.maximum) = range(least, most),
         Check::BetweenOr(least, most, other) => {

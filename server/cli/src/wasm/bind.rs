@@ -13,11 +13,12 @@ use crate::output::{print_json, tell};
 
 const BIND_EXAMPLES: &str = "\
 Example:
-  millstream wasm bind orders --validator required-fields.wasm --config fields=id,amount";
+  millstream wasm bind orders --validator required-fields --config fields=id,amount";
 
 /// Bind plugins to a topic, replacing all that it has.
 ///
-/// Each module is a file to upload, or the digest of an uploaded module (a unique prefix is enough).
+/// Each module is a file to upload, the digest of an uploaded module (a unique prefix is enough), or the built-in example
+/// required-fields.
 #[derive(Args, Debug)]
 #[command(after_help = BIND_EXAMPLES, group(ArgGroup::new("plugins").required(true).multiple(true)))]
 pub(crate) struct BindArgs {

@@ -19,6 +19,7 @@ use super::show::{module_line, processors, text};
 use crate::config::{key_value, topic_name};
 use crate::digest;
 use crate::duration::duration_argument;
+use crate::examples;
 use crate::http::{HttpClient, Payload};
 use crate::offset_argument::OffsetArgument;
 use crate::options::OutputFormat;
@@ -28,9 +29,9 @@ use crate::time::{TIME_FORMS, time_argument};
 
 const DEPLOY_EXAMPLES: &str = "\
 Examples:
-  millstream wasm deploy errors --module route-by-text.wasm --input logs \\
+  millstream wasm deploy errors --module route-by-text --input logs \\
       --output-topic errors --config text=ERROR
-  millstream wasm deploy delays --module delay-statistics.wasm --input flights \\
+  millstream wasm deploy delays --module delay-statistics --input flights \\
       --output-topic delays --window tumbling --size 1h --config value_field=delay
   millstream wasm deploy enrich --input orders --join stream-table --with customers \\
       --output-topic enriched-orders";
@@ -55,8 +56,10 @@ const ALLOWANCES: [&str; 9] = [
 pub(crate) struct DeployArgs {
     /// Processor name.
     name: Processor,
-    /// Module to run: a file to upload, or the digest of an uploaded module (a unique prefix is enough).
-    #[arg(short, long, value_name = "FILE|SHA256", required_unless_present_any = ["join", "table", "rekey", "repartition"])]
+    /// Module to run: a file to upload, the digest of an uploaded module (a unique prefix is enough), or an example.
+    ///
+    /// The built-in examples are route-by-text, window-aggregates and delay-statistics.
+    #[arg(short, long, value_name = "FILE|SHA256|EXAMPLE", required_unless_present_any = ["join", "table", "rekey", "repartition"])]
     module: Option<String>,
     /// Topic to read.
     #[arg(short, long, value_name = "TOPIC", value_parser = topic_name)]
@@ -186,7 +189,7 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     Ok(())
 }
 
-/// The digest of a module that is given as a file, a digest or a prefix of one.
+/// The digest of a module that is given as a file, an example's name, a digest or a prefix of one.
 pub(super) async fn find_or_upload(api: &HttpClient, module: &str) -> anyhow::Result<String> {
     Ok(match module.parse::<Digest>() {
         Ok(digest) => digest.to_string(),
@@ -233,20 +236,33 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
     Ok(body)
 }
 
-/// Uploads a module and returns its description.
+/// Uploads a file, or else the example of that name, and returns the module's description.
 pub(super) async fn upload(api: &HttpClient, file: &Path) -> anyhow::Result<Value> {
+    let bytes = match file.to_str().and_then(examples::find) {
+        Some(example) if !file.is_file() => Bytes::from_static(example),
+        _ => read_module(file)?,
+    };
+    let (_, uploaded) = api
+        .send(Method::POST, "/api/v1/modules", Payload::Module(bytes))
+        .await?;
+    Ok(uploaded)
+}
+
+fn read_module(file: &Path) -> anyhow::Result<Bytes> {
     let read = || format!("reading {}", file.display());
+    anyhow::ensure!(
+        file.try_exists().with_context(read)?,
+        "{} is neither a file nor a built-in example ({})",
+        file.display(),
+        examples::names()
+    );
     let size = std::fs::metadata(file).with_context(read)?.len();
     anyhow::ensure!(
         size <= MODULE_BYTES_MAX as u64,
         "{} is {size} bytes, which exceeds the fixed module limit of {MODULE_BYTES_MAX} bytes",
         file.display()
     );
-    let bytes = std::fs::read(file).with_context(read)?;
-    let (_, uploaded) = api
-        .send(Method::POST, "/api/v1/modules", Payload::Module(Bytes::from(bytes)))
-        .await?;
-    Ok(uploaded)
+    Ok(std::fs::read(file).with_context(read)?.into())
 }
 
 #[cfg(test)]

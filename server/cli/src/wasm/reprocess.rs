@@ -57,7 +57,7 @@ pub(crate) struct ReplayArgs {
 pub(crate) struct ShadowArgs {
     #[command(flatten)]
     processor: NameArgs,
-    /// Module to try: a file to upload, or the digest of an uploaded module. Defaults to the processor's.
+    /// Module to try: a file to upload, the digest of an uploaded module, or a built-in example. Defaults to the processor's.
     #[arg(short, long, value_name = "FILE|SHA256")]
     module: Option<String>,
     /// Module setting (repeatable). If any is given, none of the processor's apply.

@@ -5,7 +5,7 @@
 
 use protocol::UnknownTaggedFields;
 
-/// The default and the valid values of a key. Empty if the broker does not tell.
+/// The default and the valid values of a key, and whether it has an effect. Empty if the broker does not tell.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ConfigHints {
     /// The value without the topic's override, in the key's own unit.
@@ -14,6 +14,7 @@ pub struct ConfigHints {
     pub allowed_values: Option<String>,
     pub minimum: Option<String>,
     pub maximum: Option<String>,
+    pub in_effect: Option<bool>,
 }
 
 impl ConfigHints {
@@ -21,7 +22,9 @@ impl ConfigHints {
     pub const TAG: u32 = 0x4d53;
 
     pub fn write(self, fields: &mut UnknownTaggedFields) {
-        for (tag, hint) in (Self::TAG..).zip([self.default, self.allowed_values, self.minimum, self.maximum]) {
+        let in_effect = self.in_effect.map(|it| it.to_string());
+        for (tag, hint) in (Self::TAG..).zip([self.default, self.allowed_values, self.minimum, self.maximum, in_effect])
+        {
             if let Some(hint) = hint {
                 fields.push(tag, hint.into());
             }
@@ -29,13 +32,14 @@ impl ConfigHints {
     }
 
     pub(super) fn read(fields: &UnknownTaggedFields) -> Self {
-        let [default, allowed_values, minimum, maximum] =
-            [0, 1, 2, 3].map(|index| String::from_utf8(fields.get(Self::TAG + index)?.to_vec()).ok());
+        let [default, allowed_values, minimum, maximum, in_effect] =
+            [0, 1, 2, 3, 4].map(|index| String::from_utf8(fields.get(Self::TAG + index)?.to_vec()).ok());
         ConfigHints {
             default,
             allowed_values,
             minimum,
             maximum,
+            in_effect: in_effect.and_then(|text| text.parse().ok()),
         }
     }
 }

@@ -175,6 +175,33 @@ fn an_unknown_instance_with_an_id_is_an_unknown_member() {
 }
 
 #[test]
+fn a_restarted_member_is_described_with_its_new_client_once_that_is_stored() {
+    let client_of_b = |world: &mut World| {
+        let members = world.described("g").members;
+        let b = members
+            .iter()
+            .find(|it| it.group_instance_id.as_deref() == Some("b"))
+            .unwrap();
+        format!("{} {}", b.client_id, b.client_host)
+    };
+    let mut world = World::new();
+    stable_pair(&mut world);
+    (world.client_id, world.client_address) = ("moved".into(), [192, 0, 2, 7].into());
+    let token = world.send(9, join_static("b", ""));
+    world.joined(token);
+    assert_eq!(client_of_b(&mut world), "moved /192.0.2.7");
+    world.fail_over();
+    assert_eq!(client_of_b(&mut world), "moved /192.0.2.7");
+
+    (world.client_id, world.client_address) = ("refused".into(), [192, 0, 2, 8].into());
+    world.commits = false;
+    let token = world.send(9, join_static("b", ""));
+    world.fail_all(ErrorCode::NotEnoughReplicas);
+    world.joined(token);
+    assert_eq!(client_of_b(&mut world), "moved /192.0.2.7");
+}
+
+#[test]
 fn a_new_id_that_cannot_be_stored_is_taken_back() {
     let mut world = World::new();
     let [_, b] = stable_pair(&mut world);

@@ -13,14 +13,15 @@ use crate::search::Order;
 
 const DESCRIPTION: &str = "HTTP API for topics, records, consumer groups and plugins. Errors are problem documents (RFC 9457) with a \
      stable `code`. JSON values in records are stored and returned exactly as sent, so numbers keep every digit.";
+/// The API reference lists the operations in this order.
 const TAGS: &[(&str, &str)] = &[
-    ("cluster", "The cluster and its brokers"),
-    ("topics", "Topics and their configuration"),
     ("records", "Produce, consume and delete records"),
+    ("topics", "Topics and their configuration"),
     ("groups", "Consumer groups"),
-    ("modules", "WebAssembly modules and topic plugins"),
     ("processors", "Deploy, test, monitor and pause stream processors"),
+    ("modules", "WebAssembly modules and topic plugins"),
     ("stats", "Rates, sizes, lag and faults, with seven days of history"),
+    ("cluster", "The cluster and its brokers"),
     ("operations", "Health checks, metrics and API documentation"),
 ];
 

@@ -42,6 +42,9 @@ pub(crate) struct Config {
     minimum: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     maximum: Option<f64>,
+    /// False if the key is accepted for compatibility with Kafka, but has no effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    in_effect: Option<bool>,
 }
 
 /// A topic's configuration.
@@ -99,6 +102,7 @@ pub(crate) async fn describe(
                 .map(|list| list.split(',').map(str::to_owned).collect()),
             minimum: hints.minimum.and_then(|text| text.parse().ok()),
             maximum: hints.maximum.and_then(|text| text.parse().ok()),
+            in_effect: hints.in_effect,
             ..shown(entry)
         }
     });
@@ -160,6 +164,7 @@ pub(super) fn shown(entry: ConfigEntry) -> Config {
         allowed_values: None,
         minimum: None,
         maximum: None,
+        in_effect: None,
     }
 }
 

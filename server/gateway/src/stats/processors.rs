@@ -1,6 +1,6 @@
 //! The statistics of processors: their rates, and the rows rejected and late in the last day.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::PartitionIndex;
 use plugin::running::{ProcessorStatus, TaskStatus};
@@ -51,6 +51,11 @@ impl Processors {
                 changelog_id,
                 ..Processor::default()
             });
+            for input in BTreeSet::from_iter(status.deployed.deployment.inputs()) {
+                if let Some(topic) = topics.by_name.get_mut(input.as_str()) {
+                    topic.current.processors += 1;
+                }
+            }
             processor.count_rows(status, topics, tick);
             processor.tally(status, tick.now);
             self.by_name.insert(name.to_string(), processor);
@@ -68,7 +73,6 @@ impl Processor {
         let before = std::mem::take(&mut self.processed);
         let mut rows = None;
         if let Some(input) = topics.by_name.get_mut(status.deployed.deployment.input.as_str()) {
-            input.current.processors += 1;
             for task in &status.tasks {
                 // A task reports zeros until it is restored.
                 let processed = task.position.and(i64::try_from(task.processed).ok());

@@ -31,6 +31,7 @@ for (const [width, colorScheme] of [[1600, "light"], [390, "dark"]]) {
     const topic = await api.topic();
     const page = await open(browser, "", { width, height: 900 });
     await page.emulateMedia({ colorScheme });
+    assert.equal(await page.locator("main h2").first().textContent(), "Records");
     await field(page, "Find an operation").fill("topics records");
     await checkLayout(page);
     await page.locator('main a[href="#produce"]').press("Enter");

@@ -155,3 +155,16 @@ test("the_group_list_is_sorted_and_paged_without_a_request_per_group", async (br
   assert.deepEqual(new Set(browser.requests.filter((path) => path.includes("groups"))), new Set(["/api/v1/stats/groups"]));
   await Promise.all(names.map(remove));
 });
+
+journey("the_lag_is_a_range_while_an_assigned_partition_has_no_commit", async ({ open }) => {
+  const [topic, group] = [await orders(), unique("partly")];
+  await commit(group, { topic, partitions: [0], to: "offset", offset: 3 });
+  const member = `/api/v1/${pathOf(group)}/consumers/silent`;
+  await api.call("POST", `${member}/poll`, JSON.stringify({ topics: [topic] }));
+  const page = await open(`groups?filter=${group}`);
+  await checkLayout(page, "groups-range", page.locator(`[data-group="${group}"]`).getByText("7 to 11"));
+  await follow(page, group);
+  await checkLayout(page, "group-range", page.getByText("7 to 11 messages."));
+  await api.call("DELETE", member);
+  await remove(group);
+});

@@ -204,7 +204,7 @@ journey("empty_group_and_processor_lists_offer_commands_that_work", ({ open, bro
     browser.base = base;
     const node = new Api(base);
     await node.write(await node.topic(1, "flights"), flight("JFK", 0));
-    const env = { ...process.env, BINARY, MODULE: component("delay-statistics") };
+    const env = { ...process.env, BINARY };
     const run = (line) => execFileSync("sh", ["-c", line.replace("millstream", '"$BINARY"')], { env, stdio: "pipe" });
     const page = await open("groups");
     const command = page.locator(".starts pre");
@@ -214,7 +214,7 @@ journey("empty_group_and_processor_lists_offer_commands_that_work", ({ open, bro
     await page.locator('[data-group="my-group"][data-lag="0"]').waitFor();
     await page.goto(`${base}/ui/processors`);
     await checkLayout(page, "empty-processors", command);
-    run((await command.textContent()).replace("MODULE.wasm", '"$MODULE"').replace("TOPIC", "flights"));
+    run((await command.textContent()).replace("TOPIC", "flights"));
     await page.reload();
     await page.locator('[data-processor="my-processor"]').waitFor();
     await page.close();
@@ -291,6 +291,22 @@ test("a_restoring_task_shows_its_progress", async (browser) => {
   await browser.context.route(`**/api/v1/processors/${name}/status`, (route) => route.fulfill({ json: status }));
   const page = await browser.page(`processors/${name}`);
   await page.locator('[data-task="0"]').getByText("42% of the changelog").waitFor();
+  await remove(name);
+});
+
+test("new_results_close_earlier_windows_before_the_status_says_so", async (browser) => {
+  const topic = await api.topic();
+  const { name } = await api.deploy(topic);
+  const status = await get(`processors/${name}/status`);
+  status.tasks = status.tasks.map((task) => ({ ...task, stream_time: 0 }));
+  await browser.context.route(`**/api/v1/processors/${name}/status`, (route) => route.fulfill({ json: status }));
+  await api.write(topic, flight("JFK", 0));
+  const page = await browser.page(`processors/${name}`);
+  await page.locator('.windows[data-records="1"]').waitFor();
+  await api.write(topic, ...[1, 2, 3].map((minutes) => flight("JFK", minutes * 60_000)));
+  await page.locator('.windows[data-records="4"]').waitFor();
+  const bars = async (kind) => (await page.locator(`.bars .${kind}`).getAttribute("d")).split("M").length - 1;
+  assert.deepEqual([await bars("done"), await bars("open")], [3, 1]);
   await remove(name);
 });
 

@@ -115,6 +115,8 @@ journey("the_configuration_is_edited_in_place", async ({ open }) => {
   };
   const { documentation } = await configOf(topic, "retention.ms");
   await checkLayout(page, "configuration", page.getByText(documentation.replaceAll("`", "")));
+  const marks = (name) => page.locator(`[data-config="${name}"]`).getByText("no effect").count();
+  assert.deepEqual([await marks("remote.storage.enable"), await marks("retention.ms")], [1, 0]);
   await page.getByLabel("Only keys set on this topic").click();
   await press(page, "Edit retention.ms");
   await value.fill("3 months");
@@ -149,6 +151,8 @@ journey("the_users_of_a_topic_are_named_before_it_is_deleted", async ({ open }) 
 
   // The page has not seen this group yet, so the dialog must ask again.
   const group = unique("billing");
+  assert.equal(await page.getByRole("button", { name: "Delete topic" }).count(), 0, "only the Configuration tab offers it");
+  await follow(page, "Configuration");
   await createGroup(group, topic);
   await press(page, "Delete topic");
   const dialog = page.getByRole("dialog");
@@ -157,9 +161,11 @@ journey("the_users_of_a_topic_are_named_before_it_is_deleted", async ({ open }) 
   await dialog.getByLabel("to confirm").fill("something else");
   await check(page, "delete-topic", dialog.getByRole("button", { name: "Delete topic", disabled: true }));
   await press(dialog, "Cancel");
+  await follow(page, "Usage");
   await check(page, "usage", page.getByRole("link", { name: group }));
 
   await api.call("DELETE", `/api/v1/processors/${processor}`);
+  await follow(page, "Configuration");
   await press(page, "Delete topic");
   await dialog.getByLabel("to confirm").fill(topic);
   await press(dialog, "Delete topic");

@@ -13,7 +13,7 @@ use protocol::messages::join_group_response::JoinGroupResponse;
 use super::Classic;
 use super::group::GroupState;
 use super::join::{self, Join};
-use super::member::{Member, MemberId, WaitingJoin};
+use super::member::{Member, MemberId, WaitingJoin, client_host};
 use super::sync;
 use crate::group::error_map::append_error;
 use crate::group::records::GroupRecord;
@@ -51,6 +51,10 @@ impl Classic<'_> {
         }
         if let Some(token) = old.awaiting_sync.take() {
             self.respond(token, sync::refusal(ErrorCode::FencedInstanceId));
+        }
+        if let Some(member) = self.group.members.get_mut(&new_id) {
+            member.client_id = join.call.client_id.into();
+            member.client_host = client_host(join.call.client_address);
         }
         self.update_member(join, &new_id);
         self.renew_session(&new_id);
@@ -118,6 +122,8 @@ impl Classic<'_> {
         if self.group.replace_static(&rejoin.new_id, &rejoin.old_id).is_some()
             && let Some(member) = self.group.members.get_mut(&rejoin.old_id)
         {
+            member.client_id = rejoin.old.client_id.clone();
+            member.client_host = rejoin.old.client_host.clone();
             member.join_settings = rejoin.old.join_settings.clone();
         }
         self.renew_session(&rejoin.old_id);

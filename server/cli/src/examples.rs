@@ -1,0 +1,25 @@
+//! The example modules that the binary embeds, so that the manual's commands need no files.
+//!
+//! `plugins/demo-module` generates the components. They are committed, so a build needs no WebAssembly toolchain.
+
+pub(crate) const DELAY_STATISTICS: &[u8] = include_bytes!("../../../demo/delay-statistics.wasm");
+
+const EXAMPLES: [(&str, &[u8]); 4] = [
+    ("delay-statistics", DELAY_STATISTICS),
+    ("required-fields", include_bytes!("../../../demo/required-fields.wasm")),
+    ("route-by-text", include_bytes!("../../../demo/route-by-text.wasm")),
+    (
+        "window-aggregates",
+        include_bytes!("../../../demo/window-aggregates.wasm"),
+    ),
+];
+
+pub(crate) fn find(name: &str) -> Option<&'static [u8]> {
+    let (_, module) = EXAMPLES.into_iter().find(|(known, _)| *known == name)?;
+    Some(module)
+}
+
+/// All names, separated by commas.
+pub(crate) fn names() -> String {
+    EXAMPLES.map(|(name, _)| name).join(", ")
+}

@@ -1,0 +1,191 @@
+//! How far a group is behind, in each partition and in total.
+//!
+//! A total never leaves out a partition. It is a range or unknown instead, as in the statistics of the HTTP API.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use client::admin::{CommittedOffset, GroupDescription, OffsetSpec};
+use client::{CallContext, Client, Error, Isolation};
+use model::{GroupId, Offset, TopicPartition};
+use serde_json::{Value, json};
+
+use crate::options::Session;
+
+/// A group, and its progress in the partitions that are assigned to it or have a committed offset.
+pub(super) struct GroupProgress {
+    pub(super) description: GroupDescription,
+    pub(super) partitions: Vec<Progress>,
+}
+
+pub(super) struct Progress {
+    pub(super) partition: TopicPartition,
+    pub(super) committed: Option<Offset>,
+    /// Only looked up if there is no committed offset.
+    start: Option<Offset>,
+    pub(super) end: Option<Offset>,
+    pub(super) member: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum TotalLag {
+    Exact(i64),
+    /// Assigned partitions have records but no committed offset. A consumer may start at either end of them.
+    Range {
+        min: i64,
+        max: i64,
+    },
+    Unknown,
+}
+
+impl GroupProgress {
+    /// Reads the members and the committed offsets. [`add_log_offsets`] completes the result.
+    pub(super) async fn read(client: &Client, context: &CallContext, id: &GroupId) -> Result<Self, Error> {
+        let description = client.describe_group(context, id).await?;
+        let offsets = client.group_offsets(context, id, None, false).await?;
+        Ok(GroupProgress {
+            partitions: partitions(&description, &offsets),
+            description,
+        })
+    }
+}
+
+fn partitions(group: &GroupDescription, offsets: &BTreeMap<TopicPartition, CommittedOffset>) -> Vec<Progress> {
+    let mut readers: BTreeMap<&TopicPartition, &String> = BTreeMap::new();
+    for member in &group.members {
+        readers.extend(member.assignment.iter().map(|partition| (partition, &member.id)));
+    }
+    let partitions: BTreeSet<&TopicPartition> = offsets.keys().chain(readers.keys().copied()).collect();
+    let rows = partitions.into_iter().map(|partition| Progress {
+        partition: partition.clone(),
+        committed: offsets.get(partition).map(|committed| committed.offset),
+        start: None,
+        end: None,
+        member: readers.get(partition).map(|id| (*id).clone()),
+    });
+    rows.collect()
+}
+
+/// Looks up the logs of all rows together. Those of a partition without a leader stay unknown.
+pub(super) async fn add_log_offsets(session: &Session, rows: Vec<&mut Progress>) {
+    let uncommitted = rows.iter().filter(|row| row.committed.is_none());
+    let (starts, ends) = tokio::join!(
+        log_offsets(
+            session,
+            uncommitted
+                .map(|row| (row.partition.clone(), OffsetSpec::Earliest))
+                .collect()
+        ),
+        log_offsets(
+            session,
+            rows.iter()
+                .map(|row| (row.partition.clone(), OffsetSpec::Latest))
+                .collect()
+        ),
+    );
+    for row in rows {
+        row.start = starts.get(&row.partition).copied();
+        row.end = ends.get(&row.partition).copied();
+    }
+}
+
+async fn log_offsets(
+    Session { client, context }: &Session,
+    specs: BTreeMap<TopicPartition, OffsetSpec>,
+) -> BTreeMap<TopicPartition, Offset> {
+    let listed = client
+        .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
+        .await;
+    let found = listed
+        .into_iter()
+        .filter_map(|(partition, listed)| Some((partition, listed.ok()??.offset)));
+    found.collect()
+}
+
+impl Progress {
+    pub(super) fn lag(&self) -> Option<i64> {
+        Some(self.end?.since(self.committed?)).filter(|lag| *lag >= 0)
+    }
+
+    /// The least and the most that the lag can be.
+    fn lag_limits(&self) -> Option<(i64, i64)> {
+        match self.committed {
+            Some(_) => self.lag().map(|lag| (lag, lag)),
+            None => Some((0, self.end?.since(self.start?).max(0))),
+        }
+    }
+}
+
+impl TotalLag {
+    pub(super) fn of(rows: &[Progress]) -> Self {
+        let limits = rows.iter().try_fold((0_i64, 0_i64), |(min, max), row| {
+            let (least, most) = row.lag_limits()?;
+            Some((min.saturating_add(least), max.saturating_add(most)))
+        });
+        match limits.filter(|_| !rows.is_empty()) {
+            Some((min, max)) if min == max => TotalLag::Exact(min),
+            Some((min, max)) => TotalLag::Range { min, max },
+            None => TotalLag::Unknown,
+        }
+    }
+
+    /// Adds `lag` and `lag_range` to a JSON object. At most one of them is not null.
+    pub(super) fn add_to(self, mut object: Value) -> Value {
+        (object["lag"], object["lag_range"]) = match self {
+            TotalLag::Exact(lag) => (json!(lag), Value::Null),
+            TotalLag::Range { min, max } => (Value::Null, json!({"min": min, "max": max})),
+            TotalLag::Unknown => (Value::Null, Value::Null),
+        };
+        object
+    }
+}
+
+impl fmt::Display for TotalLag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            TotalLag::Exact(lag) => write!(f, "{lag}"),
+            TotalLag::Range { min, max } => write!(f, "{min} to {max}"),
+            TotalLag::Unknown => f.write_str("unknown"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{PartitionIndex, TopicName};
+
+    use super::*;
+
+    /// Each row has the start, the committed offset and the end. -1 is unknown.
+    fn total(rows: &[[i64; 3]]) -> TotalLag {
+        let rows = rows.iter().map(|offsets| {
+            let [start, committed, end] = offsets.map(Offset::from_wire);
+            Progress {
+                partition: TopicPartition {
+                    topic: TopicName::new("orders").unwrap(),
+                    partition: PartitionIndex::from_wire(0).unwrap(),
+                },
+                committed,
+                start,
+                end,
+                member: None,
+            }
+        });
+        TotalLag::of(&rows.collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_partition_without_a_commit_widens_the_total_lag_by_its_records() {
+        assert_eq!(total(&[[0, 2, 5], [0, 1, 2]]), TotalLag::Exact(4));
+        assert_eq!(total(&[[0, 2, 5], [7, -1, 7]]), TotalLag::Exact(3));
+        assert_eq!(total(&[[0, 2, 5], [10, -1, 30]]), TotalLag::Range { min: 3, max: 23 });
+    }
+
+    #[test]
+    fn one_unknown_partition_makes_the_total_lag_unknown() {
+        for unknown in [[0, 2, -1], [0, 9, 5], [-1, -1, 5], [0, -1, -1]] {
+            assert_eq!(total(&[[0, 2, 5], unknown]), TotalLag::Unknown, "{unknown:?}");
+        }
+        assert_eq!(total(&[]), TotalLag::Unknown);
+    }
+}
