@@ -72,6 +72,8 @@ def stage(binary: Path, prefix: Path) -> None:
     write(prefix / "share/man/man1/millstream.1.gz", gzip.compress(output(stripped, "man").encode(), mtime=0))
     write(prefix / UNIT, template("millstream.service").replace("=/usr/bin/", "=/usr/local/bin/"))
     write(prefix / "share/millstream/server.properties", template("server.properties"))
+    for path in PACKAGING.glob("monitoring/*"):
+        write(prefix / "share/millstream/monitoring" / path.name, path.read_bytes())
     for path in (ROOT / "LICENSE", ROOT / "README.md", ROOT / "CHANGELOG.md", *ROOT.glob("docs/**/*.md")):
         write(prefix / DOCUMENTS / path.relative_to(ROOT), path.read_bytes())
     stage_licenses(prefix / DOCUMENTS / "licenses")

@@ -2,7 +2,10 @@
 
 import collections
 import concurrent.futures
+import json
+import re
 import tarfile
+import urllib.request
 
 import server as harness
 from cluster import BROKER, until_equal
@@ -135,10 +138,48 @@ def status_shows_a_task_without_a_leader(cluster, admin):
     lists = Lists(cluster, admin, [second.id])
     lists.write()
     lists.expect_running(second.id)
-    equal(first.id, first.api("GET", "processors/lists/logs")["broker"], "the source of the logs")
     second.kill()
     expected = (second.id, "backing_off", "partition 0 of input has no leader", 3, None)
     lists.expect_tasks([expected], "broker", "state", "reason", "processed", "lag")
+
+
+@scenario
+def every_broker_has_the_logs_and_the_sums_of_all(cluster, admin):
+    first, second, third, _ = cluster.form(controllers=1, brokers=3, settings=NO_TIMEOUTS)
+    admin.create("input", [1, 2], [2, 3], [3, 1], configs=KEEP)
+    first.api("PUT", "processors/loud", specification(upload(cluster, "evil"), config={}))
+
+    def shout(*partitions):
+        """The module logs one entry for each of these rows."""
+        records = [{"partition": it, "key": "a", "value": "shout", "timestamp": 0} for it in partitions]
+        first.api("POST", "topics/input/records?value_format=text", {"records": records})
+
+    def shouts(entries):
+        return sorted((it["broker"], it["partition"]) for it in entries if it["message"].startswith("xxx"))
+
+    def log(node, start=0):
+        return node.api("GET", f"processors/loud/logs?from={start}")
+
+    shout(0, 1, 2)
+    for node in cluster.brokers:
+        until_equal([(1, 0), (2, 1), (3, 2)], lambda: shouts(log(node)["entries"]), f"the log on {node}")
+    pages = "".join(node.request("GET", "/metrics")[1] for node in cluster.brokers)
+    written = re.findall(r'millstream_topic_written_records_total\{topic="input"\} (\d+)', pages)
+    equal(["1", "1", "1"], written, "the records that each broker has written")
+
+    position = log(first)["next"]
+    url = f"http://127.0.0.1:{first.http_port}/api/v1/processors/loud/logs?from={position}"
+    with urllib.request.urlopen(urllib.request.Request(url, headers={"accept": "text/event-stream"}), timeout=60) as stream:
+        shout(1)
+        events = (json.loads(line[6:]) for line in stream if line.startswith(b'data: {"sequence"'))
+        equal([(2, 1)], next(found for it in events if (found := shouts([it]))), "the first new entry of the stream")
+    equal([(2, 1)], shouts(log(first, position)["entries"]), "the entries after the last page")
+
+    third.freeze()
+    page = log(second)
+    third.thaw()
+    assert third.id in page["missing_brokers"] and (3, 2) in shouts(page["entries"]), page
+    contains(str(page["entries"]), "the entries of broker 3 are missing")
 
 
 @scenario

@@ -55,7 +55,7 @@ pub use controller_client::{ControllerChannel, ControllerClient, ControllerError
 pub use dispatch::BrokerDispatch;
 pub use lifecycle::{Advertised, Registration, RegistrationError};
 pub use node::{Broker, BrokerParts};
-pub use partitions::{DirectoryFigures, LogDirectories, LogDirectoriesError, LogDisk};
+pub use partitions::{DirectoryFigures, LogDirectories, LogDirectoriesError, LogDisk, TopicFigures};
 pub use plugins::{Plugins, PluginsParts};
 pub use running::{MetadataUpdate, RunningBroker, StartError, start};
 pub use scrubber::DamageFigures;

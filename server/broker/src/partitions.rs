@@ -15,6 +15,7 @@ mod loading;
 mod partition;
 mod queue;
 mod sync_threads;
+mod traffic;
 
 pub(crate) use fetch_wait::FetchWait;
 pub use loading::{DirectoryFigures, LogDirectories, LogDirectoriesError};
@@ -23,6 +24,10 @@ pub(crate) use partition::{
     Committed, FollowerFetch, FoundOffset, Partition, PartitionParts, Slice, Throttles, Watcher,
 };
 pub(crate) use queue::{PartitionQueue, Queues};
+pub use traffic::TopicFigures;
+
+/// Further topics share one set of metrics.
+const NAMED_TOPICS_MAX: usize = 5000;
 
 /// The disk type of a log directory.
 pub type LogDisk = storage::GuardedDisk<storage::RealDisk>;
@@ -38,6 +43,18 @@ pub(crate) enum TopicKey<'a> {
 struct Topic {
     id: Uuid,
     partitions: BTreeMap<PartitionIndex, Arc<Partition>>,
+    /// Whether it has metrics of its own. This never changes, because a counter must not fall.
+    is_named: bool,
+    /// The traffic of the replicas that are no longer here.
+    departed: TopicFigures,
+}
+
+impl Topic {
+    fn traffic(&self) -> TopicFigures {
+        let mut sum = self.departed;
+        self.partitions.values().for_each(|it| sum.add(it.traffic.figures()));
+        sum
+    }
 }
 
 #[derive(Default)]
@@ -47,14 +64,23 @@ struct Topics {
     /// Replicas that this node could not open, for example on a full disk. They are retried periodically.
     /// Also includes partitions that are leaderless because their directory is offline.
     unopened: BTreeSet<(Uuid, PartitionIndex)>,
+    named_count: usize,
+    /// The traffic of the deleted topics that were not named.
+    deleted_unnamed: Option<TopicFigures>,
 }
 
 impl Topics {
     fn topic(&mut self, name: TopicName, id: Uuid) -> &mut Topic {
         self.names.insert(id, name.clone());
-        self.by_name.entry(name).or_insert_with(|| Topic {
-            id,
-            partitions: BTreeMap::new(),
+        self.by_name.entry(name).or_insert_with(|| {
+            let is_named = self.named_count < NAMED_TOPICS_MAX;
+            self.named_count += usize::from(is_named);
+            Topic {
+                id,
+                partitions: BTreeMap::new(),
+                is_named,
+                departed: TopicFigures::default(),
+            }
         })
     }
 
@@ -117,7 +143,10 @@ impl Partitions {
         let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
         topics.unopened.remove(&(id, index));
         let name = topics.names.get(&id)?.clone();
-        topics.by_name.get_mut(&name)?.partitions.remove(&index)
+        let topic = topics.by_name.get_mut(&name)?;
+        let partition = topic.partitions.remove(&index)?;
+        topic.departed.add(partition.traffic.figures());
+        Some(partition)
     }
 
     pub(crate) fn unopened(&self) -> Vec<(Uuid, PartitionIndex)> {
@@ -143,6 +172,11 @@ impl Partitions {
             _ => return Vec::new(),
         }
         let topic = topics.by_name.remove(&name);
+        match &topic {
+            Some(topic) if topic.is_named => topics.named_count -= 1,
+            Some(topic) => topics.deleted_unnamed.get_or_insert_default().add(topic.traffic()),
+            None => {}
+        }
         topic
             .map(|topic| topic.partitions.into_values().collect())
             .unwrap_or_default()
@@ -161,6 +195,22 @@ impl Partitions {
             .get(name)
             .map(|topic| topic.partitions.values().cloned().collect())
             .unwrap_or_default()
+    }
+
+    /// The figures by topic. `None` stands for all topics beyond [`NAMED_TOPICS_MAX`].
+    pub(crate) fn figures(&self) -> BTreeMap<Option<TopicName>, TopicFigures> {
+        let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
+        let mut figures: BTreeMap<_, _> = topics.deleted_unnamed.map(|it| (None, it)).into_iter().collect();
+        for (name, topic) in &topics.by_name {
+            let sum: &mut TopicFigures = figures.entry(topic.is_named.then(|| name.clone())).or_default();
+            sum.add(topic.traffic());
+            sum.size_bytes += topic
+                .partitions
+                .values()
+                .map(|it| it.reader().size_bytes())
+                .sum::<u64>();
+        }
+        figures
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
@@ -192,5 +242,30 @@ mod tests {
         assert!(partitions.remove_topic(id).is_empty());
         assert_eq!(code(0), Some(ErrorCode::UnknownTopicOrPartition));
         assert!(!partitions.has_unopened());
+    }
+
+    #[test]
+    fn topics_beyond_the_limit_share_figures_that_never_fall() {
+        let partitions = Partitions::default();
+        let name = |number: usize| TopicName::new(&format!("t{number}")).unwrap();
+        let id = |number: usize| Uuid::from_bytes((number as u128 + 2).to_be_bytes());
+        let add = |number| {
+            let mut topics = partitions.topics.write().unwrap();
+            topics.topic(name(number), id(number)).departed.written_records = 1;
+        };
+        (0..NAMED_TOPICS_MAX + 2).for_each(add);
+        partitions.remove_topic(id(0));
+        partitions.remove_topic(id(NAMED_TOPICS_MAX));
+        add(NAMED_TOPICS_MAX + 2);
+        let figures = partitions.figures();
+        assert_eq!(
+            (figures.len(), figures[&None].written_records),
+            (NAMED_TOPICS_MAX + 1, 2)
+        );
+        let is_named = |number| figures.contains_key(&Some(name(number)));
+        assert_eq!(
+            [0, NAMED_TOPICS_MAX + 1, NAMED_TOPICS_MAX + 2].map(is_named),
+            [false, false, true]
+        );
     }
 }

@@ -15,7 +15,7 @@ use crate::follower_sessions::FollowerSessions;
 use crate::handlers::produce::ProducerOrder;
 use crate::mover::Mover;
 use crate::node::Broker;
-use crate::partitions::DirectoryFigures;
+use crate::partitions::{DirectoryFigures, TopicFigures};
 use crate::producer_ids::ProducerIds;
 use crate::repairer::Repairer;
 use crate::replica_fetchers::ReplicaFetchers;
@@ -125,6 +125,12 @@ impl Workers {
             }
         }
         figures
+    }
+
+    /// Returns the traffic and size of each topic on this broker. `None` stands for the topics beyond a limit.
+    #[must_use]
+    pub fn topic_figures(&self) -> BTreeMap<Option<TopicName>, TopicFigures> {
+        self.broker.partitions().figures()
     }
 
     /// Returns the corruption and scrubber metrics.

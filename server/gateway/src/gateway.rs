@@ -15,7 +15,8 @@ use crate::consumers::Consumers;
 use crate::deployments::RecentLookup;
 use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
-use crate::metrics::Metrics;
+use crate::merged_logs::MergedLogs;
+use crate::metrics::{Figure, Metrics};
 use crate::monitor::Monitor;
 use crate::search::Searches;
 
@@ -105,16 +106,6 @@ pub struct GatewayParts {
 /// Returns current metrics from the rest of the node.
 pub type Figures = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
 
-/// One sample for `/metrics`.
-#[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Figure {
-    pub name: &'static str,
-    pub help: &'static str,
-    /// True for a counter, false for a gauge.
-    pub is_counter: bool,
-    pub value: f64,
-}
-
 /// State shared by all handlers.
 pub(crate) struct Shared {
     pub(crate) client: Client,
@@ -142,6 +133,7 @@ pub(crate) struct Shared {
     pub(crate) searches: Searches,
     pub(crate) idempotency_keys: IdempotencyKeys,
     pub(crate) metrics: Metrics,
+    pub(crate) merged_logs: MergedLogs,
     /// Remaining body memory, one permit per KiB.
     pub(crate) bodies: Arc<Semaphore>,
     /// Permits for module uploads.
@@ -179,6 +171,7 @@ impl Shared {
             trials: Arc::default(),
             redrives: Arc::default(),
             metrics: Metrics::new(&parts.build),
+            merged_logs: MergedLogs::default(),
             figures: parts.figures,
             compaction: parts.compaction,
             build: parts.build,

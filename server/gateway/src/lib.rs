@@ -36,6 +36,7 @@ mod hosts;
 mod idempotency;
 mod log_bounds;
 mod matching;
+mod merged_logs;
 mod metrics;
 mod monitor;
 mod openapi;
@@ -56,7 +57,8 @@ mod fake_node;
 mod fake_plugins;
 
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
-pub use gateway::{Build, Figure, Figures, GatewayParts, Limits, Readiness};
+pub use gateway::{Build, Figures, GatewayParts, Limits, Readiness};
 pub use hosts::AllowedHosts;
+pub use metrics::{Figure, OTHER};
 pub use routes::ManagementRoutes;
 pub use server::{ProbeParts, Server, serve};

@@ -102,6 +102,11 @@ impl Monitor {
         Ok(self.stats.read().await)
     }
 
+    /// The statistics of the last sample, however old. Asks for no new one. For threads that may block.
+    pub(crate) fn blocking_stats(&self) -> RwLockReadGuard<'_, Stats> {
+        self.stats.blocking_read()
+    }
+
     /// Like [`Monitor::stats`], and looks up the lag in time of this group before that of others.
     pub(crate) async fn stats_of_group(&self, name: &str, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Problem> {
         drop(self.stats(fresh).await?);

@@ -46,10 +46,12 @@ use axum::{Router, middleware};
 
 use crate::gateway::Gateway;
 use crate::guard;
+use crate::metrics::count_body_bytes;
 use crate::problem::Problem;
 use reprocessing::{comparison, replay, rollback, shadow};
 
 pub(crate) use export::ExportFormat;
+pub(crate) use processor_logs::{LogEntries, ProcessorLogEntry};
 pub(crate) use processor_status::{TaskState, lag};
 pub(crate) use produce::Reports;
 pub(crate) use record::RecordPart;
@@ -241,6 +243,7 @@ pub(crate) fn router(gateway: Gateway, management: ManagementRoutes) -> Router {
         .merge(rest_proxy::router(&gateway, management.rest_proxy))
         .fallback(no_route)
         .layer(middleware::from_fn_with_state(gateway.clone(), guard::finish))
+        .layer(middleware::from_fn_with_state(gateway.clone(), count_body_bytes))
         .with_state(gateway)
 }
 

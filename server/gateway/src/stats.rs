@@ -12,7 +12,7 @@ pub(crate) mod meter;
 pub(crate) mod processors;
 pub(crate) mod series;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod topics;
 mod waiting;
 

@@ -1,13 +1,18 @@
-//! Adapts the broker's metrics and compaction progress for the gateway.
+//! Adapts the node's metrics and compaction progress for the gateway.
+
+mod traffic;
 
 use std::sync::Arc;
 
 use broker::{ReplicationFigures, Workers};
 use gateway::{Compaction, CompactionBacklog, CompactionRound, CompactionState, Figure, Figures, PartitionCompaction};
+use network::ListenerMetrics;
 use quorum::ControllerHandle;
 
-/// Returns a function that samples the disk, retention, compaction, corruption, replication and quorum metrics.
-pub(crate) fn of(broker: &Arc<Workers>, handle: ControllerHandle) -> Figures {
+pub(crate) use traffic::of_listener;
+
+/// Returns a function that samples the metrics of a node with the broker role.
+pub(crate) fn of(broker: &Arc<Workers>, handle: ControllerHandle, listeners: Vec<ListenerMetrics>) -> Figures {
     let broker = broker.clone();
     Arc::new(move || {
         let cleaner = broker.cleaner_figures();
@@ -15,107 +20,107 @@ pub(crate) fn of(broker: &Arc<Workers>, handle: ControllerHandle) -> Figures {
         let disks = broker.directory_figures();
         let (future_segments, doubted) = broker.retention_figures();
         let mut figures = vec![
-            gauge(
+            Figure::gauge(
                 "millstream_log_directories_offline",
                 "Log directories that accept no records until the node restarts.",
                 disks.offline as f64,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_log_directories_full",
                 "Log directories that accept no records until disk space is freed.",
                 disks.full as f64,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_partitions_unopened",
                 "Replicas on this broker whose logs are not open.",
                 broker.unopened_partitions() as f64,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_log_reserve_bytes",
                 "Disk space reserved in the log directories for use when a disk is full.",
                 disks.reserve_bytes as f64,
             ),
-            counter(
+            Figure::counter(
                 "millstream_log_read_errors_total",
                 "Failed disk reads in the log directories.",
                 disks.read_errors,
             ),
-            counter(
+            Figure::counter(
                 "millstream_log_write_errors_total",
                 "Failed disk writes and syncs in the log directories.",
                 disks.write_errors,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_retention_future_segments",
                 "Segments that time-based retention cannot delete because their record timestamps are in the future.",
                 future_segments as f64,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_clock_doubted_seconds",
                 "Seconds by which the wall clock has jumped ahead of the time that retention uses.",
                 doubted.as_secs_f64(),
             ),
-            counter(
+            Figure::counter(
                 "millstream_cleaner_rounds_total",
                 "Completed compaction rounds. A round covers one partition.",
                 cleaner.rounds,
             ),
-            counter(
+            Figure::counter(
                 "millstream_cleaner_failures_total",
                 "Failed compaction rounds.",
                 cleaner.failures,
             ),
-            counter(
+            Figure::counter(
                 "millstream_cleaner_read_bytes_total",
                 "Log bytes read by compaction.",
                 cleaner.bytes_read,
             ),
-            counter(
+            Figure::counter(
                 "millstream_cleaner_written_bytes_total",
                 "Log bytes remaining in the segments that compaction rewrote.",
                 cleaner.bytes_written,
             ),
-            counter(
+            Figure::counter(
                 "millstream_cleaner_removed_records_total",
                 "Records removed by compaction.",
                 cleaner.records_removed,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_cleaner_partitions_cleaning",
                 "Partitions that are being compacted.",
                 cleaner.cleaning as f64,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_cleaner_partitions_uncleanable",
                 "Partitions that cannot be compacted because they have corrupt records or a round failed permanently.",
                 cleaner.uncleanable as f64,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_cleaner_dirty_ratio_max",
                 "Highest dirty ratio of any compacted partition at the last check.",
                 cleaner.dirty_ratio_max,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_log_damaged_ranges",
                 "Offset ranges that are corrupt on disk and are not served.",
                 damage.ranges as f64,
             ),
-            gauge(
+            Figure::gauge(
                 "millstream_log_damaged_partitions",
                 "Partitions with corrupt offset ranges.",
                 damage.partitions as f64,
             ),
-            counter(
+            Figure::counter(
                 "millstream_scrub_read_bytes_total",
                 "Log bytes read by the background check for corruption (scrubber).",
                 damage.scrubbed_bytes,
             ),
-            counter(
+            Figure::counter(
                 "millstream_scrub_rounds_total",
                 "Completed scrubber rounds. A round covers all partitions.",
                 damage.scrub_rounds,
             ),
-            counter(
+            Figure::counter(
                 "millstream_scrub_found_total",
                 "Segments in which the scrubber found previously unknown corruption.",
                 damage.scrub_found,
@@ -123,6 +128,8 @@ pub(crate) fn of(broker: &Arc<Workers>, handle: ControllerHandle) -> Figures {
         ];
         figures.extend(replication(&broker.replication_figures()));
         figures.extend(quorum(&handle));
+        figures.extend(listeners.iter().flat_map(of_listener));
+        figures.extend(traffic::of_topics(&broker));
         figures
     })
 }
@@ -131,27 +138,27 @@ pub(crate) fn of(broker: &Arc<Workers>, handle: ControllerHandle) -> Figures {
 pub(crate) fn quorum(handle: &ControllerHandle) -> Vec<Figure> {
     let status = handle.status();
     vec![
-        gauge(
+        Figure::gauge(
             "millstream_quorum_waiting",
             "1 if this node has no working leader of the controller quorum, or no disk space to follow it.",
             handle.waiting().is_some().into(),
         ),
-        gauge(
+        Figure::gauge(
             "millstream_quorum_leader",
             "1 if this node leads the controller quorum.",
             status.is_leader.into(),
         ),
-        gauge(
+        Figure::gauge(
             "millstream_quorum_voter",
             "1 if this node has a vote.",
             status.is_voter.into(),
         ),
-        gauge(
+        Figure::gauge(
             "millstream_quorum_epoch",
             "The epoch of the controller quorum. It rises with each election.",
             status.epoch.get().into(),
         ),
-        gauge(
+        Figure::gauge(
             "millstream_quorum_committed_offset",
             "The end of the committed metadata on this node.",
             handle.image().end_offset.get() as f64,
@@ -161,62 +168,62 @@ pub(crate) fn quorum(handle: &ControllerHandle) -> Vec<Figure> {
 
 fn replication(figures: &ReplicationFigures) -> Vec<Figure> {
     vec![
-        gauge(
+        Figure::gauge(
             "millstream_replication_replicas",
             "Open replicas on this broker.",
             figures.replicas as f64,
         ),
-        gauge(
+        Figure::gauge(
             "millstream_replication_leaders",
             "Partitions that this broker leads.",
             figures.leaders as f64,
         ),
-        gauge(
+        Figure::gauge(
             "millstream_replication_under_replicated_partitions",
             "Partitions that this broker leads and that have a replica out of sync.",
             figures.under_replicated as f64,
         ),
-        gauge(
+        Figure::gauge(
             "millstream_replication_under_min_isr_partitions",
             "Partitions that this broker leads and that have fewer than min.insync.replicas in sync.",
             figures.under_min_in_sync as f64,
         ),
-        gauge(
+        Figure::gauge(
             "millstream_replication_offline_partitions",
             "Partitions of the whole cluster that have no leader.",
             figures.leaderless as f64,
         ),
-        gauge(
+        Figure::gauge(
             "millstream_replication_lag_max_records",
             "Most committed records that a follower on this broker lacked at its last fetch.",
             figures.lag_max as f64,
         ),
-        counter(
+        Figure::counter(
             "millstream_replication_isr_shrinks_total",
             "Times that a partition led by this broker lost in-sync replicas.",
             figures.in_sync_shrinks,
         ),
-        counter(
+        Figure::counter(
             "millstream_replication_isr_expansions_total",
             "Times that a partition led by this broker gained in-sync replicas.",
             figures.in_sync_expansions,
         ),
-        counter(
+        Figure::counter(
             "millstream_replication_sent_bytes_total",
             "Record bytes sent to followers.",
             figures.sent_bytes,
         ),
-        counter(
+        Figure::counter(
             "millstream_replication_received_bytes_total",
             "Record bytes received from leaders.",
             figures.received_bytes,
         ),
-        counter(
+        Figure::counter(
             "millstream_replication_truncations_total",
             "Times that a follower on this broker had records that its leader lacks.",
             figures.truncations,
         ),
-        counter(
+        Figure::counter(
             "millstream_log_repaired_segments_total",
             "Corrupt segments repaired from another replica.",
             figures.repaired_segments,
@@ -263,23 +270,5 @@ fn shown(progress: broker::CompactionProgress) -> PartitionCompaction {
             bytes_after: round.bytes_after,
             records_removed: round.records_removed,
         }),
-    }
-}
-
-fn counter(name: &'static str, help: &'static str, value: u64) -> Figure {
-    Figure {
-        name,
-        help,
-        is_counter: true,
-        value: value as f64,
-    }
-}
-
-fn gauge(name: &'static str, help: &'static str, value: f64) -> Figure {
-    Figure {
-        name,
-        help,
-        is_counter: false,
-        value,
     }
 }

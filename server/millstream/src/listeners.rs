@@ -10,7 +10,7 @@ use gateway::AllowedHosts;
 use metadata::config_keys::{
     Address, BrokerSettings, ConnectionSettings, Endpoint, Listener as Setting, SecurityProtocol,
 };
-use network::{ConnectionLimits, Listener, ListenerLimits, SocketOptions};
+use network::{ConnectionLimits, Listener, ListenerLimits, ListenerMetrics, SocketOptions};
 use rustix::system::uname;
 use tokio::net::TcpListener;
 use tracing::warn;
@@ -97,6 +97,14 @@ impl Listeners {
             broker: advertise(&settings.listeners.advertised, &self.broker)?,
             controller: advertise(&controller, &self.controller)?,
         })
+    }
+
+    pub(crate) fn metrics(&self) -> Vec<ListenerMetrics> {
+        self.broker
+            .iter()
+            .chain(&self.controller)
+            .map(Listener::metrics)
+            .collect()
     }
 
     /// The base URL at which a local client reaches the first HTTP listener.

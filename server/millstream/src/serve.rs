@@ -180,7 +180,8 @@ impl Node {
         let mut listeners = Listeners::bind(&config).await?;
         let advertised = listeners.advertised(settings)?;
         let (http_url, hosts) = (listeners.http_url(), allowed_hosts(settings, &advertised));
-        let http = Http::start(std::mem::take(&mut listeners.http), settings, hosts)?;
+        let kafka = listeners.metrics();
+        let http = Http::start(std::mem::take(&mut listeners.http), kafka, settings, hosts)?;
         let endpoints = &advertised.controller;
         let stored_id = stored_cluster_id(settings);
         let mut membership = Membership::find(settings, &listeners.controller, endpoints).await;

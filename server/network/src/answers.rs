@@ -12,12 +12,16 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::task::{Context, Poll};
+use std::time::Instant;
 
 use bytes::Bytes;
+use model::ErrorCode;
 use protocol::header::encode_response_header;
-use protocol::{ApiKey, EncodeError, Response, Writer};
+use protocol::{ApiKey, EncodeError, Response, Text, Writer};
 
 use crate::dispatch::Answer;
+use crate::frame::LENGTH_BYTES;
+use crate::metrics::ConnectionMetrics;
 
 /// The maximum number of deferred responses per connection before reading pauses. The Java producer keeps five requests
 /// in flight, librdkafka as many as it can.
@@ -29,12 +33,16 @@ const ANSWERS_PER_WRITE_MAX: usize = 64;
 /// The size at which no further response is added to a write. The first response may have any size.
 const BYTES_PER_WRITE_MAX: usize = 64 * 1024;
 
-/// The request header fields needed to encode a response.
-#[derive(Clone, Copy, Debug)]
+/// What is needed to encode a response and to count its request.
+#[derive(Debug)]
 pub(crate) struct RequestIdentity {
     pub(crate) api_key: ApiKey,
     pub(crate) version: i16,
     pub(crate) correlation_id: i32,
+    pub(crate) client_id: Text,
+    /// With the length prefix.
+    pub(crate) size_bytes: usize,
+    pub(crate) received: Instant,
 }
 
 /// A response cannot be encoded.
@@ -72,18 +80,28 @@ impl Outgoing {
         }
     }
 
-    fn add(&mut self, asked: RequestIdentity, settled: Settled) {
+    fn add(&mut self, asked: &RequestIdentity, settled: Settled, metrics: &ConnectionMetrics, now: Instant) {
+        let mut response_bytes = 0;
         match settled {
             Settled::Response(response) => match encode(asked, &response) {
-                Ok(pieces) => {
-                    self.bytes += pieces.iter().map(Bytes::len).sum::<usize>();
-                    self.frames.push(pieces);
+                Ok(writer) => {
+                    if !writer.error_codes().is_empty() {
+                        metrics.refused(asked, writer.error_codes(), now);
+                    }
+                    response_bytes = LENGTH_BYTES + writer.len();
+                    self.bytes += writer.len();
+                    self.frames.push(writer.finish());
                 }
                 Err(error) => self.next = Next::Fail(error),
             },
             Settled::Nothing => {}
             Settled::Close => self.next = Next::Close,
         }
+        if !matches!(self.next, Next::Serve) {
+            // This is the error that a client reports for a closed connection.
+            metrics.refused(asked, &[ErrorCode::NetworkException.code()], now);
+        }
+        metrics.completed(asked, response_bytes, now);
     }
 
     fn takes_more(&self) -> bool {
@@ -166,18 +184,18 @@ impl Answers {
 
     /// Waits for the oldest response and returns it with the ready responses that follow it. Cancel safe. Never
     /// resolves if the queue is empty.
-    pub(crate) async fn take_ready(&mut self) -> Outgoing {
-        poll_fn(|context| self.poll_ready(context)).await
+    pub(crate) async fn take_ready(&mut self, metrics: &ConnectionMetrics) -> Outgoing {
+        poll_fn(|context| self.poll_ready(context, metrics)).await
     }
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Outgoing> {
+    fn poll_ready(&mut self, context: &mut Context<'_>, metrics: &ConnectionMetrics) -> Poll<Outgoing> {
         let owed = self.owed.len();
-        let mut outgoing = Outgoing::new();
+        let (mut outgoing, mut now) = (Outgoing::new(), None);
         while outgoing.takes_more()
             && let Some(first) = self.owed.front_mut()
             && let Poll::Ready(settled) = first.poll(context)
         {
-            outgoing.add(first.asked, settled);
+            outgoing.add(&first.asked, settled, metrics, *now.get_or_insert_with(Instant::now));
             match first.weight {
                 Weight::Later => self.later -= 1,
                 Weight::Ready(size) => self.ready -= size,
@@ -191,12 +209,13 @@ impl Answers {
     }
 }
 
-fn encode(asked: RequestIdentity, response: &Response) -> Result<Vec<Bytes>, AnswerError> {
+fn encode(asked: &RequestIdentity, response: &Response) -> Result<Writer, AnswerError> {
     let RequestIdentity {
         api_key,
         version,
         correlation_id,
-    } = asked;
+        ..
+    } = *asked;
     let mut writer = Writer::new();
     encode_response_header(api_key, version, correlation_id, &mut writer)
         .and_then(|()| response.encode(&mut writer, version))
@@ -205,7 +224,7 @@ fn encode(asked: RequestIdentity, response: &Response) -> Result<Vec<Bytes>, Ans
             version,
             source,
         })?;
-    Ok(writer.finish())
+    Ok(writer)
 }
 
 #[cfg(test)]

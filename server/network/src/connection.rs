@@ -12,9 +12,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use model::ErrorCode;
 use protocol::header::{HeaderError, decode_request_header};
 use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::messages::produce_request::ProduceRequest;
@@ -27,8 +28,9 @@ use tracing::{debug, warn};
 
 use crate::answers::{AnswerError, Answers, Next, Outgoing, RequestIdentity};
 use crate::dispatch::{Answer, Dispatch, DispatchFuture, Principal, RequestContext};
-use crate::frame::{FrameError, FrameReader, write_frames};
+use crate::frame::{FrameError, FrameReader, LENGTH_BYTES, write_frames};
 use crate::idle_timer::{IdleTimer, Silence};
+use crate::metrics::{ConnectionMetrics, ListenerMetrics};
 
 /// The maximum number of produce requests started together. They may exceed the limits of [`Answers`], but their
 /// responses are small.
@@ -97,7 +99,7 @@ enum Decoded {
 /// A client's socket and the node that handles its requests.
 pub(crate) struct Connection<N> {
     node: Arc<N>,
-    listener: Arc<str>,
+    metrics: ConnectionMetrics,
     client_address: SocketAddr,
     frames: FrameReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
@@ -112,7 +114,7 @@ pub(crate) struct Connection<N> {
 impl<N: Dispatch> Connection<N> {
     pub(crate) fn new(
         node: Arc<N>,
-        listener: Arc<str>,
+        listener: &ListenerMetrics,
         client_address: SocketAddr,
         stream: TcpStream,
         limits: ConnectionLimits,
@@ -123,7 +125,7 @@ impl<N: Dispatch> Connection<N> {
         let idle_timer = IdleTimer::new(limits.first_request_wait_max);
         Connection {
             node,
-            listener,
+            metrics: listener.connection(client_address),
             client_address,
             frames,
             writer,
@@ -137,7 +139,7 @@ impl<N: Dispatch> Connection<N> {
 
     /// Serves requests until the client disconnects, violates the protocol or times out, or the node stops.
     pub(crate) async fn run(mut self) {
-        let listener = self.listener.clone();
+        let listener = self.metrics.listener().clone();
         let client = self.client_address;
         match self.serve().await {
             Ok(()) => debug!(%listener, %client, "connection ended"),
@@ -197,7 +199,7 @@ impl<N: Dispatch> Connection<N> {
             }
             tokio::select! {
                 biased;
-                outgoing = self.answers.take_ready() => {
+                outgoing = self.answers.take_ready(&self.metrics) => {
                     if !self.send(outgoing).await? {
                         return Ok(None);
                     }
@@ -231,7 +233,7 @@ impl<N: Dispatch> Connection<N> {
     /// Sends the pending responses. A client that has closed its write side may still be reading.
     async fn finish(&mut self) -> Result<(), ConnectionError> {
         while !self.answers.is_empty() {
-            let outgoing = self.answers.take_ready().await;
+            let outgoing = self.answers.take_ready(&self.metrics).await;
             if !self.send(outgoing).await? {
                 break;
             }
@@ -249,7 +251,7 @@ impl<N: Dispatch> Connection<N> {
 
     /// Decodes and starts a request. Returns false if the connection must close.
     async fn start(&mut self, frame: Bytes) -> Result<bool, ConnectionError> {
-        let (asked, context, request) = match self.decode(frame)? {
+        let (asked, context, request) = match self.decode(frame, Instant::now())? {
             Decoded::Request(asked, context, request) => (asked, context, request),
             Decoded::Refused(asked, refusal) => {
                 self.answers.push(asked, refusal);
@@ -274,6 +276,7 @@ impl<N: Dispatch> Connection<N> {
         context: RequestContext,
         request: ProduceRequest,
     ) -> Result<bool, ConnectionError> {
+        let received = asked.received;
         let mut all_asked = vec![asked];
         let mut requests = vec![(context, request)];
         let mut refused = Ok(true);
@@ -282,7 +285,7 @@ impl<N: Dispatch> Connection<N> {
             && self.frames.peek().is_some_and(|frame| frame.starts_with(&key))
             && let Some(frame) = self.frames.next().await?
         {
-            match self.decode(frame) {
+            match self.decode(frame, received) {
                 Ok(Decoded::Request(asked, context, Request::Produce(request))) => {
                     all_asked.push(asked);
                     requests.push((context, request));
@@ -305,7 +308,8 @@ impl<N: Dispatch> Connection<N> {
         refused
     }
 
-    fn decode(&self, frame: Bytes) -> Result<Decoded, ConnectionError> {
+    fn decode(&self, frame: Bytes, received: Instant) -> Result<Decoded, ConnectionError> {
+        let size_bytes = LENGTH_BYTES + frame.len();
         let mut reader = Reader::new(frame);
         let (api_key, header) = decode_request_header(&mut reader).map_err(ConnectionError::Header)?;
         let (version, correlation_id) = (header.request_api_version, header.correlation_id);
@@ -313,33 +317,47 @@ impl<N: Dispatch> Connection<N> {
             api_key,
             version,
             correlation_id,
+            client_id: header.client_id.clone().unwrap_or_default(),
+            size_bytes,
+            received,
         };
-        let unsupported = ConnectionError::Unsupported { api_key, version };
+        let unsupported = || {
+            self.count_unanswered(&asked, ErrorCode::UnsupportedVersion);
+            ConnectionError::Unsupported { api_key, version }
+        };
         let Some(range) = self.node.api_versions().iter().find(|range| range.api_key == api_key) else {
-            return Err(unsupported);
+            return Err(unsupported());
         };
         if !range.served.contains(&version) {
             if api_key != ApiKey::ApiVersions {
-                return Err(unsupported);
+                return Err(unsupported());
             }
             let refusal = unsupported_api_versions(range.advertised.clone().into_inner());
             asked.version = 0;
             return Ok(Decoded::Refused(asked, Answer::now(refusal)));
         }
-        let request = Request::decode(api_key, version, &mut reader).map_err(|source| ConnectionError::Body {
-            api_key,
-            version,
-            source,
+        let request = Request::decode(api_key, version, &mut reader).map_err(|source| {
+            self.count_unanswered(&asked, ErrorCode::InvalidRequest);
+            ConnectionError::Body {
+                api_key,
+                version,
+                source,
+            }
         })?;
         let context = RequestContext {
             principal: Principal::anonymous(),
-            listener: self.listener.clone(),
+            listener: self.metrics.listener().clone(),
             client_id: header.client_id,
             client_address: self.client_address,
             correlation_id,
             api_version: version,
         };
         Ok(Decoded::Request(asked, context, request))
+    }
+
+    fn count_unanswered(&self, asked: &RequestIdentity, error: ErrorCode) {
+        self.metrics.refused(asked, &[error.code()], asked.received);
+        self.metrics.completed(asked, 0, asked.received);
     }
 
     /// Waits until a request has completed or deferred its response, and sends earlier responses in the meantime.
@@ -354,7 +372,7 @@ impl<N: Dispatch> Connection<N> {
             tokio::select! {
                 biased;
                 first_half = &mut started => return Ok(Some(first_half)),
-                outgoing = self.answers.take_ready(), if !self.answers.is_empty() => {
+                outgoing = self.answers.take_ready(&self.metrics), if !self.answers.is_empty() => {
                     if !self.send(outgoing).await? {
                         return Ok(None);
                     }
@@ -392,7 +410,7 @@ impl<N: Dispatch> Connection<N> {
 /// the client can retry (KIP-511).
 fn unsupported_api_versions((min_version, max_version): (i16, i16)) -> ApiVersionsResponse {
     ApiVersionsResponse {
-        error_code: model::ErrorCode::UnsupportedVersion.code(),
+        error_code: ErrorCode::UnsupportedVersion.code(),
         api_keys: vec![ApiVersion {
             api_key: ApiKey::ApiVersions.code(),
             min_version,

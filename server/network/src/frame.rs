@@ -29,7 +29,7 @@ const ROOM_BYTES_MIN: usize = 4 * 1024;
 const RESERVE_BYTES_MAX: usize = 1024 * 1024;
 /// How many pieces one vectored write hands to the kernel.
 const WRITE_SLICES_MAX: usize = 128;
-const LENGTH_BYTES: usize = 4;
+pub(crate) const LENGTH_BYTES: usize = 4;
 
 /// Why no further frame can be read.
 #[derive(Debug, thiserror::Error)]

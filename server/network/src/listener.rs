@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use crate::admission::{Admission, ConnectionQuotas};
 use crate::connection::{Connection, ConnectionLimits};
 use crate::dispatch::Dispatch;
+use crate::metrics::ListenerMetrics;
 
 /// The delay after a failed accept, for example when file descriptors run out.
 const ACCEPT_RETRY_WAIT: Duration = Duration::from_millis(100);
@@ -53,7 +54,7 @@ pub struct BindError {
 
 /// A bound socket that accepts no connection yet.
 pub struct Listener {
-    name: Arc<str>,
+    metrics: ListenerMetrics,
     sockets: Vec<TcpListener>,
     limits: ConnectionLimits,
     admission: Admission,
@@ -89,7 +90,7 @@ impl Listener {
             return Err(error(io::ErrorKind::AddrNotAvailable.into()));
         }
         Ok(Listener {
-            name: name.into(),
+            metrics: ListenerMetrics::new(name),
             sockets,
             limits: limits.connection,
             admission: Admission::new(limits.quotas),
@@ -102,9 +103,15 @@ impl Listener {
         self.admission.clone()
     }
 
+    /// The handle through which the counts can be read while the listener runs.
+    #[must_use]
+    pub fn metrics(&self) -> ListenerMetrics {
+        self.metrics.clone()
+    }
+
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.name
+        self.metrics.name()
     }
 
     /// Returns the first bound address. If port 0 was requested, it has the port that the system assigned.
@@ -121,7 +128,7 @@ impl Listener {
     /// Serves connections until `stop` becomes true, then closes them. Pending produce responses are sent first.
     pub async fn serve<N: Dispatch>(self, node: Arc<N>, stop: watch::Receiver<bool>) {
         let Listener {
-            name,
+            metrics,
             sockets,
             limits,
             admission,
@@ -130,7 +137,7 @@ impl Listener {
         for socket in sockets {
             acceptors.spawn(accept(
                 socket,
-                name.clone(),
+                metrics.clone(),
                 limits.clone(),
                 node.clone(),
                 admission.clone(),
@@ -138,19 +145,19 @@ impl Listener {
             ));
         }
         while acceptors.join_next().await.is_some() {}
-        info!(listener = %name, "listener stopped");
+        info!(listener = %metrics.name(), "listener stopped");
     }
 }
 
 async fn accept<N: Dispatch>(
     socket: TcpListener,
-    name: Arc<str>,
+    metrics: ListenerMetrics,
     limits: ConnectionLimits,
     node: Arc<N>,
     admission: Admission,
     mut stop: watch::Receiver<bool>,
 ) {
-    let mut connections = JoinSet::new();
+    let (name, mut connections) = (metrics.name(), JoinSet::new());
     loop {
         tokio::select! {
             () = stopped(&mut stop) => break,
@@ -174,8 +181,7 @@ async fn accept<N: Dispatch>(
                     }
                     let mut stop = stop.clone();
                     let stop = async move { stopped(&mut stop).await };
-                    let (node, name, limits) = (node.clone(), name.clone(), limits.clone());
-                    let connection = Connection::new(node, name, client, stream, limits, stop);
+                    let connection = Connection::new(node.clone(), &metrics, client, stream, limits.clone(), stop);
                     connections.spawn(async move {
                         connection.run().await;
                         drop(permit);

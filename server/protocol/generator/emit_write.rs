@@ -108,6 +108,10 @@ fn write_field(out: &mut Source, context: &Context<'_>, field: &Field, present: 
     let place = format!("self.{}", identifier(&field.name));
     let path = context.path(field);
     let flexible = if field.never_flexible { "false" } else { "flexible" };
+    if field.name == "ErrorCode" || field.name == "PartitionErrorCode" {
+        out.line(format!("writer.error_code({place});"));
+        return;
+    }
     if !context.is_nullable(field) {
         let place = format!("&{place}");
         out.line(format!("{};", write_value(&field.kind, &place, flexible, &path)));

@@ -17,6 +17,7 @@ pub struct Writer {
     /// Shared segments, each with its insertion position in `buffer`.
     inserted: Vec<(usize, Bytes)>,
     inserted_bytes: usize,
+    error_codes: Vec<i16>,
 }
 
 impl Writer {
@@ -26,6 +27,7 @@ impl Writer {
             buffer: Vec::new(),
             inserted: Vec::new(),
             inserted_bytes: 0,
+            error_codes: Vec::new(),
         }
     }
 
@@ -47,6 +49,12 @@ impl Writer {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// The error codes that were written at any level of the message, except 0.
+    #[must_use]
+    pub fn error_codes(&self) -> &[i16] {
+        &self.error_codes
     }
 
     /// The segments in order, none empty.
@@ -129,6 +137,13 @@ impl Writer {
 impl Writer {
     pub(crate) fn fixed(&mut self, value: &impl Fixed) {
         value.write(&mut self.buffer);
+    }
+
+    pub(crate) fn error_code(&mut self, code: i16) {
+        self.i16(code);
+        if code != 0 {
+            self.error_codes.push(code);
+        }
     }
 
     pub(crate) fn text(&mut self, value: &Text, flexible: bool, field: &'static str) -> Result<(), EncodeError> {

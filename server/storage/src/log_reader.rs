@@ -90,6 +90,7 @@ pub struct Read {
     pub first_offset: Offset,
     /// The offset after the last batch, or the requested offset if there is none.
     pub next_offset: Offset,
+    pub record_count: u64,
 }
 
 /// The failure of one read attempt.
@@ -349,6 +350,7 @@ impl<D: Disk> LogReader<D> {
             bytes: Bytes::new(),
             first_offset: from,
             next_offset: from,
+            record_count: 0,
         };
         let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
         if from < log_start_offset || from > log_end_offset {
@@ -410,6 +412,7 @@ impl<D: Disk> LogReader<D> {
             bytes: Bytes::new(),
             first_offset: request.from,
             next_offset: request.from,
+            record_count: 0,
         };
         let needed = first.header.size_bytes();
         let is_beyond = first.header.last_offset() >= up_to;
@@ -445,7 +448,7 @@ impl<D: Disk> LogReader<D> {
             Some(cursor) => segment.is_placed(cursor, header).map_err(ReadError::from),
             None => Ok(true),
         };
-        let (mut size, mut next_offset) = (0, request.from);
+        let (mut size, mut next_offset, mut record_count) = (0, request.from, 0);
         loop {
             match Batch::split_first(rest) {
                 Ok((batch, _)) if batch.header.last_offset() >= up_to => break,
@@ -457,6 +460,7 @@ impl<D: Disk> LogReader<D> {
                         && batch.check_crc().is_ok() =>
                 {
                     size += batch.bytes().len();
+                    record_count += u64::from(batch.header.record_count.unsigned_abs());
                     next_offset = batch.header.next_offset();
                     rest = after;
                 }
@@ -470,6 +474,7 @@ impl<D: Disk> LogReader<D> {
             bytes: bytes.slice(..size),
             first_offset: first.header.first_offset(),
             next_offset,
+            record_count,
         }))
     }
 

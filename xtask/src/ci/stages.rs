@@ -85,6 +85,7 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("stop", 300, &["tests/acceptance/stop.py"]),
     Stage::black_box("fsync-order", 300, &["tests/acceptance/fsync-order.py"]),
     Stage::black_box("proxies", 300, &["tests/acceptance/proxies.py"]),
+    Stage::black_box("monitoring", 300, &["tests/acceptance/monitoring.py"]),
     Stage::black_box(
         "simulator",
         600,

@@ -15,6 +15,7 @@ mod source;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
@@ -49,6 +50,8 @@ struct Wanted {
     last_epoch: Option<LeaderEpoch>,
     bytes_max: usize,
     partition: Result<Arc<Partition>, Refusal>,
+    /// The records that the latest read has found.
+    record_count: AtomicU64,
 }
 
 /// A fetch in progress, with the state needed to read the partitions again.
@@ -120,6 +123,7 @@ async fn answer(
             if found.refused {
                 leader_hints::add_to_fetch(broker, context, &mut found.response);
             }
+            fetch.count(&found.response);
             return Ok(found.response);
         }
         // At the deadline, the next read returns whatever is available.
@@ -165,6 +169,7 @@ impl Fetch {
                     leader_epoch: LeaderEpoch::from_wire(asked.current_leader_epoch),
                     last_epoch: LeaderEpoch::from_wire(asked.last_fetched_epoch),
                     partition: broker.replica(key, asked.partition),
+                    record_count: AtomicU64::new(0),
                 })
                 .collect();
             topics.push((topic, wanted));
@@ -183,6 +188,21 @@ impl Fetch {
             .iter()
             .flat_map(|(_, wanted)| wanted)
             .filter_map(|wanted| wanted.partition.as_ref().ok())
+    }
+
+    /// Adds the response of the latest read to the metrics of its topics.
+    fn count(&self, response: &FetchResponse) {
+        for ((_, wanted), topic) in self.topics.iter().zip(&response.responses) {
+            for (wanted, data) in wanted.iter().zip(&topic.partitions) {
+                if let (Ok(partition), Some(records)) = (&wanted.partition, &data.records)
+                    && !records.is_empty()
+                    && !self.reader.is_repairing()
+                {
+                    let count = wanted.record_count.load(Ordering::Relaxed);
+                    partition.traffic.count_read(count, records.len() as u64);
+                }
+            }
+        }
     }
 
     fn look(&self, wait: Wait) -> Found {
@@ -250,6 +270,7 @@ impl Fetch {
                 (Slice::empty(ends), refusal.code)
             }
         };
+        wanted.record_count.store(slice.record_count, Ordering::Relaxed);
         found.bytes += slice.records.len();
         found.on_disk |= slice.on_disk;
         found.has_more |= slice.has_more;

@@ -23,6 +23,7 @@ use storage::{Disk, LogOptions, LogReader, PartitionLog};
 use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
+use super::traffic::Traffic;
 use super::{LogDisk, Queues, sync_threads};
 use crate::cleaning_state::CleaningState;
 pub(crate) use reading::{FoundOffset, Slice};
@@ -106,6 +107,7 @@ pub(crate) struct Partition {
     assignment: ArcSwap<PartitionState>,
     throttles: ArcSwap<Throttles>,
     appended_bytes: AtomicU64,
+    pub(crate) traffic: Traffic,
     /// The partition was deleted, or the node is shutting down.
     closed: AtomicBool,
     deleted: AtomicBool,
@@ -148,6 +150,7 @@ impl Partition {
             assignment: ArcSwap::from_pointee(replica.state().clone()),
             throttles: ArcSwap::default(),
             appended_bytes: AtomicU64::new(0),
+            traffic: Traffic::default(),
             deleted: AtomicBool::new(false),
             unlinked: AtomicBool::new(false),
             closed: AtomicBool::new(false),

@@ -108,9 +108,11 @@ impl NodePlugins {
         {
             warn!(plugin = %status.deployed.name, fault = fault.code, detail = fault.detail, "processor gives incomplete results");
             let message = format!("the processor {}. {} {}", fault.condition, fault.detail, fault.remedy);
+            // By this field, the merged log takes the entry from only one broker.
+            let fields = vec![("processor_fault".to_owned(), fault.code.to_owned())];
             processor
                 .logs
-                .push(now, PartitionIndex::new(0), Level::Warn, message, Vec::new());
+                .push(now, PartitionIndex::new(0), Level::Warn, message, fields);
         }
         *logged = faults.iter().map(|it| it.code).collect();
         (status, faults)

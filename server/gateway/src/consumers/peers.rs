@@ -1,4 +1,4 @@
-//! Finds the node that runs a consumer, and forwards HTTP requests to it.
+//! Finds the node that runs a consumer, and forwards HTTP requests to it. Also asks all nodes for their processor logs.
 //!
 //! An address comes only from the metadata and the configuration of a live broker. A request can at most name a broker
 //! id. The receiver checks [`FORWARDED_TO`] and never forwards again.
@@ -128,6 +128,20 @@ impl Peers {
             }
         }
         Ok(outcome)
+    }
+
+    /// Sends a request to each of the other brokers, and waits for all answers.
+    pub(crate) async fn ask_all(
+        &self,
+        request: impl Fn(BrokerId) -> Request<Bytes>,
+        wait: Duration,
+    ) -> Result<Vec<(BrokerId, Forwarded)>, Problem> {
+        let mut asked = JoinSet::new();
+        for node in self.others().await? {
+            let (peers, request) = (self.clone(), request(node.id));
+            asked.spawn(async move { (node.id, peers.send(&node, request, wait).await) });
+        }
+        Ok(asked.join_all().await)
     }
 
     pub(crate) async fn forward(&self, broker: BrokerId, request: Request<Bytes>) -> Result<Forwarded, Problem> {

@@ -1,18 +1,18 @@
-//! Processor and plugin metrics in the Prometheus text format.
+//! Processor and plugin metrics.
 //!
 //! Names chosen by a plugin appear only as label values or as sanitized, prefixed label names. A plugin therefore
 //! cannot make the output invalid.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
 use model::BrokerId;
 use plugin::RunningPlugins;
 use plugin::measurements::{Measurement, SeriesName};
-use plugin::running::ProcessorStatus;
+use plugin::running::{ProcessorStatus, TaskStatus};
 
-use super::{as_f64, describe, escaped, line};
-use crate::coders::{Coders, Measured};
+use super::Figure;
+use crate::coders::Coders;
+use crate::gateway::now;
 use crate::routes::{TaskState, lag};
 
 /// Maximum processors exported.
@@ -22,247 +22,175 @@ const MEASUREMENTS_MAX: usize = 5000;
 /// Prefix for label names chosen by a plugin.
 const OWN_LABEL: &str = "label_";
 
-/// A metric family with one value per processor.
-type Family = (&'static str, &'static str, &'static str, fn(&ProcessorStatus) -> i64);
+/// A counter that is summed over the tasks of a processor.
+type TaskCounter = (&'static str, &'static str, fn(&TaskStatus) -> u64);
 
-const FAMILIES: [Family; 9] = [
-    (
-        "millstream_processor_waiting_records",
-        "gauge",
-        "Stream records of a join that may still find a partner.",
-        |status| sum(status, |task| task.tally.counts.waiting),
-    ),
-    (
-        "millstream_processor_lag_records",
-        "gauge",
-        "Input lag in offsets, summed over the tasks on this node.",
-        |status| status.tasks.iter().filter_map(lag).sum(),
-    ),
+const TASK_COUNTERS: [TaskCounter; 7] = [
     (
         "millstream_processor_processed_total",
-        "counter",
         "Input rows processed by the tasks on this node.",
-        |status| sum(status, |task| task.processed),
+        |task| task.processed,
     ),
     (
         "millstream_processor_late_total",
-        "counter",
         "Late records. A record counts once for each of its windows that was already closed.",
-        |status| sum(status, |task| task.late),
+        |task| task.late,
     ),
     (
         "millstream_processor_rejected_total",
-        "counter",
         "Input records and results sent to the dead-letter topic.",
-        |status| sum(status, |task| task.rejected),
+        |task| task.rejected,
     ),
     (
         "millstream_processor_future_rows_total",
-        "counter",
         "Rows rejected because their event time was too far in the future.",
-        |status| sum(status, |task| task.future_rows),
+        |task| task.future_rows,
     ),
     (
         "millstream_processor_null_keys_total",
-        "counter",
         "Records without a key.",
-        |status| sum(status, |task| task.null_keys),
+        |task| task.null_keys,
     ),
     (
         "millstream_processor_guest_calls_total",
-        "counter",
         "Calls into the module since its tasks started.",
-        |status| sum(status, |task| task.guest_calls),
+        |task| task.guest_calls,
     ),
     (
         "millstream_processor_traps_total",
-        "counter",
         "Module calls that trapped since the tasks started.",
-        |status| sum(status, |task| task.traps),
+        |task| task.traps,
     ),
 ];
 
-fn sum(status: &ProcessorStatus, of: fn(&plugin::running::TaskStatus) -> u64) -> i64 {
-    let sum = status.tasks.iter().map(of).fold(0u64, u64::saturating_add);
-    i64::try_from(sum).unwrap_or(i64::MAX)
-}
+/// The labels that name the owner of a plugin's series, and the series.
+type Owned = (Vec<(&'static str, String)>, Vec<(SeriesName, Measurement)>);
 
-/// Writes all processor and plugin metrics.
-pub(crate) fn write(text: &mut String, plugins: &dyn RunningPlugins, coders: &Coders, broker: Option<BrokerId>) {
+/// All processor and plugin metrics.
+pub(super) fn figures(plugins: &dyn RunningPlugins, coders: &Coders, broker: Option<BrokerId>) -> Vec<Figure> {
+    let (mut figures, mut measured) = (Vec::new(), Vec::<Owned>::new());
     let deployed = plugins.processors();
     let names = deployed.iter().take(PROCESSORS_MAX).map(|deployed| &deployed.name);
-    let mut statuses: Vec<ProcessorStatus> = names.filter_map(|name| plugins.status(name)).collect();
-    // Each broker exports its own tasks, so that a sum over the cluster counts none twice.
-    for status in &mut statuses {
+    for mut status in names.filter_map(|name| plugins.status(name)) {
+        let processor = status.deployed.name.to_string();
+        figures.extend(status.faults(now()).iter().map(|fault| {
+            let help = "1 while a processor has the fault.";
+            let figure = Figure::gauge("millstream_cluster_processor_fault", help, 1.0);
+            figure.with("processor", &processor).with("code", fault.code)
+        }));
+        // Each broker exports its own tasks, so that a sum over the cluster counts none twice.
         status.tasks.retain(|task| Some(task.broker) == broker);
+        figures.extend(of_tasks(&processor, &status));
+        let series = plugins.measurements(&status.deployed.name).map(|it| it.series());
+        measured.push((vec![("processor", processor)], series.unwrap_or_default()));
     }
-    write_statuses(text, &statuses);
-    let mut measured: Vec<(String, Vec<(SeriesName, Measurement)>)> = Vec::new();
-    for status in &statuses {
-        let name = &status.deployed.name;
-        let series = plugins.measurements(name).map(|measurements| measurements.series());
+    for ((topic, role), series) in coders.measured() {
         measured.push((
-            format!("processor=\"{}\"", escaped(name.as_str())),
-            series.unwrap_or_default(),
+            vec![("topic", topic.to_string()), ("role", role.name().to_owned())],
+            series,
         ));
     }
-    measured.extend(coders.measured().into_iter().map(of_topic));
-    write_measured(text, &measured);
+    figures.extend(of_plugins(&measured));
+    figures
 }
 
-fn of_topic(((topic, role), series): Measured) -> (String, Vec<(SeriesName, Measurement)>) {
-    let labels = format!("topic=\"{}\",role=\"{}\"", escaped(topic.as_str()), role.name());
-    (labels, series)
+fn of_tasks(processor: &str, status: &ProcessorStatus) -> Vec<Figure> {
+    let counts = status.records();
+    let mut figures = vec![
+        Figure::gauge(
+            "millstream_processor_waiting_records",
+            "Stream records of a join that may still find a partner.",
+            counts.waiting as f64,
+        )
+        .with("processor", processor),
+        Figure::gauge(
+            "millstream_processor_lag_records",
+            "Input lag in offsets, summed over the tasks on this node.",
+            status.tasks.iter().filter_map(lag).sum::<i64>() as f64,
+        )
+        .with("processor", processor),
+    ];
+    for (name, help, count) in TASK_COUNTERS {
+        let sum = status.tasks.iter().map(count).fold(0, u64::saturating_add);
+        figures.push(Figure::counter(name, help, sum).with("processor", processor));
+    }
+    for (outcome, count) in [
+        ("used", counts.used),
+        ("filtered", counts.filtered),
+        ("unmatched", counts.unmatched),
+        ("late", counts.late),
+        ("rejected", counts.rejected),
+        ("without_key", counts.without_key),
+        ("deleted_unread", counts.deleted_unread),
+    ] {
+        let help = "Input records by what has become of them.";
+        let figure = Figure::counter("millstream_processor_records_total", help, count);
+        figures.push(figure.with("processor", processor).with("outcome", outcome));
+    }
+    let mut states: BTreeMap<TaskState, u32> = BTreeMap::new();
+    for task in &status.tasks {
+        *states.entry(TaskState::of(task)).or_default() += 1;
+    }
+    for (state, count) in states {
+        let figure = Figure::gauge(
+            "millstream_processor_tasks",
+            "Tasks on this node by state.",
+            count.into(),
+        );
+        figures.push(figure.with("processor", processor).with("state", state.name()));
+    }
+    figures
 }
 
-fn write_statuses(text: &mut String, statuses: &[ProcessorStatus]) {
-    if statuses.is_empty() {
-        return;
-    }
-    for (name, kind, help, value) in FAMILIES {
-        describe(text, name, kind, help);
-        for status in statuses {
-            let processor = escaped(status.deployed.name.as_str());
-            line(
-                text,
-                &format!("{name}{{processor=\"{processor}\"}}"),
-                as_f64(value(status)),
-            );
-        }
-    }
-    let name = "millstream_processor_records_total";
-    describe(text, name, "counter", "Input records by what has become of them.");
-    for status in statuses {
-        let (processor, counts) = (escaped(status.deployed.name.as_str()), status.records());
-        for (outcome, count) in [
-            ("used", counts.used),
-            ("filtered", counts.filtered),
-            ("unmatched", counts.unmatched),
-            ("late", counts.late),
-            ("rejected", counts.rejected),
-            ("without_key", counts.without_key),
-            ("deleted_unread", counts.deleted_unread),
-        ] {
-            let _ = writeln!(
-                text,
-                "{name}{{processor=\"{processor}\",outcome=\"{outcome}\"}} {count}"
-            );
-        }
-    }
-    let name = "millstream_processor_tasks";
-    describe(text, name, "gauge", "Tasks on this node by state.");
-    for status in statuses {
-        let processor = escaped(status.deployed.name.as_str());
-        let mut counts: BTreeMap<TaskState, i64> = BTreeMap::new();
-        for task in &status.tasks {
-            *counts.entry(TaskState::of(task)).or_default() += 1;
-        }
-        for (state, count) in counts {
-            let labels = format!("processor=\"{processor}\",state=\"{}\"", state.name());
-            line(text, &format!("{name}{{{labels}}}"), as_f64(count));
-        }
-    }
-}
-
-/// Groups lines by metric family.
-#[derive(Default)]
-struct Families {
-    counts: String,
-    gauges: String,
-    summaries: String,
-}
-
-fn write_measured(text: &mut String, measured: &[(String, Vec<(SeriesName, Measurement)>)]) {
-    let mut families = Families::default();
-    let mut seen = BTreeSet::new();
+fn of_plugins(measured: &[Owned]) -> Vec<Figure> {
+    let (mut figures, mut seen) = (Vec::new(), BTreeSet::new());
     let series = measured
         .iter()
         .flat_map(|(owner, series)| series.iter().map(move |series| (owner, series)));
     for (owner, ((name, own), measurement)) in series.take(MEASUREMENTS_MAX) {
-        let labels = labels(owner, name, own);
-        // Sanitizing can make two series identical, and a duplicate would make the output invalid.
-        let kind = match measurement {
-            Measurement::Count(_) => 'c',
-            Measurement::Gauge(_) => 'g',
-            Measurement::Summary { .. } => 's',
+        let (kind, figure) = match *measurement {
+            Measurement::Count(count) => (
+                'c',
+                Figure::counter("millstream_plugin_count_total", "Counters reported by plugins.", count),
+            ),
+            Measurement::Gauge(value) => (
+                'g',
+                Figure::gauge("millstream_plugin_gauge", "Gauges reported by plugins.", value),
+            ),
+            Measurement::Summary { count, sum } => (
+                's',
+                Figure::summary(
+                    "millstream_plugin_summary",
+                    "Summaries reported by plugins.",
+                    count,
+                    sum,
+                ),
+            ),
         };
-        if !seen.insert((kind, labels.clone())) {
-            continue;
-        }
-        match measurement {
-            Measurement::Count(count) => {
-                let _ = writeln!(families.counts, "millstream_plugin_count_total{{{labels}}} {count}");
-            }
-            Measurement::Gauge(value) => {
-                let _ = writeln!(
-                    families.gauges,
-                    "millstream_plugin_gauge{{{labels}}} {}",
-                    number(*value)
-                );
-            }
-            Measurement::Summary { count, sum } => {
-                let name = "millstream_plugin_summary";
-                let _ = writeln!(families.summaries, "{name}_sum{{{labels}}} {}", number(*sum));
-                let _ = writeln!(families.summaries, "{name}_count{{{labels}}} {count}");
-            }
+        let own = own_labels(own);
+        // Sanitizing can make two series identical, and a duplicate would make the output invalid.
+        if seen.insert((kind, owner, name, own.clone())) {
+            let figure = owner.iter().fold(figure, |it, (label, value)| it.with(label, value));
+            let figure = figure.with("name", name);
+            figures.push(own.iter().fold(figure, |it, (label, value)| it.with(label, value)));
         }
     }
-    for (name, kind, help, lines) in [
-        (
-            "millstream_plugin_count_total",
-            "counter",
-            "Counters reported by plugins.",
-            families.counts,
-        ),
-        (
-            "millstream_plugin_gauge",
-            "gauge",
-            "Gauges reported by plugins.",
-            families.gauges,
-        ),
-        (
-            "millstream_plugin_summary",
-            "summary",
-            "Summaries reported by plugins.",
-            families.summaries,
-        ),
-    ] {
-        if !lines.is_empty() {
-            describe(text, name, kind, help);
-            text.push_str(&lines);
-        }
-    }
+    figures
 }
 
-fn labels(owner: &str, name: &str, own: &[(String, String)]) -> String {
-    let mut labels = format!("{owner},name=\"{}\"", escaped(name));
-    let mut used = BTreeSet::new();
+fn own_labels(own: &[(String, String)]) -> BTreeMap<String, &str> {
+    let mut labels = BTreeMap::new();
     for (label, value) in own {
-        let fit: String = label
-            .chars()
-            .map(|letter| if letter.is_ascii_alphanumeric() { letter } else { '_' })
-            .collect();
-        if used.insert(fit.clone()) {
-            let _ = write!(labels, ",{OWN_LABEL}{fit}=\"{}\"", escaped(value));
-        }
+        let fit = label.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
+        labels.entry(format!("{OWN_LABEL}{fit}")).or_insert(value.as_str());
     }
     labels
-}
-
-/// Formats a number with Prometheus' spelling of infinity.
-fn number(value: f64) -> String {
-    if value == f64::INFINITY {
-        "+Inf".to_owned()
-    } else if value == f64::NEG_INFINITY {
-        "-Inf".to_owned()
-    } else {
-        value.to_string()
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::tests::lines;
 
     fn series(name: &str, labels: &[(&str, &str)], measurement: Measurement) -> (SeriesName, Measurement) {
         let labels = labels
@@ -271,40 +199,32 @@ mod tests {
         ((name.to_owned(), labels.collect()), measurement)
     }
 
+    fn shown(series: Vec<(SeriesName, Measurement)>) -> Vec<String> {
+        lines(of_plugins(&[(vec![("processor", "p".to_owned())], series)]))
+    }
+
     #[test]
     fn whatever_a_plugin_calls_its_series_the_page_can_be_read() {
-        let measured = [(
-            "processor=\"p\"".to_owned(),
-            vec![
-                series("rows\n\"x\"", &[("a b", "1\\"), ("a-b", "2")], Measurement::Count(3)),
-                series("heat", &[], Measurement::Gauge(f64::INFINITY)),
-                series("size", &[], Measurement::Summary { count: 2, sum: 3.5 }),
-            ],
-        )];
-        let mut text = String::new();
-        write_measured(&mut text, &measured);
+        let lines = shown(vec![
+            series("rows\n\"x\"", &[("a b", "1\\"), ("a-b", "2")], Measurement::Count(3)),
+            series("heat", &[], Measurement::Gauge(f64::INFINITY)),
+            series("size", &[], Measurement::Summary { count: 2, sum: 3.5 }),
+        ]);
         let expected = [
             r#"millstream_plugin_count_total{processor="p",name="rows\n\"x\"",label_a_b="1\\"} 3"#,
-            r#"millstream_plugin_gauge{processor="p",name="heat"} +Inf"#,
+            r#"millstream_plugin_gauge{processor="p",name="heat"} inf"#,
             r#"millstream_plugin_summary_sum{processor="p",name="size"} 3.5"#,
             r#"millstream_plugin_summary_count{processor="p",name="size"} 2"#,
         ];
-        let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(lines, expected);
-        assert_eq!(text.matches("# TYPE ").count(), 3);
     }
 
     #[test]
     fn series_that_become_the_same_are_shown_once() {
-        let measured = [(
-            "processor=\"p\"".to_owned(),
-            vec![
-                series("rows", &[("a-b", "1")], Measurement::Count(3)),
-                series("rows", &[("a.b", "1")], Measurement::Count(4)),
-            ],
-        )];
-        let mut text = String::new();
-        write_measured(&mut text, &measured);
-        assert_eq!(text.lines().filter(|line| !line.starts_with('#')).count(), 1);
+        let lines = shown(vec![
+            series("rows", &[("a-b", "1")], Measurement::Count(3)),
+            series("rows", &[("a.b", "1")], Measurement::Count(4)),
+        ]);
+        assert_eq!(lines.len(), 1);
     }
 }

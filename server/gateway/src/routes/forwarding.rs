@@ -156,7 +156,7 @@ fn only(headers: &HeaderMap, names: &[HeaderName]) -> HeaderMap {
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-fn misdirected() -> Problem {
+pub(super) fn misdirected() -> Problem {
     Problem::new(
         StatusCode::MISDIRECTED_REQUEST,
         "misdirected",

@@ -2,9 +2,10 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderName, StatusCode};
 use serde::Serialize;
+use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
 use crate::gateway::Gateway;
@@ -87,6 +88,10 @@ pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health
     operation_id = "metrics",
     responses((status = 200, description = "Metrics", body = String, content_type = "text/plain"))
 )]
-pub(crate) async fn metrics(State(gateway): State<Gateway>) -> ([(HeaderName, &'static str); 1], String) {
-    ([(CONTENT_TYPE, PROMETHEUS_TEXT)], Metrics::page(&gateway))
+pub(crate) async fn metrics(
+    State(gateway): State<Gateway>,
+) -> Result<([(HeaderName, &'static str); 1], String), Problem> {
+    let page = spawn_blocking(move || Metrics::page(&gateway)).await;
+    let page = page.map_err(|error| Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    Ok(([(CONTENT_TYPE, PROMETHEUS_TEXT)], page))
 }

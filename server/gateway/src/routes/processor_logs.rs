@@ -1,4 +1,4 @@
-//! `GET /api/v1/processors/{name}/logs`: returns a processor's log on this node as a page or an event stream.
+//! `GET /api/v1/processors/{name}/logs`: returns a processor's log from all brokers as a page or an event stream.
 //!
 //! ```text
 //!   id: 42                   the sequence to resume from
@@ -6,7 +6,7 @@
 //!   data: {"sequence":41,…}
 //! ```
 //!
-//! Sequence numbers reset when the node restarts. A position past the newest entry is assumed to predate a restart, so
+//! Sequence numbers belong to the node that answers, and reset when it restarts. A position past the newest entry is assumed to predate a restart, so
 //! reading starts from the oldest entry.
 
 use std::convert::Infallible;
@@ -19,6 +19,7 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream::unfold;
+use model::BrokerId;
 use plugin::ProcessorName;
 use plugin::logs::{KEPT_ENTRIES_MAX, LogEntry, Logs};
 use serde::{Deserialize, Serialize};
@@ -27,10 +28,13 @@ use tokio::time::{Instant, sleep};
 use utoipa::{IntoParams, ToSchema};
 
 use super::consume::{last_event_id, wants_stream};
+use super::forwarding::misdirected;
 use super::parameters::{NamedProcessor, Parameters, checked_limit};
 use super::processors::unknown;
 use super::stream::{event_headers, write_event};
+use crate::consumers::FORWARDED_TO;
 use crate::gateway::Gateway;
+use crate::merged_logs::MergedLogs;
 use crate::problem::{Document, Problem};
 use crate::server::stopped;
 use crate::stream_permit::StreamPermit;
@@ -39,6 +43,10 @@ const LIMIT_DEFAULT: usize = 200;
 const LIMIT_MAX: usize = KEPT_ENTRIES_MAX;
 /// Interval between checks for new entries.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The same in a cluster, where each check asks all brokers.
+const CLUSTER_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// What an entry takes in memory, apart from its texts.
+const ENTRY_BYTES: usize = 64;
 /// Idle time after which a ping is sent.
 const PING_AFTER: Duration = Duration::from_secs(15);
 
@@ -56,25 +64,31 @@ pub(crate) struct LogParameters {
 }
 
 /// Log entries, oldest first.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub(crate) struct LogEntries {
-    /// The broker that answered. The entries come only from tasks that run or ran there.
+    /// The broker that answered, if the entries come only from there.
     #[serde(skip_serializing_if = "Option::is_none")]
-    broker: Option<i32>,
-    entries: Vec<ProcessorLogEntry>,
+    pub(crate) broker: Option<i32>,
+    /// The live brokers that did not answer. Their newest entries are missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) missing_brokers: Vec<i32>,
+    pub(crate) entries: Vec<ProcessorLogEntry>,
     /// The number of entries dropped by the rate limit.
-    left_out: u64,
-    /// The `from` value for the next request.
-    next: u64,
+    pub(crate) left_out: u64,
+    /// The `from` value for the next request to this node.
+    pub(crate) next: u64,
 }
 
 /// An entry of a processor's log.
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub(crate) struct ProcessorLogEntry {
-    /// The entry's sequence number for this processor on this node. Dropped entries leave gaps.
-    sequence: u64,
+    /// The entry's sequence number for this processor on the node that answers. Dropped entries leave gaps.
+    pub(crate) sequence: u64,
     /// Milliseconds since the Unix epoch.
-    time: i64,
+    pub(crate) time: i64,
+    /// The broker on which the entry was logged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) broker: Option<i32>,
     /// The partition of the task that logged the entry.
     partition: i32,
     level: LogLevel,
@@ -82,7 +96,7 @@ pub(crate) struct ProcessorLogEntry {
     fields: Vec<LogField>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogLevel {
     Trace,
@@ -105,7 +119,7 @@ impl From<plugin::logs::Level> for LogLevel {
 }
 
 /// A structured field of a log entry.
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub(crate) struct LogField {
     name: String,
     value: String,
@@ -117,17 +131,58 @@ impl ProcessorLogEntry {
         ProcessorLogEntry {
             sequence: entry.sequence,
             time: entry.time.millis(),
+            broker: None,
             partition: entry.partition.get(),
             level: entry.level.into(),
             message: entry.message,
             fields: fields.map(|(name, value)| LogField { name, value }).collect(),
         }
     }
+
+    /// Tells the readers of a merged log that it is incomplete.
+    pub(crate) fn of_missing(broker: Option<BrokerId>, time: i64) -> Self {
+        let id = broker.map_or(-1, BrokerId::get);
+        ProcessorLogEntry {
+            sequence: 0,
+            time,
+            broker: Some(id),
+            partition: 0,
+            level: LogLevel::Warn,
+            message: format!("the entries of broker {id} are missing until its HTTP listener answers this node"),
+            fields: Vec::new(),
+        }
+    }
+
+    /// Whether a broker has logged it for a fault of the whole processor.
+    pub(crate) fn is_fault(&self) -> bool {
+        self.fields.iter().any(|field| field.name == "processor_fault")
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        let fields = self.fields.iter().map(|field| field.name.len() + field.value.len());
+        ENTRY_BYTES + self.message.len() + fields.sum::<usize>()
+    }
+}
+
+impl LogEntries {
+    /// All entries of one broker from `from` on, or from its start if `from` is past the newest entry.
+    pub(crate) fn of_broker(logs: &Logs, broker: Option<BrokerId>, from: u64) -> Self {
+        let end = logs.entries(0, 1).pop().map_or(0, |newest| newest.sequence + 1);
+        let from = if from > end { 0 } else { from };
+        let entries = logs.entries(from, KEPT_ENTRIES_MAX);
+        LogEntries {
+            broker: broker.map(BrokerId::get),
+            missing_brokers: Vec::new(),
+            left_out: logs.left_out(),
+            next: entries.last().map_or(from, |last| last.sequence + 1),
+            entries: entries.into_iter().map(ProcessorLogEntry::show).collect(),
+        }
+    }
 }
 
 /// Get a processor's logs
 ///
-/// Returns entries from this node, which keeps the newest ones in memory. With `accept: text/event-stream`, entries are
+/// Returns entries from all brokers, which keep the newest ones in memory. With `accept: text/event-stream`, entries are
 /// streamed as `log` events until the client disconnects. To resume, send the last event id as `Last-Event-ID`.
 #[utoipa::path(
     get,
@@ -154,6 +209,14 @@ pub(crate) async fn logs(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let logs = gateway.plugins.logs(&name).ok_or_else(|| unknown(&name))?;
+    // Another broker asks for this one's part of the log.
+    if let Some(label) = headers.get(FORWARDED_TO) {
+        let own = gateway.client.local_id().ok_or_else(misdirected)?;
+        if *label != gateway.consumers.peers.label(own).await? {
+            return Err(misdirected());
+        }
+        return Ok(Json(LogEntries::of_broker(&logs, Some(own), wanted.from.unwrap_or(0))).into_response());
+    }
     if wants_stream(&headers) {
         if wanted.limit.is_some() {
             return Err(Problem::invalid("`limit` cannot be used with an event stream"));
@@ -165,31 +228,8 @@ pub(crate) async fn logs(
         return open(gateway, name, next);
     }
     let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
-    let entries = match wanted.from {
-        None => logs.entries(0, limit),
-        Some(from) => {
-            let mut entries = logs.entries(beginning(&logs, from), KEPT_ENTRIES_MAX);
-            entries.truncate(limit);
-            entries
-        }
-    };
-    let next = entries
-        .last()
-        .map_or_else(|| beginning(&logs, wanted.from.unwrap_or(0)), |last| last.sequence + 1);
-    let answer = LogEntries {
-        broker: gateway.client.local_id().map(|id| id.get()),
-        entries: entries.into_iter().map(ProcessorLogEntry::show).collect(),
-        left_out: logs.left_out(),
-        next,
-    };
-    Ok(Json(answer).into_response())
-}
-
-/// Returns `from`, or 0 if it is past the newest entry.
-fn beginning(logs: &Logs, from: u64) -> u64 {
-    let newest = logs.entries(0, 1).pop();
-    let end = newest.map_or(0, |newest| newest.sequence + 1);
-    if from > end { 0 } else { from }
+    let page = MergedLogs::read(&gateway, &name, &logs, wanted.from, limit).await?;
+    Ok(Json(page).into_response())
 }
 
 fn last_event(id: Option<&str>) -> Result<u64, Problem> {
@@ -232,17 +272,32 @@ impl Stream {
         }
         let mut text = String::new();
         loop {
-            let Some(logs) = self.gateway.plugins.logs(&self.name) else {
-                self.is_over = true;
-                write_event(&mut text, None, "error", &unknown(&self.name).text());
-                break;
+            let read = async {
+                let logs = self
+                    .gateway
+                    .plugins
+                    .logs(&self.name)
+                    .ok_or_else(|| unknown(&self.name))?;
+                MergedLogs::read(&self.gateway, &self.name, &logs, Some(self.next), KEPT_ENTRIES_MAX).await
             };
-            self.next = beginning(&logs, self.next);
-            for entry in logs.entries(self.next, KEPT_ENTRIES_MAX) {
-                self.next = entry.sequence + 1;
-                let shown = ProcessorLogEntry::show(entry);
-                let data = serde_json::to_string(&shown).expect("an entry is plain data");
-                write_event(&mut text, Some(&self.next.to_string()), "log", &data);
+            let page = tokio::select! {
+                biased;
+                () = stopped(&mut self.stop) => return None,
+                page = read => page,
+            };
+            let page = match page {
+                Ok(page) => page,
+                Err(problem) => {
+                    self.is_over = true;
+                    write_event(&mut text, None, "error", &problem.text());
+                    break;
+                }
+            };
+            self.next = page.next;
+            let interval = page.broker.map_or(CLUSTER_POLL_INTERVAL, |_| POLL_INTERVAL);
+            for entry in page.entries {
+                let data = serde_json::to_string(&entry).expect("an entry is plain data");
+                write_event(&mut text, Some(&(entry.sequence + 1).to_string()), "log", &data);
             }
             if !text.is_empty() {
                 break;
@@ -254,7 +309,7 @@ impl Stream {
             tokio::select! {
                 biased;
                 () = stopped(&mut self.stop) => return None,
-                () = sleep(POLL_INTERVAL) => {}
+                () = sleep(interval) => {}
             }
         }
         self.next_ping = Instant::now() + PING_AFTER;

@@ -61,14 +61,7 @@ impl TestServer {
             plugins: plugins.clone(),
             host: plugins.clone(),
             client: Client::in_process(node.clone(), BrokerId::new(NODE_ID), Options::default()),
-            figures: std::sync::Arc::new(|| {
-                vec![crate::Figure {
-                    name: "millstream_test_total",
-                    help: "Of the test.",
-                    is_counter: true,
-                    value: 7.0,
-                }]
-            }),
+            figures: std::sync::Arc::new(|| vec![crate::Figure::counter("millstream_test_total", "Of the test.", 7)]),
             compaction: std::sync::Arc::new(compaction_of),
             history_file: None,
             build: Build {

@@ -18,8 +18,8 @@ const BROKER: BrokerId = BrokerId::new(1);
 
 /// One broker, on which group `g` reads topic `t`.
 #[derive(Default)]
-struct Script {
-    stats: Stats,
+pub(crate) struct Script {
+    pub(crate) stats: Stats,
     elapsed_ms: i64,
     topic_id: Uuid,
     end: i64,
@@ -37,7 +37,7 @@ fn partition() -> TopicPartition {
 }
 
 impl Script {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut script = Script {
             members: 3,
             free_bytes: 100_000_000_000,
@@ -48,7 +48,7 @@ impl Script {
     }
 
     /// Writes and reads so many records a second.
-    fn run(&mut self, length_ms: i64, written: i64, read: i64) {
+    pub(crate) fn run(&mut self, length_ms: i64, written: i64, read: i64) {
         for _ in 0..length_ms / STEP_MS {
             self.elapsed_ms += STEP_MS;
             self.end += written * STEP_MS / 1000;
@@ -57,7 +57,7 @@ impl Script {
         }
     }
 
-    fn observe(&mut self, sample: &ClusterSample) {
+    pub(crate) fn observe(&mut self, sample: &ClusterSample) {
         let clock = Monotonic::from_millis(self.elapsed_ms as u64);
         self.stats.observe(sample, Some(&[]), START + self.elapsed_ms, clock);
     }
@@ -66,7 +66,7 @@ impl Script {
         self.stats = serde_json::from_slice(&serde_json::to_vec(&self.stats).unwrap()).unwrap();
     }
 
-    fn sample(&self) -> ClusterSample {
+    pub(crate) fn sample(&self) -> ClusterSample {
         let mut sample = ClusterSample::default();
         let disk = LogDirectory {
             path: "/data".into(),

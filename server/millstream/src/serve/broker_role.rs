@@ -147,7 +147,7 @@ impl BrokerRole {
             client,
             plugins: plugins.running(),
             host,
-            figures: figures::of(broker.workers(), quorum),
+            figures: figures::of(broker.workers(), quorum, http.kafka.clone()),
             compaction: figures::compaction(broker.workers()),
             build: http::build(),
             readiness: http.readiness.subscribe(),

@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::Context;
 use gateway::{AllowedHosts, Build, GatewayParts, Limits, ProbeParts, Readiness, Server};
 use metadata::config_keys::BrokerSettings;
+use network::ListenerMetrics;
 use quorum::ControllerHandle;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -29,23 +30,30 @@ pub(super) struct Http {
     pub(super) readiness: watch::Sender<Readiness>,
     /// The source of the metrics, once the quorum node runs.
     pub(super) quorum: Arc<OnceLock<ControllerHandle>>,
+    /// The counts of the node's Kafka listeners.
+    pub(super) kafka: Vec<ListenerMetrics>,
 }
 
 impl Http {
     /// Begins to answer probes.
     pub(super) fn start(
         listeners: Vec<TcpListener>,
+        kafka: Vec<ListenerMetrics>,
         settings: &BrokerSettings,
         allowed_hosts: AllowedHosts,
     ) -> anyhow::Result<Self> {
         let readiness = watch::Sender::new(Readiness::Starting("reading the log directories".to_owned()));
         let (stop, quorum) = (watch::Sender::new(false), Arc::<OnceLock<ControllerHandle>>::default());
-        let source = quorum.clone();
+        let (source, counted) = (quorum.clone(), kafka.clone());
         let parts = ProbeParts {
             is_broker: settings.roles.broker,
             build: build(),
             readiness: readiness.subscribe(),
-            figures: Arc::new(move || source.get().map(figures::quorum).unwrap_or_default()),
+            figures: Arc::new(move || {
+                let mut all = source.get().map(figures::quorum).unwrap_or_default();
+                all.extend(counted.iter().flat_map(figures::of_listener));
+                all
+            }),
             limits: limits(settings),
             allowed_hosts,
         };
@@ -54,6 +62,7 @@ impl Http {
             stop,
             readiness,
             quorum,
+            kafka,
         })
     }
 

@@ -19,6 +19,9 @@ fn asked(correlation_id: i32) -> RequestIdentity {
         api_key: ApiKey::DescribeCluster,
         version: 0,
         correlation_id,
+        client_id: Text::new(),
+        size_bytes: 0,
+        received: Instant::now(),
     }
 }
 
@@ -56,7 +59,8 @@ fn release(sender: oneshot::Sender<Answer>) {
 }
 
 fn take(answers: &mut Answers) -> Poll<Outgoing> {
-    answers.poll_ready(&mut Context::from_waker(Waker::noop()))
+    let metrics = crate::ListenerMetrics::new("TEST").connection(([127, 0, 0, 1], 1).into());
+    answers.poll_ready(&mut Context::from_waker(Waker::noop()), &metrics)
 }
 
 fn taken(answers: &mut Answers) -> Outgoing {

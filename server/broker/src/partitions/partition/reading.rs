@@ -16,6 +16,7 @@ use crate::errors::Refusal;
 /// The fetch result of one partition.
 pub(crate) struct Slice {
     pub(crate) records: Bytes,
+    pub(crate) record_count: u64,
     pub(crate) ends: Option<LogEnds>,
     /// Nothing was read, because the read would have blocked on the disk.
     pub(crate) on_disk: bool,
@@ -27,6 +28,7 @@ impl Slice {
     pub(crate) fn empty(ends: Option<LogEnds>) -> Self {
         Slice {
             records: Bytes::new(),
+            record_count: 0,
             ends,
             on_disk: false,
             has_more: false,
@@ -70,6 +72,7 @@ impl Partition {
         match self.current_log.load().reader.read(request) {
             Ok(read) => Ok(Slice {
                 records: read.bytes,
+                record_count: read.record_count,
                 ends: Some(ends),
                 on_disk: false,
                 has_more: read.next_offset < range.end,

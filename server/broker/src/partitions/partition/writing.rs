@@ -59,14 +59,19 @@ impl Partition {
             Ok(outcomes) => outcomes,
             Err(code) => return refuse_all(code),
         };
-        let mut size = 0;
+        let (mut size, mut new_records, mut new_bytes) = (0, 0, 0);
         let outcomes = outcomes.into_iter().map(|outcome| {
             let (appended, waiter) = outcome?;
             size += appended.size_bytes as u64;
+            if !appended.is_duplicate {
+                new_records += appended.last_offset.get().abs_diff(appended.first_offset.get()) + 1;
+                new_bytes += appended.size_bytes as u64;
+            }
             Ok((appended, waiter.map(|waiter| state.await_result(waiter))))
         });
         let outcomes = outcomes.collect();
         self.appended_bytes.fetch_add(size, Ordering::AcqRel);
+        self.traffic.count_written(new_records, new_bytes);
         self.carry_out(state);
         outcomes
     }

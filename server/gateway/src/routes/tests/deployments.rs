@@ -712,7 +712,7 @@ async fn logs_are_read_on_from_where_they_were_left() {
         (vec!["m3".to_owned(), "m4".to_owned()], &5.into())
     );
     let expected = serde_json::json!({
-        "sequence": 4, "time": 4, "partition": 2, "level": "warn", "message": "m4",
+        "sequence": 4, "time": 4, "broker": 1, "partition": 2, "level": "warn", "message": "m4",
         "fields": [{"name": "row", "value": "7"}],
     });
     assert_eq!(body["entries"][1], expected);

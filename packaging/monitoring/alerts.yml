@@ -1,0 +1,118 @@
+# Example alerts for Millstream. They expect a scrape job named `millstream` for one cluster, with every node as a target.
+# Adjust the thresholds and durations to your traffic. docs/metrics.md describes the metrics.
+groups:
+  - name: millstream-nodes
+    rules:
+      - alert: MillstreamNodeDown
+        expr: up{job="millstream"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: Run `millstream cluster health`.
+      - alert: MillstreamQuorumUnavailable
+        expr: millstream_quorum_waiting == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no working controller quorum"
+          description: Its /health/ready and its log say what it waits for.
+      - alert: MillstreamPartitionsOffline
+        expr: max by (job) (millstream_replication_offline_partitions) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions have no leader"
+          description: Run `millstream cluster health`.
+      - alert: MillstreamTooFewInSyncReplicas
+        expr: sum by (job) (millstream_replication_under_min_isr_partitions) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions reject writes with acks=all"
+          description: Run `millstream cluster health`.
+      - alert: MillstreamPartitionsUnderReplicated
+        expr: sum by (job) (millstream_replication_under_replicated_partitions) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions have a replica out of sync"
+          description: Run `millstream cluster health`.
+      - alert: MillstreamDiskUnusable
+        expr: millstream_log_directories_offline + millstream_log_directories_full > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A log directory of {{ $labels.instance }} has failed or is full"
+          description: See docs/operations.md.
+      - alert: MillstreamCorruptRecords
+        expr: millstream_log_damaged_partitions > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions on {{ $labels.instance }} have corrupt records"
+          description: See docs/operations.md.
+
+  - name: millstream-clients
+    rules:
+      - alert: MillstreamProduceErrors
+        expr: sum by (job, error) (rate(millstream_kafka_errors_total{api="Produce"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Produce requests fail with {{ $labels.error }}"
+          description: The server log names the client in the lines "request refused".
+      - alert: MillstreamHttpErrors
+        expr: sum by (job, route) (rate(millstream_http_requests_total{status=~"5.."}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "HTTP requests to {{ $labels.route }} fail"
+          description: The server log gives the cause in the lines "HTTP request failed".
+      - alert: MillstreamGroupLag
+        expr: max by (job, group, topic) (millstream_cluster_group_lag_min_records) > 10000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} is at least {{ $value }} records behind in {{ $labels.topic }}"
+          description: Run `millstream group describe`.
+      - alert: MillstreamGroupLagUnknown
+        expr: >-
+          max by (job, group, topic) (millstream_cluster_group_lag_records) > 10000
+          unless max by (job, group, topic) (millstream_cluster_group_lag_min_records) > 10000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The lag of group {{ $labels.group }} in {{ $labels.topic }} is unknown and may be large"
+          description: A partition is offline, or its committed offset is missing or beyond its end. Run `millstream group describe`.
+      - alert: MillstreamGroupsUnknown
+        expr: max by (job) (millstream_cluster_groups_complete) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A group coordinator does not answer, so the lag of some groups is missing
+          description: Run `millstream cluster health`.
+
+  - name: millstream-processors
+    rules:
+      - alert: MillstreamLateRecords
+        expr: max by (job, processor) (millstream_cluster_processor_fault{code="late_records"}) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Processor {{ $labels.processor }} drops many records because they are late"
+          description: "`millstream wasm status {{ $labels.processor }}` gives the remedy."
+      - alert: MillstreamProcessorFault
+        expr: max by (job, processor, code) (millstream_cluster_processor_fault{code!="late_records"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Processor {{ $labels.processor }} has the fault {{ $labels.code }}"
+          description: "`millstream wasm status {{ $labels.processor }}` gives the remedy."
+      - alert: MillstreamProcessorLag
+        expr: sum by (job, processor) (millstream_processor_lag_records) > 100000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Processor {{ $labels.processor }} is {{ $value }} records behind"
+          description: "Run `millstream wasm status {{ $labels.processor }}`."
