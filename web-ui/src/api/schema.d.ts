@@ -444,7 +444,7 @@ export interface paths {
         };
         /**
          * Get a processor's logs
-         * @description Returns entries from this node, which keeps the newest ones in memory. With `accept: text/event-stream`, entries are
+         * @description Returns entries from all brokers, which keep the newest ones in memory. With `accept: text/event-stream`, entries are
          *     streamed as `log` events until the client disconnects. To resume, send the last event id as `Last-Event-ID`.
          */
         get: operations["processor_logs"];
@@ -1507,6 +1507,8 @@ export interface components {
             /** @description The value that applies without the topic's override. */
             default?: string | null;
             documentation?: string | null;
+            /** @description False if the key is accepted for compatibility with Kafka, but has no effect. */
+            in_effect?: boolean | null;
             /** Format: double */
             maximum?: number | null;
             /** Format: double */
@@ -1950,7 +1952,7 @@ export interface components {
         LogEntries: {
             /**
              * Format: int32
-             * @description The broker that answered. The entries come only from tasks that run or ran there.
+             * @description The broker that answered, if the entries come only from there.
              */
             broker?: number | null;
             entries: components["schemas"]["ProcessorLogEntry"][];
@@ -1959,9 +1961,11 @@ export interface components {
              * @description The number of entries dropped by the rate limit.
              */
             left_out: number;
+            /** @description The live brokers that did not answer. Their newest entries are missing. */
+            missing_brokers?: number[];
             /**
              * Format: int64
-             * @description The `from` value for the next request.
+             * @description The `from` value for the next request to this node.
              */
             next: number;
         };
@@ -2464,6 +2468,11 @@ export interface components {
         ProcessorKind: "transform" | "aggregate" | "join" | "table" | "rekey";
         /** @description An entry of a processor's log. */
         ProcessorLogEntry: {
+            /**
+             * Format: int32
+             * @description The broker on which the entry was logged.
+             */
+            broker?: number | null;
             fields: components["schemas"]["LogField"][];
             level: components["schemas"]["LogLevel"];
             message: string;
@@ -2474,7 +2483,7 @@ export interface components {
             partition: number;
             /**
              * Format: int64
-             * @description The entry's sequence number for this processor on this node. Dropped entries leave gaps.
+             * @description The entry's sequence number for this processor on the node that answers. Dropped entries leave gaps.
              */
             sequence: number;
             /**

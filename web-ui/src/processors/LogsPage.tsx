@@ -67,7 +67,7 @@ export function LogsPage() {
         <StreamBadge state={state} />
       </div>
       {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream ended" />}
-      {view.rows.length === 0 && <Empty>No log entries yet. The module's output and errors on this broker appear here.</Empty>}
+      {view.rows.length === 0 && <Empty>No log entries yet. The module's output and errors appear here.</Empty>}
       {view.rows.length > 0 && shown.length === 0 && <Empty onClear={() => setLevel("trace")}>No entries at this level.</Empty>}
       {shown.length > 0 && (
         <Rows
