@@ -7,6 +7,7 @@ import tombstones
 import wire
 from cluster import BROKER, CONTROLLER, WAIT_SECONDS, Node, until, until_equal
 from confluent_kafka import Consumer, KafkaException, Producer
+from processors import upload
 from steps import kafka_tools
 from steps.admin import config_on
 from steps.group import OFFSETS_TOPIC
@@ -86,6 +87,24 @@ def kafka_controller_with_higher_feature_levels_refuses_our_broker(cluster, _adm
     equal(1, ours.launch().wait_exit(), "the exit code")
     assert ours.ready_line not in ours.log(), "the broker served clients"
     contains(ours.log().rpartition("error: ")[2], "feature")
+
+
+@extended_scenario
+def validator_on_a_kafka_broker_is_a_fault(cluster, admin):
+    cluster.settings |= SETTINGS
+    cluster.add(101, CONTROLLER)
+    ours = cluster.add(1, BROKER)
+    cluster.start()
+    orders = admin.create("orders", [1])
+    ours.api("PUT", "topics/orders/plugins", {"validator": upload(cluster, "required-fields"), "config": {"fields": "id"}})
+    add_kafka(cluster, 2, BROKER).start()
+
+    def exposed():
+        return [it["partitions"] for it in ours.api("GET", "cluster/health")["faults"] if it["code"] == "unenforced_validator"]
+
+    for replicas, expected in (([1, 2], [["orders-0"]]), ([1], [])):
+        admin.reassign(orders, replicas)
+        until_equal(expected, exposed, "the partitions whose validator can be bypassed")
 
 
 @extended_scenario

@@ -16,7 +16,7 @@ mod tests;
 use std::time::Duration;
 
 use model::record_batch::{DecompressionLimit, Record};
-use model::{ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
+use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use tokio::time::Instant;
 
 use crate::Boxed;
@@ -75,6 +75,8 @@ pub struct FetchLimits {
     pub bytes_max: usize,
     pub wait: Duration,
     pub isolation: Isolation,
+    /// Whether to ask for [`Fetched::arrivals`].
+    pub wants_arrivals: bool,
 }
 
 impl Default for FetchLimits {
@@ -84,6 +86,7 @@ impl Default for FetchLimits {
             bytes_max: 1024 * 1024,
             wait: Duration::ZERO,
             isolation: Isolation::default(),
+            wants_arrivals: false,
         }
     }
 }
@@ -101,6 +104,8 @@ pub struct Fetched {
     pub end: Offset,
     /// The log start offset, if the leader reported it.
     pub log_start: Option<Offset>,
+    /// When the records arrived. Apache Kafka and releases before 0.3.0 do not tell.
+    pub arrivals: Arrivals,
 }
 
 impl Client {
@@ -163,6 +168,7 @@ impl Client {
                         epoch,
                         end: answer.end,
                         log_start: answer.log_start,
+                        arrivals: answer.arrivals,
                     });
                 }
             }
@@ -203,9 +209,8 @@ impl Client {
     ) -> Result<PartitionAnswer, Error> {
         let target = Target::LeaderOf(wanted.partition.clone());
         let partition = wanted.partition.clone();
-        let answers = self
-            .fetch_from(context, target, vec![wanted], wait, limits.bytes_max, limits.isolation)
-            .await?;
+        let limits = FetchLimits { wait, ..limits.clone() };
+        let answers = self.fetch_from(context, target, vec![wanted], limits).await?;
         let answer = answers.into_iter().find(|(of, _)| *of == partition);
         let (_, answer) = answer.ok_or_else(|| fetch::lacking(&partition))?;
         answer.inspect_err(|error| self.invalidate_route(&Target::LeaderOf(partition), error))

@@ -3,6 +3,7 @@
 //! All other crates use these types. Protocol sentinels such as `-1` become `Option`s at the protocol boundary, so
 //! these types always hold valid values. The crate is deterministic and uses no clock, disk or socket.
 
+mod arrivals;
 pub mod checksum;
 pub mod epoch;
 pub mod error_code;
@@ -14,6 +15,7 @@ pub mod rfc3339;
 pub mod spelling;
 pub mod time;
 
+pub use arrivals::{Arrival, Arrivals};
 pub use epoch::{ControllerEpoch, LeaderEpoch, ProducerEpoch};
 pub use error_code::ErrorCode;
 pub use gather::Gather;

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use model::{Offset, PartitionIndex, Timestamp};
+use model::{Arrivals, Offset, PartitionIndex, Timestamp};
 
 use crate::columns::{self, ARENA_BYTES_MAX, ColumnsError, NULL, ROWS_MAX};
 
@@ -34,6 +34,7 @@ pub struct BatchColumns {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     columns: BatchColumns,
+    arrivals: Arrivals,
 }
 
 impl Batch {
@@ -78,8 +79,24 @@ impl Batch {
                     limit,
                 })
             }
-            None => Ok(Batch { columns }),
+            None => Ok(Batch::new(columns)),
         }
+    }
+
+    fn new(columns: BatchColumns) -> Self {
+        let arrivals = Arrivals::default();
+        Batch { columns, arrivals }
+    }
+
+    /// Says when the rows arrived at their broker. Modules do not see that, and copies of the rows lack it.
+    #[must_use]
+    pub fn with_arrivals(self, arrivals: Arrivals) -> Self {
+        Batch { arrivals, ..self }
+    }
+
+    #[must_use]
+    pub fn arrivals(&self) -> &Arrivals {
+        &self.arrivals
     }
 
     #[must_use]
@@ -136,7 +153,7 @@ impl Batch {
         columns.timestamps.clear();
         columns.timestamps.extend(timestamps.map(Timestamp::millis));
         assert_eq!(columns.timestamps.len(), self.len(), "each row has a timestamp");
-        Batch { columns }
+        Batch::new(columns)
     }
 
     /// Copies the rows in `range` to a new batch whose arena holds only their bytes.
@@ -337,7 +354,7 @@ impl BatchBuilder {
             None,
             "the builder produces valid columns"
         );
-        Batch { columns: self.columns }
+        Batch::new(self.columns)
     }
 
     /// The first row with a header creates the index, with zeroes for earlier rows.

@@ -36,6 +36,7 @@ pub enum Allowance {
     Rejected,
     SplitKeys,
     Idle,
+    MixedState,
     Loop,
 }
 
@@ -50,6 +51,7 @@ impl Allowance {
             Allowance::Rejected => "rejected",
             Allowance::SplitKeys => "split_keys",
             Allowance::Idle => "idle",
+            Allowance::MixedState => "mixed_state",
             Allowance::Loop => "loop",
         }
     }
@@ -95,6 +97,7 @@ impl ProcessorStatus {
             (Allowance::Rejected, self.rejected()),
             (Allowance::Rejected, self.rejected_results()),
             (Allowance::Idle, self.overdue(now)),
+            (Allowance::MixedState, self.mixed_state()),
         ];
         let mut faults = Vec::from_iter(self.deleted_unread(now).into_iter().chain(self.unclear_time_unit()));
         for (allowance, fault) in found {
@@ -237,7 +240,7 @@ impl ProcessorStatus {
         };
         let remedy = match self.operation().window {
             Some(_) => "The processor's log shows which. Deploy it again with a longer grace period.",
-            None => "The processor's log shows which. Deploy a new processor with a longer grace period or history.",
+            None => "Deploy a new processor with a longer grace period or history.",
         };
         let detail = format!("{share} arrived after a grace period or the history had passed. {cause}");
         Some(incomplete("late_records", "gets records too late", detail, remedy))
@@ -356,6 +359,24 @@ impl ProcessorStatus {
         Some(incomplete("overdue_results", "holds back results", detail, remedy))
     }
 
+    fn mixed_state(&self) -> Option<Fault> {
+        let open_ms = open_ms(self.operation().window.as_ref()?).saturating_add(self.operation().grace_ms());
+        let has_old_windows = |task: &TaskStatus| {
+            let times = task.stream_time.zip(task.tally.changed_at_ms);
+            times.is_some_and(|(now, changed_ms)| now.millis().saturating_sub(changed_ms) <= open_ms)
+        };
+        self.tasks.iter().any(has_old_windows).then(|| {
+            incomplete(
+                "mixed_state",
+                "continues windows that began with other settings",
+                "Its `config` or `time` has changed. The windows that were open then mix results of the old and the new \
+                 settings."
+                    .to_owned(),
+                "Replay the processor. Otherwise this fault ends when those windows have closed.",
+            )
+        })
+    }
+
     /// Describes a share of the recent records that is a fault, in all tasks together or in one. `of` gives the part and the whole.
     fn share(&self, percent_min: u64, of: impl Fn(RecordCounts) -> (u64, u64)) -> Option<String> {
         let describe = |counts: RecordCounts, is_whole: bool| {
@@ -403,18 +424,7 @@ fn incomplete(code: &'static str, condition: &'static str, detail: String, remed
 fn held_ms(operation: &Operation) -> Option<i64> {
     let length_ms = match (&operation.window, &operation.join) {
         _ if operation.idle_after_ms.is_some() || operation.time == TimeSource::Processing => return None,
-        (Some(window), _) if operation.emit == Some(EmitSpec::Final) => match *window {
-            WindowSpec::Tumbling { size_ms, .. }
-            | WindowSpec::Hopping { size_ms, .. }
-            | WindowSpec::Sliding { size_ms, .. } => size_ms,
-            WindowSpec::Session { gap_ms, .. } => gap_ms,
-            WindowSpec::Calendar { unit, .. } => match unit {
-                CalendarUnit::Day => DAY_MS,
-                CalendarUnit::Week => 7 * DAY_MS,
-                CalendarUnit::Month => 31 * DAY_MS,
-            },
-            WindowSpec::Global {} => return None,
-        },
+        (Some(window), _) if operation.emit == Some(EmitSpec::Final) => open_ms(window),
         (_, Some(JoinSpec::StreamTable { .. })) => 0,
         (
             _,
@@ -428,6 +438,22 @@ fn held_ms(operation: &Operation) -> Option<i64> {
         _ => return None,
     };
     Some(length_ms.saturating_add(operation.grace_ms()))
+}
+
+/// How much event time can pass between a record and the end of its window. Further records can extend a session.
+fn open_ms(window: &WindowSpec) -> i64 {
+    match *window {
+        WindowSpec::Tumbling { size_ms, .. }
+        | WindowSpec::Hopping { size_ms, .. }
+        | WindowSpec::Sliding { size_ms, .. } => size_ms,
+        WindowSpec::Session { gap_ms, .. } => gap_ms,
+        WindowSpec::Calendar { unit, .. } => match unit {
+            CalendarUnit::Day => DAY_MS,
+            CalendarUnit::Week => 7 * DAY_MS,
+            CalendarUnit::Month => 31 * DAY_MS,
+        },
+        WindowSpec::Global {} => i64::MAX,
+    }
 }
 
 #[cfg(test)]

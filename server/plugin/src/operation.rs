@@ -221,21 +221,6 @@ impl Operation {
         }
     }
 
-    /// The windows with another grace period.
-    #[must_use]
-    pub fn window_with_grace(&self, other_ms: i64) -> Option<WindowSpec> {
-        let mut window = self.window.clone()?;
-        match &mut window {
-            WindowSpec::Tumbling { grace_ms, .. }
-            | WindowSpec::Hopping { grace_ms, .. }
-            | WindowSpec::Sliding { grace_ms, .. }
-            | WindowSpec::Session { grace_ms, .. }
-            | WindowSpec::Calendar { grace_ms, .. } => *grace_ms = other_ms,
-            WindowSpec::Global {} => {}
-        }
-        Some(window)
-    }
-
     /// Whether the right side of the join is a table. It is complete only if it is read from its beginning.
     #[must_use]
     pub fn joins_table(&self) -> bool {

@@ -6,6 +6,7 @@
 //! | the 9 counts: now, and at the start of the previous and the current period | period start | revision
 //! | deleted at + 1, or 0 | is flushed | for each input: count, sampled keys … | count, repeated from … |
 //! | partly late and rejected results, for the same three times | read at + 1, or 0 |
+//! | joined at + 1, or 0 | settings | settings changed at + 1, or 0 |
 //! ```
 
 use model::{PartitionIndex, Timestamp};
@@ -52,6 +53,12 @@ pub struct Tally {
     pub deleted_at_ms: Option<i64>,
     /// When the task last read a record.
     pub read_at_ms: Option<i64>,
+    /// The event time of the task's first record, if the input had earlier ones.
+    pub joined_at_ms: Option<i64>,
+    /// See [`Tally::set_settings`]. 0 if they are unknown.
+    settings: u64,
+    /// The stream time at which the settings last changed.
+    pub changed_at_ms: Option<i64>,
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -131,8 +138,13 @@ impl Tally {
             numbers.extend_from_slice(&[it.used, it.filtered, it.unmatched, it.waiting, it.late]);
             numbers.extend_from_slice(&[it.rejected, it.without_key, it.deleted_unread, it.table_updates]);
         }
-        let [deleted_at, read_at] =
-            [self.deleted_at_ms, self.read_at_ms].map(|time| time.map_or(0, |it| it.unsigned_abs() + 1));
+        let times = [
+            self.deleted_at_ms,
+            self.read_at_ms,
+            self.joined_at_ms,
+            self.changed_at_ms,
+        ];
+        let [deleted_at, read_at, joined_at, changed_at] = times.map(|time| time.map_or(0, |it| it.unsigned_abs() + 1));
         numbers.extend([
             self.period_start_ms.cast_unsigned(),
             self.revision,
@@ -148,7 +160,7 @@ impl Tally {
         for it in [&self.counts, &self.periods[0], &self.periods[1]] {
             numbers.extend([it.partly_late, it.rejected_results]);
         }
-        numbers.push(read_at);
+        numbers.extend([read_at, joined_at, self.settings, changed_at]);
         numbers
     }
 
@@ -189,7 +201,9 @@ impl Tally {
         for it in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
             (it.partly_late, it.rejected_results) = (optional(), optional());
         }
-        tally.read_at_ms = optional().checked_sub(1).map(u64::cast_signed);
+        let time = |number: u64| number.checked_sub(1).map(u64::cast_signed);
+        (tally.read_at_ms, tally.joined_at_ms) = (time(optional()), time(optional()));
+        (tally.settings, tally.changed_at_ms) = (optional(), time(optional()));
         Some(tally)
     }
 
@@ -218,6 +232,13 @@ impl Tally {
     #[must_use]
     pub fn recent(&self) -> RecordCounts {
         self.counts.zip(self.periods[0], u64::saturating_sub)
+    }
+
+    /// `settings` is a hash of what decides how records enter the state. A change leaves state of the old ones behind.
+    pub fn set_settings(&mut self, settings: u64, stream_time: Option<Timestamp>) {
+        if ![0, settings].contains(&std::mem::replace(&mut self.settings, settings)) {
+            self.changed_at_ms = stream_time.map(Timestamp::millis);
+        }
     }
 
     /// A changed deployment is judged by its own records.
@@ -328,7 +349,7 @@ mod tests {
 
     #[test]
     fn the_stored_form_stays() {
-        let stored = Vec::from_iter((1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=57));
+        let stored = Vec::from_iter((1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=60));
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
             (tally.counts.late, tally.deleted_at_ms, tally.is_flushed),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use metadata::Image;
-use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex};
+use model::{Arrivals, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest};
 use protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use storage::EpochEnd;
@@ -86,6 +86,7 @@ pub enum Fetched {
         records: Bytes,
         ends: LogEnds,
         tombstones: RemovedTombstones,
+        arrivals: Arrivals,
     },
     /// The logs differ after this point at the latest (KIP-595).
     Diverged(EpochEnd),
@@ -97,13 +98,14 @@ pub enum Fetched {
 }
 
 impl Fetched {
-    /// An answer that says nothing about tombstones.
+    /// An answer that says nothing about tombstones and arrival times.
     #[must_use]
     pub fn records(records: Bytes, ends: LogEnds) -> Self {
         Fetched::Records {
             records,
             ends,
             tombstones: RemovedTombstones::Untold,
+            arrivals: Arrivals::default(),
         }
     }
 
@@ -127,6 +129,7 @@ impl Fetched {
             Some((epoch, end_offset)) => Fetched::Diverged(EpochEnd { epoch, end_offset }),
             None => Fetched::Records {
                 tombstones: RemovedTombstones::from_wire(&data),
+                arrivals: Arrivals::from_wire(data.unknown_tagged_fields.get(Arrivals::TAG)),
                 records: data.records.unwrap_or_default(),
                 ends: LogEnds {
                     log_start_offset: log_start_offset.unwrap_or_default(),
@@ -149,8 +152,12 @@ impl Fetched {
                 records,
                 ends,
                 tombstones,
+                arrivals,
             } => {
                 tombstones.add_to(&mut data);
+                if let Some(field) = arrivals.to_wire() {
+                    data.unknown_tagged_fields.push(Arrivals::TAG, field);
+                }
                 data.records = Some(records);
                 data.high_watermark = ends.high_watermark.get();
                 data.last_stable_offset = ends.high_watermark.get();

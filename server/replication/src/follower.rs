@@ -16,8 +16,8 @@
 use std::io;
 
 use model::record_batch::{BatchError, BatchHeader, Batches};
-use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
-use storage::{AppendAs, AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog, ReadRequest, Wait};
+use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, Timestamp};
+use storage::{AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog, ReadRequest, Wait};
 
 use crate::fetch::{FetchPosition, Fetched};
 use crate::high_watermark::counted;
@@ -118,6 +118,7 @@ impl Follower {
                 records,
                 ends,
                 tombstones,
+                arrivals,
             } => {
                 if self
                     .copy_failed
@@ -151,7 +152,7 @@ impl Follower {
                     self.copy_failed = was_too_slow.then_some(now);
                     return Ok(());
                 }
-                self.append(log, records, ends.log_start_offset, now, lower)?;
+                self.append(log, (records, arrivals), ends.log_start_offset, now, lower)?;
                 self.leader_high_watermark = ends.high_watermark;
                 let committed = ends.high_watermark.min(log.log_end_offset());
                 log.delete_records_before(ends.log_start_offset.min(committed), committed)?;
@@ -236,7 +237,7 @@ impl Follower {
     fn append<D: Disk>(
         &self,
         log: &mut PartitionLog<D>,
-        records: &[u8],
+        (records, arrivals): (&[u8], &Arrivals),
         leader_start: Offset,
         now: Timestamp,
         lower: &mut LowerCheckpoints<'_>,
@@ -251,7 +252,7 @@ impl Follower {
         {
             restart(log, first.first_offset(), now, lower)?;
         }
-        log.append(records, AppendAs::Follower, now)?;
+        log.append_as_follower(records, arrivals.as_slice(), now)?;
         Ok(())
     }
 

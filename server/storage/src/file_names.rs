@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use model::Offset;
 
+/// See [`crate::arrival_times`]. Kafka ignores this file.
+pub(crate) const ARRIVAL_TIMES: &str = "arrival-times";
 pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 /// See [`crate::epoch_files`]. Kafka ignores this file.
 pub(crate) const LEADER_EPOCH_COPY: &str = "leader-epoch-checkpoint.copy";

@@ -3,6 +3,7 @@
 //! The files are byte for byte compatible with Apache Kafka 4.4.0. The crate is deterministic and synchronous. Time is
 //! an argument and the disk is a trait, so the same code runs on a real disk and on a simulated disk with faults.
 
+mod arrival_times;
 mod batch_bases;
 mod checkpoint;
 pub mod compaction;

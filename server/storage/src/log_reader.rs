@@ -21,6 +21,7 @@ use bytes::Bytes;
 use model::record_batch::{Batch, BatchError, BatchHeader};
 use model::{LeaderEpoch, Offset};
 
+use crate::arrival_times::ArrivalTimes;
 use crate::disk::{Disk, File};
 use crate::leader_epochs::{EpochEnd, EpochSpan, EpochStart, LeaderEpochs};
 use crate::quarantine::Quarantine;
@@ -125,6 +126,7 @@ pub(crate) struct Shared<D: Disk> {
     /// Whether [`crate::PartitionLog::save_tail`] has left files that may still exist.
     pub(crate) has_saved_tails: AtomicBool,
     pub(crate) quarantine: Quarantine<D>,
+    pub(crate) arrival_times: ArrivalTimes<D>,
 }
 
 /// The read side of a log; clones are cheap.

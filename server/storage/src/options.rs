@@ -75,6 +75,8 @@ pub struct LogOptions {
     pub flush_ms: i64,
     /// Whether the partition has other replicas, from which lost segments can be copied.
     pub is_replicated: bool,
+    /// Whether the log stores when its records arrive. Processors need that to recognise a fast clock.
+    pub keeps_arrival_times: bool,
 }
 
 impl Default for LogOptions {
@@ -104,6 +106,7 @@ impl Default for LogOptions {
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,
             is_replicated: false,
+            keeps_arrival_times: false,
         }
     }
 }

@@ -26,7 +26,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use model::record_batch::{Batch, BatchError, BatchHeader, Batches, ControlType, HEADER_BYTES, TimestampType};
-use model::{LeaderEpoch, Offset, Timestamp};
+use model::{Arrival, LeaderEpoch, Offset, Timestamp};
 use tracing::warn;
 
 use crate::disk::{self, Disk, File, OpenMode};
@@ -254,19 +254,29 @@ impl<D: Disk> PartitionLog<D> {
     /// # Errors
     /// Nothing is appended on error. [`AppendError::error_code`] returns the code for the client.
     pub fn append(&mut self, records: &[u8], role: AppendAs, now: Timestamp) -> Result<Appended, AppendError> {
-        if self.is_offline() {
-            return Err(AppendError::Offline);
-        }
         match role {
+            AppendAs::Leader { .. } if self.is_offline() => Err(AppendError::Offline),
             AppendAs::Leader { epoch, origin } => {
                 let mut outcomes = self.append_all([records], epoch, origin, now);
                 outcomes.pop().expect("each batch has an outcome")
             }
-            AppendAs::Follower => self.append_as_follower(records, now),
+            AppendAs::Follower => self.append_as_follower(records, &[], now),
         }
     }
 
-    fn append_as_follower(&mut self, records: &[u8], now: Timestamp) -> Result<Appended, AppendError> {
+    /// Appends batches of the leader's log. Records that its `arrivals` do not cover count as arriving now.
+    ///
+    /// # Errors
+    /// See [`PartitionLog::append`].
+    pub fn append_as_follower(
+        &mut self,
+        records: &[u8],
+        arrivals: &[Arrival],
+        now: Timestamp,
+    ) -> Result<Appended, AppendError> {
+        if self.is_offline() {
+            return Err(AppendError::Offline);
+        }
         let mut notes = Vec::new();
         let (mut size, mut has_gap) = (0, false);
         let mut log_end = self.log_end_offset();
@@ -292,7 +302,7 @@ impl<D: Disk> PartitionLog<D> {
         if has_gap {
             self.note_gap(&notes, size, now).map_err(AppendError::from_write)?;
         }
-        self.write(&[IoSlice::new(&records[..size])], &notes, now)
+        self.write(&[IoSlice::new(&records[..size])], &notes, arrivals, now)
     }
 
     /// Durably marks the segment that these batches go to. After a crash, their gap would look like a corrupt offset.
@@ -353,7 +363,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Writes finalized batches and updates the indexes, epochs and producer state.
-    fn write(&mut self, parts: &[IoSlice<'_>], notes: &[Note], now: Timestamp) -> Result<Appended, AppendError> {
+    fn write(
+        &mut self,
+        parts: &[IoSlice<'_>],
+        notes: &[Note],
+        arrivals: &[Arrival],
+        now: Timestamp,
+    ) -> Result<Appended, AppendError> {
         let (first, last) = match notes {
             [(first, _), .., (last, _)] => (first, last),
             [(only, _)] => (only, only),
@@ -380,6 +396,14 @@ impl<D: Disk> PartitionLog<D> {
             self.active.note(header, at, &self.options);
             at += header.size_bytes() as u64;
             self.producers.note(header, *marker);
+        }
+        if self.options.keeps_arrival_times {
+            let own = Arrival::new(last.next_offset(), now);
+            let cut = |it: &Arrival| Arrival {
+                end: it.end.min(own.end),
+                ..*it
+            };
+            self.shared.arrival_times.note(arrivals.iter().map(cut).chain([own]));
         }
         segment.publish(at, last.next_offset());
         self.shared.log_end.store(last.next_offset().get(), Ordering::Release);
@@ -431,6 +455,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let index_files = self.active.finish_indexes(&self.disk, &self.directory)?;
         let snapshot = self.write_snapshot(base_offset)?;
+        self.shared.arrival_times.save();
         self.active.release_preallocation()?;
         if self.options.durability == Durability::Fsync
             && let Err(error) = self.active.segment.log.sync()
@@ -548,6 +573,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let index_files = self.active.finish_indexes(&self.disk, &self.directory)?;
         let snapshot = self.write_snapshot(log_end)?;
+        self.shared.arrival_times.save();
         self.active.release_preallocation()?;
         self.sync.note_files([&index_files[..], &[snapshot]].concat());
         self.sync_now()?;

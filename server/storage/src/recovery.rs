@@ -23,12 +23,13 @@ use arc_swap::ArcSwap;
 use model::{LeaderEpoch, Offset, Timestamp};
 use tracing::warn;
 
+use crate::arrival_times::ArrivalTimes;
 use crate::batch_bases::BatchBases;
 use crate::compaction::{complete_swaps, read_removed_tombstones};
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, is_full, remove_file_if_there};
 use crate::file_names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST,
-    TEMPORARY_SUFFIX, TRUNCATED_SUFFIX,
+    ARRIVAL_TIMES, CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY,
+    REMOVED_TOMBSTONES, SEGMENT_LIST, TEMPORARY_SUFFIX, TRUNCATED_SUFFIX,
 };
 use crate::log_reader::{DamagedRange, Shared};
 use crate::options::{Durability, LogOptions};
@@ -115,7 +116,15 @@ impl<D: Disk> PartitionLog<D> {
         };
         let has_saved_tails = names.iter().any(|entry| entry.name.ends_with(TRUNCATED_SUFFIX));
         let has_epoch_checkpoint = names.iter().any(|entry| entry.name == LEADER_EPOCH_CHECKPOINT);
+        let has_arrival_times = names.iter().any(|entry| entry.name == ARRIVAL_TIMES);
         let bases = opening.tidy(names)?;
+        // Recovery can change this time.
+        let modified = match bases.last().filter(|_| has_arrival_times && !start.clean) {
+            Some(base) => disk
+                .open(&Kind::Log.path(directory, *base), OpenMode::Read)?
+                .modified()?,
+            None => None,
+        };
         opening.find_lost_end(bases.last().copied(), &recorded);
         let opened = if bases.is_empty() {
             opening.create(now)?
@@ -182,7 +191,11 @@ impl<D: Disk> PartitionLog<D> {
             tombstones_removed_to: AtomicI64::new(tombstones_removed_to.unwrap_or(opened.end).get()),
             has_saved_tails: AtomicBool::new(has_saved_tails),
             quarantine: Quarantine::new(disk.clone(), directory.to_owned(), lost, &recorded),
+            arrival_times: ArrivalTimes::new(disk.clone(), directory),
         };
+        if has_arrival_times {
+            shared.arrival_times.load(opened.end, modified)?;
+        }
         shared.refresh_damage();
         let mut log = PartitionLog::from_parts(Parts {
             disk: disk.clone(),

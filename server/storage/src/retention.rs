@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::{Offset, Timestamp};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::disk::{Disk, File};
 use crate::file_names::{DELETED_SUFFIX, Kind, suffixed};
@@ -71,9 +71,14 @@ impl<D: Disk> PartitionLog<D> {
             count = count.max(expired.count).max(self.count_oversize());
             future_segments = expired.future_segments;
         }
+        let removed = self.remove_first(count, now, high_watermark)?;
+        let offsets = self.log_start_offset()..self.log_end_offset();
+        if let Err(error) = self.shared().arrival_times.shrink(offsets, self.size_bytes()) {
+            warn!(%error, directory = %self.directory().display(), "cannot shrink the file of arrival times");
+        }
         Ok(Removed {
             future_segments,
-            ..self.remove_first(count, now, high_watermark)?
+            ..removed
         })
     }
 

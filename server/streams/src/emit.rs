@@ -14,6 +14,9 @@ pub const WINDOW_END: &str = "window.end";
 /// Header of a result: whether the window may still change.
 pub const WINDOW_KIND: &str = "window.kind";
 
+/// Header of a result whose window may have had records before the first one that the task read.
+pub const WINDOW_PARTIAL: &str = "window.partial";
+
 /// Controls when windows emit results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Emit {

@@ -150,7 +150,7 @@ impl Task {
         restoration.finish(plugin)
     }
 
-    /// Sets the time for processing time, wall-clock timers and [`TaskOptions::max_future_ms`].
+    /// Sets the time for processing time and wall-clock timers.
     pub fn set_wall_clock(&mut self, now: Timestamp) {
         self.operator.core_mut().wall_clock = Some(now);
     }
@@ -182,6 +182,7 @@ impl Task {
                 last.is_none_or(|last| last < *next),
                 "the next position must be greater than every row's offset"
             );
+            self.operator.core_mut().arrivals[batch.input() as usize].clone_from(batch.arrivals());
         }
         self.idle = idle::Idle::since(self.core().schedule.now());
         self.advance(effects, |operator, step| {

@@ -1,11 +1,12 @@
 """Every record of a processor is counted, and a processor whose results lack records has a fault."""
 
+import time
 import zlib
 
 import server
 from api import call, case, own_node, records, topic, wait_ready, write
 from plugin_files import upload
-from processors import Processor, counting, everything, send, source, specification
+from processors import Processor, counting, everything, headers, send, source, specification
 
 MINUTES = {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}
 TOTAL = {"type": "global"}
@@ -98,6 +99,59 @@ def the_grace_period_can_be_raised_without_losing_the_state():
         send(events, ("a", 1, 2000), ("a", 1, 200_000), ("a", 1, 62_000), ("z", 1, 250_000))
         assert minutes.results() == [(0, 60_000, "a", 1), (60_000, 120_000, "a", 2)]
         assert counts(minutes) == {"used": 5, "late": 1}
+
+
+@case
+def processing_time_refuses_a_longer_grace_period_over_kept_state_too():
+    events = source()
+    send(events, ("a", 1, 1))
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES, time="processing")) as minutes:
+        longer = MINUTES | {"grace_ms": 1000}
+        assert redeploy(minutes.wait(), 409, window=longer)["code"] == "orphans_state"
+        call("DELETE", f"{minutes.path}?keep_state=true", ok=204)
+        assert redeploy(minutes, 409, window=longer)["code"] == "orphans_state"
+        redeploy(minutes, 201)
+
+
+@case
+def windows_that_mix_two_configurations_are_a_fault_until_they_close():
+    events = source()
+    send(events, ("a", 5, 1000))
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES)) as minutes:
+        redeploy(minutes.wait(), max_future_ms=5)
+        send(events, ("a", 5, 2000))
+        assert faults(minutes) == {}
+        redeploy(minutes, config={"aggregate": "sum"})
+        send(events, ("a", 5, 3000))
+        assert list(faults(minutes)) == ["mixed_state"]
+        send(events, ("a", 5, 70_000))
+        assert faults(minutes) == {}
+
+
+@case
+def windows_that_began_before_the_first_record_that_was_read_are_marked():
+    events = source()
+    send(events, ("a", 1, 1000), ("a", 1, 2000), ("b", 1, 30_000), ("b", 1, 61_000))
+    for window, expected in ((MINUTES, ["true", "true", None]), ({"type": "session", "gap_ms": 5, "grace_ms": 0}, ["true", None, None])):
+        for start, marks in (("offset:1", expected), ("earliest", [None] * 4)):
+            with Processor(events, **counting(upload("window-aggregates"), window), **{"from": start}) as counted:
+                assert [headers(it).get("window.partial") for it in everything(counted.wait().output)] == marks
+
+
+@case
+def a_record_from_a_fast_clock_is_rejected_in_a_backlog_also_after_kill_9():
+    with own_node() as node:
+        events, fast_ms = source(), int(time.time() * 1000) + 8000
+        send(events, ("a", 1, 1))
+        send(events, ("a", 1, fast_ms), ("a", 1, 2))
+        node.kill()
+        time.sleep(max(0, fast_ms / 1000 - time.time()))
+        node.start()
+        wait_ready()
+        with Processor(events, **counting(upload("window-aggregates"), MINUTES), max_future_ms=0) as minutes:
+            assert counts(minutes) == {"used": 2, "rejected": 1}
+            tested = call("POST", f"{minutes.path}/test", minutes.specification, ok=200).json
+            assert [it["offset"] for it in tested["rejections"]] == [1]
 
 
 @case

@@ -4,7 +4,7 @@ import json
 
 import server
 from api import KEEPS, base, call, case, connection, own_node, read, topic, values
-from rest_proxy import Instance, cluster_path, produce, refused, stream, unique
+from rest_proxy import V2, Instance, cluster_path, media, produce, refused, stream, unique
 
 
 def get(path):
@@ -221,3 +221,18 @@ def both_versions_accept_what_jackson_accepts_and_store_one_form_of_a_key():
     assert stored == [('{"id":"a/b"}', 1_700_000_000_500)] * 3, stored
     creation = {"topic_name": unique(), "partitions_count": "3", "validate_only": "true"}
     assert call("POST", f"{cluster_path()}/topics", creation, ok=200).json["partitions_count"] == 3
+
+
+@case
+def an_idempotency_key_prevents_a_second_write_or_is_refused():
+    name = topic()
+    path, entry = f"{cluster_path()}/topics/{name}/records", {"id": "a", **text("one")}
+    for target, body, kind in (
+        (f"{path}:batch", {"entries": [entry]}, "application/json"),
+        (f"/topics/{name}", {"records": [{"value": "two"}]}, media("json")),
+    ):
+        first, second = (call("POST", target, body, {"idempotency-key": kind, "content-type": kind}) for _ in range(2))
+        assert (second.status, second.text, second.headers["idempotent-replayed"]) == (first.status, first.text, "true")
+        assert second.headers["content-type"] == ("application/json" if "/v3" in target else V2)
+    assert "records:batch" in refused(400, "POST", path, text("three"), idempotency_key="k")
+    assert call("GET", f"/api/v1/topics/{name}", ok=200).json["partitions"][0]["end"] == 2

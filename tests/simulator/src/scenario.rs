@@ -91,6 +91,7 @@ impl Scenario {
             segment_size_bytes: if compact { 400 } else { 2048 },
             index_interval_bytes: 256,
             is_replicated: true,
+            keeps_arrival_times: true,
             ..LogOptions::default()
         }
     }

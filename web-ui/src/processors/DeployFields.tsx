@@ -241,14 +241,14 @@ function TimeFields({ form }: FormProps) {
         field="maxFuture"
         label="Future event time limit"
         placeholder={applies(form.draft, "grace") ? "grace period + 1 min" : "1 min"}
-        hint="Records further ahead of the clock are rejected. Enter “none” for no limit."
+        hint="Records that are further ahead when they arrive are rejected. Enter “none” for no limit."
       />
       <TextField
         form={form}
         field="allow"
         label="Allow"
         placeholder="nothing"
-        hint="What is intended and therefore no fault: late, unmatched, without_key, without_value, rejected, split_keys, idle, loop"
+        hint="What is intended and therefore no fault: late, unmatched, without_key, without_value, rejected, split_keys, idle, mixed_state, loop"
       />
     </div>
   );

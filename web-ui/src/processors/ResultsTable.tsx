@@ -47,6 +47,10 @@ export function ResultsTable({ rows, view, order, onOrder, onKey }: ResultsTable
   );
 }
 
+function kindCell({ kind, isPartial }: WindowResult) {
+  return isPartial ? <span title="The window began before the first record that the processor read">{kind}, partial</span> : kind;
+}
+
 function columnsOf(processor: Processor, zone: Zone, freshAfter: number, onKey: (key: string) => void): Column<WindowResult, Sort>[] {
   const keyCell = ({ key }: WindowResult) => (
     <button type="button" className="name result-key" title="Show chart" onClick={() => onKey(key)}>
@@ -75,7 +79,7 @@ function columnsOf(processor: Processor, zone: Zone, freshAfter: number, onKey: 
     { ...time, header: "Window start" },
     { header: endHeader, className: "w20 mono wide extra", cell: ({ end }) => formatTime(end, zone) },
     value,
-    { header: "Kind", sort: "kind", className: "fit quiet", cell: ({ kind }) => kind },
+    { header: "Kind", sort: "kind", className: "fit quiet", cell: kindCell },
     updates,
   ];
 }

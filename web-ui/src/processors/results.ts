@@ -20,6 +20,8 @@ export interface WindowResult {
   start: Millis;
   end: Millis;
   kind: string;
+  /** Whether the window may have had records before the processor started. */
+  isPartial?: boolean;
   /** JSON or plain text; null for a null result. */
   value: string | null;
   /** The number of results received for this window. */
@@ -126,6 +128,7 @@ export class Results {
       start,
       end,
       kind: header(row, "window.kind") ?? "",
+      isPartial: header(row, "window.partial") === "true",
       value: row.value.kind === "null" ? null : row.value.text,
       updates: (before?.updates ?? 0) + 1,
       arrival: this.records,

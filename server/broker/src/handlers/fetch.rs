@@ -8,6 +8,7 @@
 //! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
 //! - From version 12, a reader may name the epoch of its last record. If the log differs there, the response says where
 //!   the two diverge and has no records (KIP-595).
+//! - Followers, and readers that ask with a tagged field, also get the times at which the records arrived.
 //! - Followers must use version 13 or later, as every KRaft broker does.
 
 mod follower;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
+use model::{Arrivals, BrokerId, ErrorCode, LeaderEpoch, Offset};
 use network::{Answer, RequestContext};
 use protocol::messages::fetch_request::{FetchRequest, FetchTopic};
 use protocol::messages::fetch_response::{EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData};
@@ -60,6 +61,7 @@ struct Fetch {
     topics: Vec<(FetchTopic, Vec<Wanted>)>,
     bytes_max: usize,
     read_committed: bool,
+    wants_arrivals: bool,
 }
 
 /// The result of one read of all partitions.
@@ -180,6 +182,7 @@ impl Fetch {
             topics,
             bytes_max: asked.min(broker.settings().fetch.response_bytes_max as usize),
             read_committed: request.isolation_level == READ_COMMITTED,
+            wants_arrivals: request.unknown_tagged_fields.get(Arrivals::TAG).is_some(),
         }
     }
 
@@ -274,7 +277,7 @@ impl Fetch {
         found.bytes += slice.records.len();
         found.on_disk |= slice.on_disk;
         found.has_more |= slice.has_more;
-        PartitionData {
+        let mut data = PartitionData {
             partition_index: wanted.index,
             error_code: code.code(),
             high_watermark: slice.ends.map_or(-1, |ends| ends.high_watermark.get()),
@@ -289,6 +292,14 @@ impl Fetch {
             }),
             records: Some(slice.records),
             ..PartitionData::default()
+        };
+        if let (true, Ok(partition)) = (self.wants_arrivals, &wanted.partition) {
+            let arrivals = partition.reader().arrivals(slice.offsets, wait);
+            found.on_disk |= arrivals.is_none();
+            if let Some(field) = arrivals.and_then(|it| it.to_wire()) {
+                data.unknown_tagged_fields.push(Arrivals::TAG, field);
+            }
         }
+        data
     }
 }

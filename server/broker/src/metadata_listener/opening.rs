@@ -39,6 +39,8 @@ impl Assigned<'_> {
     pub(super) fn log_options(&self, broker: &Broker) -> LogOptions {
         LogOptions {
             is_replicated: self.partition.replicas.len() > 1,
+            // No processor reads the internal topics.
+            keeps_arrival_times: !self.topic.name.as_str().starts_with("__"),
             ..log_options(&self.settings, &broker.settings(), jitter(self.topic.id, self.index))
         }
     }

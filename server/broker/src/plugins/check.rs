@@ -8,10 +8,12 @@ use model::spelling;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
 use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
-use plugin::operation::{FieldError, TimeSource};
+use plugin::json_field::split_unit;
+use plugin::operation::FieldError;
 use plugin::running::{Deployed, DeploymentError};
 use plugin::{ModuleError, Parameter};
 use streams::TaskOptions;
+use streams::changelog::Progress;
 
 /// The name prefix of internal topics.
 const INTERNAL_PREFIX: &str = "__";
@@ -78,11 +80,19 @@ pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, FieldError
     options.outputs = u32::try_from(deployment.outputs().count()).unwrap_or(u32::MAX);
     options.keeps_late_rows = deployment.late_topic.is_some();
     options.max_future_ms = deployment.max_future_ms;
+    options.settings = settings_hash(deployment);
     let state = deployment.state;
     options.commit_interval = Duration::from_millis(state.commit_interval_ms);
     options.commit_after_bytes = usize::try_from(state.commit_bytes).unwrap_or(usize::MAX);
     options.cache_bytes = usize::try_from(state.cache_bytes).unwrap_or(usize::MAX);
     Ok(options)
+}
+
+/// Never 0. It is short, so that the changelog does not give away a secret setting. Naming a time's unit is no change.
+fn settings_hash(deployment: &Deployment) -> u64 {
+    let time = deployment.operation.time.to_string();
+    let time = split_unit(&time).map_or(&time[..], |(without_unit, _)| without_unit);
+    u64::from(model::checksum::crc32c(&encode_value(&(&deployment.config, time))) & 0xffff) + 1
 }
 
 /// A module that does not start has usually refused its configuration.
@@ -198,9 +208,8 @@ fn check_topics(name: &ProcessorName, deployment: &Deployment, deployed: &[Deplo
 /// Checks that the existing state stays usable.
 fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), DeploymentError> {
     let (old, new) = (&known.operation, &deployment.operation);
-    // A longer grace period moves stream time ahead. With processing time, that would move the records too.
-    let has_longer_grace = new.grace_ms() > old.grace_ms() && new.time != TimeSource::Processing;
-    let is_extended = has_longer_grace && old.window_with_grace(new.grace_ms()) == new.window;
+    let is_extended =
+        new.grace_ms() > old.grace_ms() && Progress::is_adoptable(&options(known)?, &options(deployment)?);
     let old_window = if is_extended { &new.window } else { &old.window };
     let changed = [
         (

@@ -121,6 +121,12 @@ impl Deployments {
         }
     }
 
+    /// The topics that have or had a validator.
+    pub(super) fn validated_topics(&self) -> Vec<TopicName> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.validators.keys().cloned().collect()
+    }
+
     pub(super) fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         state.redrives.get(name).cloned()

@@ -152,6 +152,7 @@ impl Source {
                 FETCH_WAIT
             },
             isolation,
+            wants_arrivals: false,
         };
         let mut fetched = self.client.fetch(&self.context, &partition, position, &limits).await?;
         fetched.end = fetched.end.max(end.unwrap_or_default());

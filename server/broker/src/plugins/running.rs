@@ -5,8 +5,9 @@ use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
 use client::admin::{ClusterFault, FaultKind};
+use metadata::image::{FeaturesImage, TopicImage};
 use model::record_batch::Record;
-use model::{PartitionIndex, TopicName};
+use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::descriptor::Task;
@@ -27,6 +28,7 @@ use super::reports::{Reports, has_several_brokers};
 use super::{Deployments, Modules, Processor};
 use crate::node::Broker;
 use crate::stream_tasks::{TaskBoard, check_kept, input_id};
+use crate::validators::Binding;
 
 pub(super) struct NodePlugins {
     pub(super) broker: Arc<Broker>,
@@ -94,7 +96,49 @@ impl NodePlugins {
                 partitions: Vec::new(),
             }));
         }
+        found.extend(self.unenforced_validators());
         found
+    }
+
+    /// The partitions with a validator that a Kafka broker can lead. The first Millstream broker that is up reports them.
+    fn unenforced_validators(&self) -> Option<ClusterFault> {
+        let view = self.broker.view();
+        let (cluster, topics) = (&view.image.cluster, &view.image.topics);
+        // Only Kafka's brokers register this feature.
+        let is_kafka = |id: &BrokerId| {
+            let features = cluster.broker(*id).map_or(&[][..], |it| &it.features);
+            features.iter().any(|it| &*it.feature == FeaturesImage::STREAMS)
+        };
+        let is_reporter = |id: &&BrokerId| !is_kafka(id) && cluster.broker(**id).is_some_and(|it| !it.fenced);
+        cluster
+            .brokers
+            .keys()
+            .find(is_reporter)
+            .filter(|id| **id == self.broker.id())?;
+        let mut partitions = Vec::new();
+        for name in self.deployments.validated_topics() {
+            let is_bound =
+                |topic: &&TopicImage| matches!(self.deployments.validator(&name, topic.id), Binding::Bound(_));
+            let topic = topics.by_name(name.as_str()).map(|it| &**it).filter(is_bound);
+            let exposed = topic
+                .iter()
+                .flat_map(|it| &it.partitions)
+                .filter(|(_, it)| it.replicas.iter().any(is_kafka));
+            partitions.extend(exposed.map(|(index, _)| TopicPartition {
+                topic: name.clone(),
+                partition: *index,
+            }));
+        }
+        let first = partitions.first()?;
+        Some(ClusterFault {
+            kind: FaultKind::UnenforcedValidator,
+            detail: format!(
+                "{first} has a validator and a replica on an Apache Kafka broker, which accepts any record while it leads."
+            ),
+            remedy: "Move these partitions to Millstream brokers, or unbind the validator.".to_owned(),
+            nodes: vec![self.broker.id()],
+            partitions,
+        })
     }
 
     /// Finds a processor's faults, and logs those of its records that are new. No single task can see them.
@@ -247,7 +291,7 @@ impl RunningPlugins for NodePlugins {
             .inputs()
             .map(|name| Some(view.image.topics.by_name(name.as_str())?.id));
         let input = input_id(ids.next()??, ids.next().map_or(Some(None), |id| id.map(Some))?);
-        let checked = check_kept(record.clone(), &check::options(deployment).ok()?.definition, input)?;
+        let checked = check_kept(record.clone(), &check::options(deployment).ok()?, input)?;
         Some(checked.map_err(|reason| DeploymentError::OrphansState(reason.to_owned())))
     }
 

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchOptions, Record};
 use model::{LeaderEpoch, Timestamp, TopicId};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
-use streams::{ChangelogRecord, Definition};
+use streams::{ChangelogRecord, TaskOptions};
 
 const INPUT_TOPIC_ID: &str = "input.topic.id";
 const TALLY: &str = "tally";
@@ -105,11 +105,11 @@ pub(super) fn is_of(named: &[u8], input: TopicId) -> bool {
     named == input.to_string().as_bytes()
 }
 
-/// Whether a task with this definition and input can take over kept state. `None` unless `record` is a progress record.
-pub(crate) fn check_kept(record: Record, definition: &Definition, input: TopicId) -> Option<Result<(), &'static str>> {
+/// Whether a task with these options and this input can take over kept state. `None` unless `record` is a progress record.
+pub(crate) fn check_kept(record: Record, options: &TaskOptions, input: TopicId) -> Option<Result<(), &'static str>> {
     let (record, named) = read(record).ok()?;
     let value = record.value.filter(|_| record.key == ChangelogKey::Progress.encode())?;
-    Some(if Progress::decode(value).ok()?.adopted_by(definition).is_none() {
+    Some(if Progress::decode(value).ok()?.adopted_by(options).is_none() {
         Err("the kept state is for another kind of processor, or for other window, join, table or emit settings")
     } else if named.is_some_and(|named| !is_of(&named, input)) {
         Err("the kept state is for another input, or the input was deleted and recreated")

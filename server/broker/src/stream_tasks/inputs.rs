@@ -157,6 +157,7 @@ impl Job {
             bytes_max: FETCH_BYTES_MAX,
             wait,
             isolation: Isolation::ReadCommitted,
+            wants_arrivals: self.deployment.max_future_ms.is_some(),
         };
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         parts
@@ -173,8 +174,10 @@ impl Job {
                 next,
                 epoch,
                 end,
+                arrivals,
                 ..
             }) => {
+                readers[input].steps.add_arrivals(&arrivals);
                 readers[input].epoch = epoch;
                 self.place.set_end(input, end);
                 records.retain(|record| !self.redrive_targets[input].ignores(record));

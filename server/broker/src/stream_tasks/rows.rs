@@ -4,7 +4,7 @@
 //! takes several fetches. It never waits for records that have yet to be produced.
 
 use model::record_batch::Record;
-use model::{Offset, PartitionIndex};
+use model::{Arrivals, Offset, PartitionIndex};
 use plugin::{Batch, BatchBuilder};
 use streams::task::TOMBSTONE_RUN_MAX;
 use tracing::warn;
@@ -30,6 +30,8 @@ pub(super) struct Steps {
     records: std::vec::IntoIter<Record>,
     fetched: Offset,
     has_backlog: bool,
+    /// When the records from `start` on arrived.
+    arrivals: Arrivals,
     /// How many tombstones the step ends with. `None` if it may end with one.
     tombstones: Option<usize>,
 }
@@ -45,6 +47,7 @@ impl Steps {
             records: Vec::new().into_iter(),
             fetched: position,
             has_backlog: false,
+            arrivals: Arrivals::default(),
             tombstones: None,
         }
     }
@@ -64,6 +67,10 @@ impl Steps {
         debug_assert_eq!(self.records.len(), 0, "the last fetch has been used");
         self.has_backlog = self.position < next && next < end;
         (self.records, self.fetched) = (records.into_iter(), next);
+    }
+
+    pub(super) fn add_arrivals(&mut self, arrivals: &Arrivals) {
+        self.arrivals.extend(arrivals.as_slice().iter().copied());
     }
 
     /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`.
@@ -104,8 +111,12 @@ impl Steps {
     fn finish(&mut self) -> Step {
         (self.start, self.tombstones) = (self.position, self.tombstones.map(|_| 0));
         let empty = BatchBuilder::new(self.input, self.partition, self.position);
+        let arrivals = self.arrivals.clone();
+        self.arrivals.forget_below(self.position);
         Step {
-            batch: std::mem::replace(&mut self.builder, empty).finish(),
+            batch: std::mem::replace(&mut self.builder, empty)
+                .finish()
+                .with_arrivals(arrivals),
             next: self.position,
         }
     }

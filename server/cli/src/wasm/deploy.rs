@@ -36,7 +36,7 @@ Examples:
   millstream wasm deploy enrich --input orders --join stream-table --with customers \\
       --output-topic enriched-orders";
 
-const ALLOWANCES: [&str; 9] = [
+const ALLOWANCES: [&str; 10] = [
     "late",
     "unmatched",
     "without_key",
@@ -44,6 +44,7 @@ const ALLOWANCES: [&str; 9] = [
     "rejected",
     "split_keys",
     "idle",
+    "mixed_state",
     "loop",
     "none",
 ];
@@ -78,7 +79,7 @@ pub(crate) struct DeployArgs {
     /// Topic for records that are too late to have any effect. Without it, they are counted and dropped.
     #[arg(long, value_name = "TOPIC", value_parser = topic_name, help_heading = "Time")]
     late_topic: Option<TopicName>,
-    /// How far a record's event time may be ahead of the node's clock, or `none` for no limit.
+    /// How far a record's event time may be ahead of its arrival, or `none` for no limit.
     ///
     /// Records beyond the limit are rejected and do not advance stream time. The default for a new processor is the
     /// grace period plus one minute.
@@ -103,7 +104,8 @@ pub(crate) struct DeployArgs {
     /// What is intended, and therefore neither refused nor a fault. Separate several with commas.
     ///
     /// A high share of late, unmatched, without_key, without_value or rejected records, one key in several partitions
-    /// (split_keys), results that wait for an idle partition, or a loop of processors. An existing processor keeps its list unless you give one, or `none`.
+    /// (split_keys), results that wait for an idle partition, windows that began with other settings (mixed_state), or a loop
+    /// of processors. An existing processor keeps its list unless you give one, or `none`.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = ALLOWANCES)]
     allow: Vec<String>,
     /// Module setting (repeatable).

@@ -30,6 +30,7 @@ pub enum FaultKind {
     StandaloneConfiguration,
     Uncleanable,
     StrayPartitions,
+    UnenforcedValidator,
     Processor,
 }
 
@@ -54,6 +55,7 @@ impl FaultKind {
             FaultKind::StandaloneConfiguration => "standalone_configuration",
             FaultKind::Uncleanable => "uncleanable_partitions",
             FaultKind::StrayPartitions => "stray_partitions",
+            FaultKind::UnenforcedValidator => "unenforced_validator",
             FaultKind::Processor => "processor_fault",
         }
     }

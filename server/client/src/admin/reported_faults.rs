@@ -17,7 +17,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 7] = [
+const KINDS: [FaultKind; 8] = [
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,
@@ -25,6 +25,7 @@ const KINDS: [FaultKind; 7] = [
     FaultKind::CorruptRecords,
     FaultKind::Uncleanable,
     FaultKind::Processor,
+    FaultKind::UnenforcedValidator,
 ];
 
 impl ClusterFault {

@@ -1,15 +1,14 @@
 //! Sends one Fetch request to a leader and splits the response by partition.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use bytes::Bytes;
-use model::{ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition};
+use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::fetch_response::{AbortedTransaction, FetchResponse, FetchableTopicResponse, PartitionData};
 use protocol::{ApiKey, Request, Response, Text};
 
-use super::Isolation;
+use super::{FetchLimits, Isolation};
 use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Target, Topic};
 
@@ -35,6 +34,7 @@ pub(super) struct PartitionAnswer {
     /// The end offset visible at the reader's isolation level.
     pub(super) end: Offset,
     pub(super) log_start: Option<Offset>,
+    pub(super) arrivals: Arrivals,
     pub(super) aborted: Vec<AbortedTransaction>,
     /// Set in place of records if the leader lacks the reader's epoch, or a part of it: the last epoch up to that one which
     /// it has, and where that ends.
@@ -55,15 +55,19 @@ impl Client {
         context: &CallContext,
         target: Target,
         wanted: Vec<PartitionFetch>,
-        wait: Duration,
-        bytes_max: usize,
-        isolation: Isolation,
+        limits: FetchLimits,
     ) -> Result<Vec<(TopicPartition, Result<PartitionAnswer, Error>)>, Error> {
         let mut topics = Vec::new();
         for name in names(&wanted) {
             topics.push(self.topic(context, &name).await?);
         }
-        let request = FetchRequest {
+        let FetchLimits {
+            wait,
+            bytes_max,
+            isolation,
+            ..
+        } = limits;
+        let mut request = FetchRequest {
             replica_id: NO_REPLICA,
             max_wait_ms: wire_i32(usize::try_from(wait.as_millis()).unwrap_or(usize::MAX)),
             min_bytes: 1,
@@ -74,6 +78,9 @@ impl Client {
             topics: topics.iter().map(|topic| fetch_topic(topic, &wanted)).collect(),
             ..Default::default()
         };
+        if limits.wants_arrivals {
+            request.unknown_tagged_fields.push(Arrivals::TAG, Bytes::new());
+        }
         let response = self.call(context, target, Request::from(request)).await?;
         let Response::Fetch(response) = response else {
             return Err(unexpected(ApiKey::Fetch));
@@ -153,6 +160,7 @@ fn partition_answer(of: &TopicPartition, row: PartitionData, isolation: Isolatio
     let diverging = &row.diverging_epoch;
     Ok(PartitionAnswer {
         diverging: LeaderEpoch::from_wire(diverging.epoch).zip(Offset::from_wire(diverging.end_offset)),
+        arrivals: Arrivals::from_wire(row.unknown_tagged_fields.get(Arrivals::TAG)),
         records: row.records.unwrap_or_default(),
         end: Offset::from_wire(end).unwrap_or_default(),
         log_start: Offset::from_wire(row.log_start_offset),

@@ -19,7 +19,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::decode::{Decoded, record_bytes};
 use super::fetch::{PartitionAnswer, PartitionFetch};
-use super::{Isolation, Start, refuses_position};
+use super::{FetchLimits, Isolation, Start, refuses_position};
 use crate::Boxed;
 use crate::admin::OffsetSpec;
 use crate::retry::retrying;
@@ -311,15 +311,13 @@ impl Driver {
             let mut wanted: Vec<PartitionFetch> = wanted.collect();
             wanted.rotate_left(first);
             let target = Target::Broker(leader);
-            let polled = client.fetch_from(
-                &context,
-                target,
-                wanted,
-                options.wait,
-                options.bytes_max,
-                options.isolation,
-            );
-            let answers = polled.await;
+            let limits = FetchLimits {
+                wait: options.wait,
+                bytes_max: options.bytes_max,
+                isolation: options.isolation,
+                ..FetchLimits::default()
+            };
+            let answers = client.fetch_from(&context, target, wanted, limits).await;
             (batch, answers)
         });
     }

@@ -13,29 +13,37 @@ use crate::problem::Problem;
 pub(super) const LOOKUP_VALID_FOR: Duration = Duration::from_millis(250);
 /// The longest that records wait for a change from another node, which most likely concerns another topic.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// A leader that did not answer is not asked again for this long. By default, the controller replaces it sooner.
-const SILENT_LEADER_PAUSE: Duration = Duration::from_secs(10);
+/// The wait for a leader that has just failed to answer. It is enough to notice that it is back, or replaced.
+const SILENT_LEADER_WAIT: Duration = Duration::from_millis(50);
+/// After this long, a leader that is merely slow gets the full wait again.
+const SILENT_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct RecentLookup {
     /// Locked during a lookup.
-    valid_until: Mutex<Option<Instant>>,
+    last: Mutex<LastLookup>,
+}
+
+#[derive(Default)]
+struct LastLookup {
+    valid_until: Option<Instant>,
+    silent_until: Option<Instant>,
 }
 
 impl RecentLookup {
     /// Runs `lookup` unless another one covers this request.
     pub(crate) async fn ensure(&self, lookup: impl Future<Output = Result<(), Problem>>) -> Result<(), Problem> {
         let arrived = Instant::now();
-        let mut valid_until = self.valid_until.lock().await;
-        if valid_until.is_some_and(|until| arrived < until) {
+        let mut last = self.last.lock().await;
+        if Some(arrived) < last.valid_until {
             return Ok(());
         }
         let start = Instant::now();
-        timeout(WAIT_MAX, lookup).await.unwrap_or(Ok(()))?;
-        *valid_until = Some(match start.elapsed() < WAIT_MAX {
-            true => start + LOOKUP_VALID_FOR,
-            false => Instant::now() + SILENT_LEADER_PAUSE,
-        });
+        let silent_until = last.silent_until.filter(|until| start < *until);
+        let wait = silent_until.map_or(WAIT_MAX, |_| SILENT_LEADER_WAIT);
+        timeout(wait, lookup).await.unwrap_or(Ok(()))?;
+        last.valid_until = Some(start + LOOKUP_VALID_FOR);
+        last.silent_until = (start.elapsed() >= wait).then(|| silent_until.unwrap_or(start + SILENT_FOR));
         Ok(())
     }
 }
@@ -72,7 +80,18 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_silent_leader_is_waited_for_once() {
-        assert_eq!(lookups(Duration::from_secs(3600)).await, 1);
+    async fn a_silent_leader_gets_the_full_wait_once_and_is_heard_as_soon_as_it_is_back() {
+        let (recent, mut waits_ms) = (RecentLookup::default(), Vec::new());
+        for answer_after_ms in [60_000, 60_000, 60_000, 5, 700] {
+            sleep(LOOKUP_VALID_FOR).await;
+            let start = Instant::now();
+            let lookup = async {
+                sleep(Duration::from_millis(answer_after_ms)).await;
+                Ok(())
+            };
+            recent.ensure(lookup).await.unwrap();
+            waits_ms.push(start.elapsed().as_millis());
+        }
+        assert_eq!(waits_ms, [2000, 50, 50, 5, 700]);
     }
 }

@@ -29,6 +29,7 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
     bytes_max: 1 << 20,
     wait: Duration::ZERO,
     isolation: Isolation::ReadUncommitted,
+    wants_arrivals: false,
 };
 /// Each look back into a changelog goes this many times as far as the last.
 const KEPT_STATE_STRIDE: i64 = 16;

@@ -14,7 +14,7 @@ use super::processor_operation::{self, ProcessorJoin, ProcessorRekey, ProcessorT
 use crate::fields::{config, optional, parsed, required};
 use crate::problem::Problem;
 
-/// By default, an event time may be ahead of the wall clock by the grace period plus this.
+/// By default, an event time may be ahead of its record's arrival by the grace period plus this.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
 /// The specification of a processor. At most one of `window`, `join`, `table` and `rekey` is set. Without any of them,
@@ -92,7 +92,7 @@ pub(crate) struct ProcessorSpec<'a> {
     #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 65_536, maximum = 4_294_967_296_u64)]
     cache_bytes: Option<&'a RawValue>,
-    /// How far a record's event time may be ahead of the node's clock; null for no limit. A record beyond the limit
+    /// How far a record's event time may be ahead of its arrival; null for no limit. A record beyond the limit
     /// goes to the dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` +
     /// 60000 and an existing one keeps its value.
     #[serde(borrow, default, deserialize_with = "keep_null")]
@@ -118,7 +118,7 @@ pub(crate) enum Emit {
 }
 
 /// A high share of `late`, `unmatched`, `without_key`, `without_value` or `rejected` records, one key in several partitions,
-/// results that wait for an `idle` partition, or a `loop` of processors.
+/// results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), or a `loop` of processors.
 #[derive(ToSchema)]
 #[schema(rename_all = "snake_case")]
 #[allow(dead_code, reason = "it only describes `Allowance` in the OpenAPI document")]
@@ -130,6 +130,7 @@ pub(crate) enum ProcessorAllowance {
     Rejected,
     SplitKeys,
     Idle,
+    MixedState,
     Loop,
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct ProcessorStatus {
     state: ProcessorState,
     #[schema(minimum = 1)]
     version: u64,
-    /// Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    /// Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
     future_rows: u64,
     /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
@@ -170,7 +170,7 @@ pub(crate) struct ProcessorTask {
     late: u64,
     /// Input records and results sent to the dead-letter topic.
     rejected: u64,
-    /// Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    /// Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
     future_rows: u64,
     /// The reason for the most recent rejection; null if there was none.
     #[schema(required)]

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use client::{CallContext, FetchLimits, Isolation, Start};
-use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{Arrivals, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::From;
 use plugin::trial::TrialRecord;
 use plugin::{Batch, BatchBuilder, Deployment};
@@ -234,13 +234,16 @@ async fn sample(
         BatchBuilder::new(input, partition.partition, Offset::ZERO),
         Offset::ZERO,
     );
+    let mut arrivals = Arrivals::default();
     for _ in 0..FETCHES_MAX {
         let limits = FetchLimits {
             records_max: limit - builder.len(),
             isolation: Isolation::ReadCommitted,
+            wants_arrivals: true,
             ..FetchLimits::default()
         };
         let fetched = gateway.client.fetch(context, partition, start, &limits).await?;
+        arrivals.extend(fetched.arrivals.as_slice().iter().copied());
         for record in &fetched.records {
             if builder.is_empty() {
                 builder = BatchBuilder::new(input, partition.partition, record.offset);
@@ -257,14 +260,14 @@ async fn sample(
                     .push(record.offset, record.timestamp, key, value, headers)
                     .is_err()
             {
-                return Ok((builder.finish(), false));
+                return Ok((builder.finish().with_arrivals(arrivals), false));
             }
             next = record.offset.plus(1);
         }
         if fetched.next >= fetched.end || builder.len() == limit {
-            return Ok((builder.finish(), fetched.next >= fetched.end));
+            return Ok((builder.finish().with_arrivals(arrivals), fetched.next >= fetched.end));
         }
         start = Start::Offset(fetched.next);
     }
-    Ok((builder.finish(), false))
+    Ok((builder.finish().with_arrivals(arrivals), false))
 }

@@ -41,7 +41,7 @@ pub(crate) struct Processor {
     #[schema(minimum = 1)]
     version: u64,
     state: ProcessorState,
-    /// Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+    /// Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
     future_rows: u64,
     /// The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence.
     #[schema(required)]
@@ -87,7 +87,7 @@ pub(crate) struct Processor {
     commit_bytes: u64,
     /// The memory of each task for its state.
     cache_bytes: u64,
-    /// How far a record's event time may be ahead of the node's clock; null for no limit.
+    /// How far a record's event time may be ahead of its arrival; null for no limit.
     #[schema(required)]
     max_future_ms: Option<i64>,
     /// What is intended, and therefore neither refused nor a fault.

@@ -21,12 +21,13 @@ const DISK_NOTICE_MS: i64 = 3 * DAY_MS;
 const CATCH_UP_MS_MAX: i64 = 30 * MINUTE_MS;
 /// The lag of a group that has been unused for this long is no fault.
 const ABANDONED_AFTER_MS: i64 = DAY_MS;
+const LOSS_SHOWN_MS: i64 = DAY_MS;
 
 /// Something that needs an operator's attention.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(crate) struct Fault {
     /// A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
-    /// `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
+    /// `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
     pub(crate) code: &'static str,
     #[schema(inline)]
     pub(crate) severity: Severity,
@@ -57,7 +58,11 @@ pub(crate) struct Faults(Vec<Fault>);
 impl Faults {
     /// All faults, worst first.
     pub(crate) fn with_groups(&self, groups: &Groups, now: i64) -> Vec<Fault> {
-        let of_groups = [of_skipping_groups(groups), of_groups(groups, now)];
+        let of_groups = [
+            of_skipping_groups(groups),
+            of_overtaken_groups(groups, now),
+            of_groups(groups, now),
+        ];
         let mut faults: Vec<Fault> = self.0.iter().cloned().chain(of_groups.into_iter().flatten()).collect();
         faults.sort_by_key(|fault| fault.severity);
         faults
@@ -102,11 +107,14 @@ impl Faults {
 
 /// The groups that are in use and behind.
 pub(crate) fn lagging_groups(groups: &Groups, now: i64) -> impl Iterator<Item = (&String, &Group)> {
-    let is_used = move |group: &Group| group.active_at.is_some_and(|time| now - time < ABANDONED_AFTER_MS);
     groups
         .by_name
         .iter()
-        .filter(move |(_, group)| group.current.is_behind() && is_used(group))
+        .filter(move |(_, group)| group.current.is_behind() && is_used(group, now))
+}
+
+fn is_used(group: &Group, now: i64) -> bool {
+    group.active_at.is_some_and(|time| now - time < ABANDONED_AFTER_MS)
 }
 
 fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now: i64) -> Fault {
@@ -134,6 +142,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
         FaultKind::Uncleanable => format!("Broker {id} cannot compact {}", counted(count, "partition")),
         FaultKind::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
+        FaultKind::UnenforcedValidator => format!("Validators can be bypassed in {}", counted(count, "partition")),
         FaultKind::Processor => "A processor has a fault".to_owned(),
         FaultKind::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
         FaultKind::FullDisk => format!("A disk of broker {id} is full"),
@@ -234,6 +243,31 @@ fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
         remedy: "Move it back with `millstream group seek`, for example to the time of the election.".to_owned(),
         subject: SubjectKind::Group.named(name),
         partitions,
+    })
+}
+
+/// One fault for all groups whose records were deleted before they committed them. It explains the first.
+fn of_overtaken_groups(groups: &Groups, now: i64) -> Option<Fault> {
+    let mut overtaken = groups.by_name.iter().filter_map(|(name, group)| {
+        let (partition, time) = group.overtaken.as_ref()?;
+        (now - time < LOSS_SHOWN_MS && is_used(group, now)).then_some((name, partition))
+    });
+    let (name, partition) = overtaken.next()?;
+    let others = Vec::from_iter(overtaken.take(PARTITIONS_NAMED_MAX).map(|(name, _)| name.as_str()));
+    let also = match &others[..] {
+        [] => String::new(),
+        named => format!(" The same holds for {}.", named.join(", ")),
+    };
+    Some(Fault {
+        code: "group_missed_records",
+        severity: Severity::Warning,
+        title: format!("Group {name} has missed records"),
+        detail: format!("Records of {partition} were deleted before the group committed them.{also}"),
+        remedy:
+            "Raise the topic's retention, or keep the group's lag lower. This fault ends 24 hours after the last loss."
+                .to_owned(),
+        subject: SubjectKind::Group.named(name),
+        partitions: vec![partition.clone()],
     })
 }
 

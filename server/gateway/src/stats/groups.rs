@@ -48,6 +48,9 @@ pub(crate) struct Group {
     /// The commits that were beyond the end, by partition. The group would still skip records after the log has grown past them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     beyond_end: BTreeMap<String, i64>,
+    /// The partition whose log start was last seen above the committed offset, and when.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) overtaken: Option<(String, i64)>,
     #[serde(skip)]
     pub(crate) current: GroupFigures,
 }
@@ -92,6 +95,8 @@ pub(crate) struct Position {
     /// The committed offset in the previous sample.
     previous: Option<i64>,
     pub(super) is_beyond_end: bool,
+    /// Records were deleted before the group committed them.
+    is_below_start: bool,
 }
 
 /// The limits of a group's lag.
@@ -146,6 +151,9 @@ impl Groups {
             group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).gather();
             if group.current.members() > 0 || read > Some(0) {
                 group.active_at = Some(tick.now);
+            }
+            if let Some(position) = group.current.positions.iter().find(|it| it.is_below_start) {
+                group.overtaken = Some((position.partition.to_string(), tick.now));
             }
             if group.has_history() || histories < HISTORIES_MAX {
                 histories += usize::from(!group.has_history());
@@ -313,6 +321,7 @@ impl GroupFigures {
                 if let Some((start, end)) = log.start.zip(log.end) {
                     // A sample reads the ends first, so only an offset from the previous one proves this.
                     position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end);
+                    position.is_below_start = position.committed < start;
                     position.lag = Some((end - position.committed).max(0)).filter(|_| !position.is_beyond_end);
                     position.waiting.observe(position.committed.max(start), end, tick.now);
                 }
@@ -348,6 +357,7 @@ impl GroupFigures {
                 advance,
                 previous,
                 is_beyond_end,
+                is_below_start: false,
             }
         });
         self.positions = positions.collect();

@@ -22,6 +22,7 @@ pub(crate) struct Script {
     pub(crate) stats: Stats,
     elapsed_ms: i64,
     topic_id: Uuid,
+    start: i64,
     end: i64,
     committed: i64,
     members: usize,
@@ -101,7 +102,7 @@ impl Script {
                     lag: 0,
                 },
             );
-            sample.starts.insert(partition(), Offset::ZERO);
+            sample.starts.insert(partition(), Offset::new(self.start));
             sample.ends.insert(partition(), Offset::new(self.end));
             sample.groups.extend([self.group_sample("g")]);
             sample.has_all_groups = true;
@@ -250,6 +251,26 @@ fn a_group_falls_behind_catches_up_stalls_and_is_abandoned() {
     (script.members, script.elapsed_ms) = (0, script.elapsed_ms + DAY_MS);
     script.run(STEP_MS, 100, 0);
     assert!(script.group().is_behind() && script.fault("groups_behind").is_none());
+}
+
+#[test]
+fn records_that_are_deleted_before_a_group_commits_them_are_a_fault_for_a_day() {
+    let mut script = Script::new();
+    (script.start, script.committed, script.end) = (50, 50, 100);
+    script.run(STEP_MS, 0, 0);
+    assert!(script.fault("group_missed_records").is_none());
+    script.start = 51;
+    script.run(STEP_MS, 0, 0);
+    script.committed = 100;
+    script.restart();
+    script.run(STEP_MS, 0, 0);
+    assert_eq!(
+        script.fault("group_missed_records").unwrap().title,
+        "Group g has missed records"
+    );
+    script.elapsed_ms += 24 * 3_600_000;
+    script.run(STEP_MS, 0, 0);
+    assert!(script.fault("group_missed_records").is_none());
 }
 
 #[test]

@@ -253,8 +253,7 @@ impl FollowerRead {
         };
         let refusal = match reader.read(request) {
             Ok(found) => {
-                let fetched = self.answer(reader, read, found.bytes);
-                return Some((fetched, found.next_offset < self.log_end));
+                return self.answer(reader, read, (found.bytes, found.next_offset), wait);
             }
             Err(ReadError::WouldBlock) => return None,
             Err(ReadError::OutOfRange { log_start_offset, .. }) => Fetched::OutOfRange {
@@ -268,25 +267,39 @@ impl FollowerRead {
 
     /// Like [`FollowerRead::read`], with the records that were read for another follower at the same offset.
     #[must_use]
-    pub fn with_records<D: Disk>(&self, reader: &LogReader<D>, read: &SessionRead, records: Bytes) -> (Fetched, bool) {
+    pub fn with_records<D: Disk>(
+        &self,
+        reader: &LogReader<D>,
+        read: &SessionRead,
+        records: Bytes,
+        wait: Wait,
+    ) -> Option<(Fetched, bool)> {
         let last = Batches::new(&records).flatten().last();
-        let has_more = last.is_none_or(|it| it.header.next_offset() < self.log_end);
-        (self.answer(reader, read, records), has_more)
+        let next = last.map_or(read.position.offset, |it| it.header.next_offset());
+        self.answer(reader, read, (records, next), wait)
     }
 
     /// The records must be read first, because the cleaner may remove a tombstone at any time.
-    fn answer<D: Disk>(&self, reader: &LogReader<D>, read: &SessionRead, records: Bytes) -> Fetched {
+    fn answer<D: Disk>(
+        &self,
+        reader: &LogReader<D>,
+        read: &SessionRead,
+        (records, next): (Bytes, Offset),
+        wait: Wait,
+    ) -> Option<(Fetched, bool)> {
         let tombstones = match reader.tombstones_removed_to() {
             removed_to if removed_to > read.position.offset => RemovedTombstones::Below(removed_to),
             _ if !reader.may_have_gaps() => RemovedTombstones::Untold,
             _ if reader.foreign_gaps_to() > read.position.offset => RemovedTombstones::InOldGaps,
             _ => RemovedTombstones::None,
         };
-        Fetched::Records {
+        let fetched = Fetched::Records {
             records,
             ends: self.ends,
             tombstones,
-        }
+            arrivals: reader.arrivals(read.position.offset..next, wait)?,
+        };
+        Some((fetched, next < self.log_end))
     }
 
     /// Like [`FollowerRead::read`], but leaves all records for later.

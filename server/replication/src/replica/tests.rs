@@ -25,6 +25,7 @@ fn batch(values: &[&str]) -> bytes::Bytes {
 fn options(durability: Durability) -> LogOptions {
     LogOptions {
         durability,
+        keeps_arrival_times: true,
         ..LogOptions::default()
     }
 }

@@ -174,7 +174,7 @@ impl<D: Disk> PartitionLog<D> {
             .iter()
             .flat_map(|(header, payload)| [IoSlice::new(header), IoSlice::new(payload)])
             .collect();
-        if let Err(error) = self.write(&parts, &notes, now) {
+        if let Err(error) = self.write(&parts, &notes, &[], now) {
             for place in &places[1..] {
                 outcomes[*place] = Err(error.for_another());
             }

@@ -179,6 +179,7 @@ impl<D: Disk> PartitionLog<D> {
         segment.publish_size(position);
         segment.log.truncate(position)?;
         segment.log.sync()?;
+        self.shared.arrival_times.truncate(end)?;
         // Truncate the epochs last, so they always cover the records on disk.
         self.change_epochs(|epochs| epochs.truncate_from_end(end))?;
         // The segment becomes active again. It keeps its file, and its indexes are loaded into memory.
@@ -202,6 +203,7 @@ impl<D: Disk> PartitionLog<D> {
             true
         })?;
         self.remove_snapshots(|_| true)?;
+        self.shared.arrival_times.truncate(Offset::ZERO)?;
         for gone in segments.iter().rev() {
             self.remove_segment_files(gone.base_offset)?;
         }

@@ -15,7 +15,9 @@ use model::record_batch::{BatchHeader, HEADER_BYTES};
 
 use crate::disk::{Disk, File, OpenMode, read_exact_at, read_file_if_there, remove_file_if_there};
 use crate::epoch_files::copy_of;
-use crate::file_names::{Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST};
+use crate::file_names::{
+    ARRIVAL_TIMES, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST,
+};
 use crate::log_reader::LogReader;
 use crate::partition_log::PartitionLog;
 use crate::quarantine::{FILE_BYTES_MAX, QUARANTINE_FILE};
@@ -171,9 +173,10 @@ impl<D: Disk> Copying<D> {
         let copy = copy_of(&self.disk, &epochs);
         self.put(&self.directory.join(LEADER_EPOCH_COPY), copy.as_bytes())?;
         self.copy_quarantine()?;
+        log.shared().arrival_times.save();
         let mut others = log.saved_tails()?;
         let names = log.disk().list(log.directory())?.into_iter().map(|entry| entry.name);
-        let notes = names.filter(|name| [REMOVED_TOMBSTONES, SEGMENT_LIST].contains(&name.as_str()));
+        let notes = names.filter(|name| [ARRIVAL_TIMES, REMOVED_TOMBSTONES, SEGMENT_LIST].contains(&name.as_str()));
         others.extend(notes.map(|name| log.directory().join(name)));
         for (path, name) in others.iter().filter_map(|path| Some((path, path.file_name()?))) {
             self.copy_file(&log.disk().open(path, OpenMode::Read)?, &self.directory.join(name))?;

@@ -12,8 +12,8 @@ use crate::checkpoint::{
 };
 use crate::disk::{DirectoryEntry, Disk, File, OpenMode, RESERVE_FILE, read_file_if_there};
 use crate::file_names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY, REMOVED_TOMBSTONES, SEGMENT_LIST,
-    SWAP_SUFFIX, TEMPORARY_SUFFIX,
+    ARRIVAL_TIMES, CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY,
+    REMOVED_TOMBSTONES, SEGMENT_LIST, SWAP_SUFFIX, TEMPORARY_SUFFIX,
 };
 use crate::inspect::TRANSACTION_ENTRY_BYTES;
 use crate::leader_epochs::LeaderEpochs;
@@ -233,7 +233,14 @@ fn is_taken(name: &str) -> bool {
 fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
     matches!(Kind::parse(name), Some((Kind::Bases, _)))
-        || [LEADER_EPOCH_COPY, QUARANTINE_FILE, REMOVED_TOMBSTONES, SEGMENT_LIST].contains(&name)
+        || [
+            ARRIVAL_TIMES,
+            LEADER_EPOCH_COPY,
+            QUARANTINE_FILE,
+            REMOVED_TOMBSTONES,
+            SEGMENT_LIST,
+        ]
+        .contains(&name)
 }
 
 fn is_leftover(name: &str) -> bool {

@@ -17,10 +17,10 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use model::{Offset, Timestamp};
+use plugin::operation::TimeSource;
 use plugin::tally::Tally;
 
 use super::{ChangelogError, TaskEpoch, VERSION, offset, time, version};
-use crate::definition::Definition;
 use crate::emit::Emit;
 use crate::rejections::Rejections;
 use crate::task::{Counters, TaskOptions};
@@ -45,7 +45,7 @@ pub enum Layout {
         grace_ms: i64,
         emit: Emit,
     },
-    /// The text of any other [`Definition`].
+    /// The text of any other [`Definition`](crate::Definition).
     Described(String),
 }
 
@@ -94,11 +94,14 @@ impl Progress {
     /// The progress with which a task of this definition takes over the state. `None` if the state does not fit it.
     ///
     /// Windows can get a longer grace period. Stream time then gains the difference, so that closed windows stay closed.
+    /// With processing time, that would move the next rows ahead too.
     #[must_use]
-    pub fn adopted_by(self, definition: &Definition) -> Option<Self> {
+    pub fn adopted_by(self, options: &TaskOptions) -> Option<Self> {
+        let definition = &options.definition;
         let layout = definition.layout();
         let gain_ms = match layout == self.layout {
             true => 0,
+            false if options.time == TimeSource::Processing => return None,
             false => {
                 let grace_ms = self.layout.grace_ms()?;
                 let is_same_otherwise = definition.with_window_grace(grace_ms)?.layout() == self.layout;
@@ -112,6 +115,13 @@ impl Progress {
             stream_time,
             ..self
         })
+    }
+
+    /// Whether a task with the options `new` can take over the state of one with `old`.
+    #[must_use]
+    pub fn is_adoptable(old: &TaskOptions, new: &TaskOptions) -> bool {
+        let positions = vec![Offset::ZERO; old.definition.inputs()];
+        Progress::initial(old, positions).adopted_by(new).is_some()
     }
 
     #[must_use]

@@ -3,10 +3,12 @@
 //! The next row is the one with the lower event time. The right side goes first in a tie, so that a stream sees a table
 //! update with its own timestamp. Each input keeps its order.
 //!
-//! A tombstone without an event time goes by its timestamp, but never after the next row of its input that has a time.
+//! A tombstone without an event time goes by its timestamp, and a row from a fast clock by its arrival. Neither goes after
+//! the next row of its input that has a proper time.
 
 use model::{Offset, Timestamp};
 use plugin::Batch;
+use plugin::operation::TimeSource;
 
 use super::operator::{Core, Operator};
 use super::step::Step;
@@ -16,7 +18,7 @@ use super::work::{self, Halt};
 /// many. Those do not wait for the other input.
 pub const TOMBSTONE_RUN_MAX: usize = 16_384;
 
-/// The index of the row that ends the latest run of tombstones, and the time that they do not exceed.
+/// The index of the row that ends the latest run of rows without a proper time, and the time that they do not exceed.
 type RunEnd = (usize, Option<Timestamp>);
 
 /// Processes rows until one of the batches is used up.
@@ -59,33 +61,77 @@ pub(super) fn work(operator: &mut dyn Operator, inputs: &[(&Batch, Offset)], ste
     Ok(())
 }
 
-/// The indexes of successive calls must not decrease.
-fn rank(core: &Core, batch: &Batch, index: usize, run_end: &mut RunEnd) -> (Option<Timestamp>, bool) {
-    let has_time = |index: &usize| core.has_event_time(&batch.row(*index));
-    let mut time = time_of(core, batch, index);
-    if !has_time(&index) {
-        if run_end.0 <= index {
-            let run = || (0..batch.len()).rev().take_while(|it| !has_time(it)).count();
-            *run_end = match (index..batch.len()).find(has_time) {
-                Some(next) => (next, time_of(core, batch, next)),
-                None => (
-                    batch.len(),
-                    (run() < TOMBSTONE_RUN_MAX).then_some(Timestamp::from_millis(i64::MAX)),
-                ),
-            };
+/// The indexes of successive calls must not decrease. The row's own time orders the rows of fast clocks within a second.
+fn rank(core: &Core, batch: &Batch, index: usize, run_end: &mut RunEnd) -> (Option<(Timestamp, Timestamp)>, bool) {
+    let times = match Place::of(core, batch, index) {
+        Place::Rejected => None,
+        Place::At(time) => Some((time, time)),
+        Place::NotAfter { bound, own } => {
+            if run_end.0 <= index {
+                *run_end = end_of_run(core, batch, index);
+            }
+            Some(bound)
+                .min(run_end.1)
+                .map(|time| (time, if own > bound { own } else { time }))
         }
-        time = time.min(run_end.1);
-    }
-    (time, batch.input() == 0)
+    };
+    (times, batch.input() == 0)
 }
 
-/// A row with an invalid or future time has none. It comes first, so that it cannot hold its input back.
-fn time_of(core: &Core, batch: &Batch, index: usize) -> Option<Timestamp> {
-    let row = batch.row(index);
-    let time = match core.options.time {
-        // All rows have the same processing time.
-        plugin::operation::TimeSource::Processing => Some(row.timestamp()),
-        _ => core.event_time(&row, row.timestamp()).ok(),
+fn end_of_run(core: &Core, batch: &Batch, index: usize) -> RunEnd {
+    let timed = |index: usize| match Place::of(core, batch, index) {
+        Place::At(time) => Some((index, time)),
+        _ => None,
     };
-    time.filter(|time| core.future_rejection(*time).is_none())
+    if let Some((next, time)) = (index..batch.len()).find_map(timed) {
+        return (next, Some(time));
+    }
+    let tombstones = (0..batch.len())
+        .rev()
+        .take_while(|it| !core.has_event_time(&batch.row(*it)));
+    let arrival_ms = |index: usize| Some(core.arrival(&batch.row(index))?.millis());
+    // In a load of old events, a row from a fast clock must not wait for all rows of the other input.
+    let by_previous_row = || {
+        let (previous, time) = (0..index).rev().find_map(timed)?;
+        Some(
+            time.millis()
+                .saturating_add(arrival_ms(batch.len() - 1)? - arrival_ms(previous)?),
+        )
+    };
+    let end_ms = match tombstones.count() {
+        0 if !core.options.definition.closes_by_time() => by_previous_row().or(Some(i64::MAX)),
+        0..TOMBSTONE_RUN_MAX => Some(i64::MAX),
+        _ => None,
+    };
+    (batch.len(), end_ms.map(Timestamp::from_millis))
+}
+
+/// What a row says about its place in the order.
+enum Place {
+    /// It comes first, so that it cannot hold its input back.
+    Rejected,
+    At(Timestamp),
+    /// A tombstone without an event time, or a row from a fast clock.
+    NotAfter {
+        bound: Timestamp,
+        own: Timestamp,
+    },
+}
+
+impl Place {
+    fn of(core: &Core, batch: &Batch, index: usize) -> Place {
+        let row = batch.row(index);
+        let own = match core.options.time {
+            // All rows have the same processing time.
+            TimeSource::Processing => return Place::At(row.timestamp()),
+            _ => core.event_time(&row, row.timestamp()),
+        };
+        let Ok(own) = own else { return Place::Rejected };
+        match core.future_rejection(&row, own).and(core.arrival(&row)) {
+            Some(_) if core.options.definition.closes_by_time() => Place::Rejected,
+            Some(bound) => Place::NotAfter { bound, own },
+            None if core.has_event_time(&row) => Place::At(own),
+            None => Place::NotAfter { bound: own, own },
+        }
+    }
 }

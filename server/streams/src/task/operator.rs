@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use model::{Monotonic, Offset, Timestamp};
+use model::{Arrivals, Monotonic, Offset, Timestamp};
 use plugin::builtin::JsonPairs;
 use plugin::state::{StatePage, StateQuery};
 use plugin::tally::Tally;
@@ -123,6 +123,8 @@ pub(super) struct Core {
     pub tally: Tally,
     /// The offsets of an input that were deleted unread. They are counted once the position has passed them.
     pub gaps: Vec<(usize, Range<Offset>)>,
+    /// By input: when the rows of the current batch arrived.
+    pub arrivals: [Arrivals; 2],
     /// After a flush: the commit that must precede the next output.
     pub reopening: Option<Commit>,
     pub rejections: Rejections,

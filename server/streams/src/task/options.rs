@@ -120,13 +120,15 @@ pub struct TaskOptions {
     /// How many outputs the processor has.
     pub outputs: u32,
     pub invalid_timestamps: InvalidTimestamps,
-    /// How far an event time may be ahead of [the wall clock](super::Task::set_wall_clock); `None` for no limit.
+    /// How far an event time may be ahead of its row's [arrival](plugin::Batch::arrivals); `None` for no limit.
     pub max_future_ms: Option<i64>,
     /// The start offset if the changelog is empty.
     pub start: Offset,
     pub epoch: TaskEpoch,
     /// Identifies the plugin and its settings. A rejection reason from another revision is not restored.
     pub revision: u64,
+    /// See [`plugin::tally::Tally::set_settings`].
+    pub settings: u64,
     pub limits: Limits,
 }
 
@@ -173,6 +175,7 @@ impl TaskOptions {
             start: Offset::ZERO,
             epoch: TaskEpoch::default(),
             revision: 0,
+            settings: 0,
             limits: Limits::default(),
         }
     }

@@ -16,12 +16,14 @@ use super::step::Step;
 use super::work::Setback;
 use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, TaskOptions};
 use crate::definition::Definition;
-use crate::emit::window_header_bytes;
+use crate::emit::{WINDOW_PARTIAL, window_header_bytes};
 use crate::window::TIME_MS_MAX;
 
 #[derive(Clone, Default)]
 pub(super) struct Outcome {
     pub stream_time: Option<Timestamp>,
+    /// The task's very first stream time, if this call has set it.
+    first_time: Option<Timestamp>,
     pub results: Vec<ResultRow>,
     /// Set by [`Outcome::check_results`].
     result_bytes: usize,
@@ -71,6 +73,9 @@ impl Outcome {
     pub(super) fn observe(&mut self, event_time: Timestamp) -> bool {
         let moves = self.stream_time < Some(event_time);
         if moves {
+            if self.stream_time.is_none() {
+                self.first_time = Some(event_time);
+            }
             self.stream_time = Some(event_time);
         }
         moves
@@ -166,7 +171,7 @@ impl Core {
                 }
                 reason
             }
-            Ok(time) => match self.future_rejection(time) {
+            Ok(time) => match self.future_rejection(row, time) {
                 Some(reason) if self.options.definition.closes_by_time() => {
                     outcome.counters.future_rows += 1;
                     reason
@@ -178,7 +183,7 @@ impl Core {
                     (key, _) => {
                         outcome.has_changed_keys |= assigned.keys.is_some() && key.is_some() && key != row.key();
                         self.sample(row, key, outcome);
-                        return Ok(Some((key, future.map_or(time, |_| self.time_of_future_row(time)))));
+                        return Ok(Some((key, future.map_or(time, |_| self.time_of_future_row(row, time)))));
                     }
                 },
             },
@@ -224,9 +229,9 @@ impl Core {
     }
 
     /// Running totals and joined tables give all later results of a key its latest time, which the output could reject.
-    fn time_of_future_row(&self, time: Timestamp) -> Timestamp {
+    fn time_of_future_row(&self, row: &Row<'_>, time: Timestamp) -> Timestamp {
         match self.options.definition {
-            Definition::Aligned(_) | Definition::TableTable(_) => self.wall_clock.unwrap_or(time),
+            Definition::Aligned(_) | Definition::TableTable(_) => self.arrival(row).unwrap_or(time),
             _ => time,
         }
     }
@@ -251,11 +256,18 @@ impl Core {
 
     /// The reason to reject an event time that would close the windows of all rows with a correct clock.
     #[inline]
-    pub(super) fn future_rejection(&self, event_time: Timestamp) -> Option<String> {
+    pub(super) fn future_rejection(&self, row: &Row<'_>, event_time: Timestamp) -> Option<String> {
         let limit_ms = self.options.max_future_ms?;
-        let ahead_ms = event_time.millis().saturating_sub(self.wall_clock?.millis());
+        let ahead_ms = event_time.millis().saturating_sub(self.arrival(row)?.millis());
         (ahead_ms > limit_ms && self.options.time != TimeSource::Processing)
             .then(|| format!("event time {event_time} is {ahead_ms} ms in the future; max_future_ms is {limit_ms}"))
+    }
+
+    /// The node's clock would give a row another verdict in a backlog or a replay, so it only stands in.
+    #[inline]
+    pub(super) fn arrival(&self, row: &Row<'_>) -> Option<Timestamp> {
+        let stored = self.arrivals[row.input() as usize].time_of(row.offset());
+        stored.or(self.wall_clock)
     }
 
     /// The local store takes keys below 64 KiB. An entry's key can be twice as long as the row's.
@@ -282,6 +294,9 @@ impl Core {
         end: Offset,
         step: &mut Step<'_>,
     ) {
+        if outcome.first_time.is_some() && rows.row(0).offset().get().unsigned_abs() > self.counters.processed {
+            self.tally.joined_at_ms = outcome.first_time.map(Timestamp::millis);
+        }
         self.track_rejections(&outcome, rows, count);
         self.counters.processed += count as u64;
         self.positions[rows.input() as usize] = if count < rows.len() {
@@ -300,7 +315,8 @@ impl Core {
         self.settle_counted(outcome, 0, step);
     }
 
-    fn settle_counted(&mut self, outcome: Outcome, rows: u64, step: &mut Step<'_>) {
+    fn settle_counted(&mut self, mut outcome: Outcome, rows: u64, step: &mut Step<'_>) {
+        self.mark_partial(&mut outcome.results);
         self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
@@ -310,6 +326,22 @@ impl Core {
         step.delivery.dead_letters.extend(outcome.dead_letters);
         step.delivery.late.extend(outcome.late);
         step.delivery.refusals.extend(outcome.refusals);
+    }
+
+    /// Marks the results of windows that may lack records from before the task's start.
+    fn mark_partial(&self, results: &mut [ResultRow]) {
+        let Some(joined_ms) = self.tally.joined_at_ms else {
+            return;
+        };
+        let last_start_ms = match self.options.definition {
+            Definition::Session(rules) => joined_ms.saturating_add(rules.gap_ms),
+            _ => joined_ms,
+        };
+        let is_partial = |it: &&mut ResultRow| it.window.is_some_and(|window| window.start.millis() <= last_start_ms);
+        for result in results.iter_mut().filter(is_partial) {
+            let (name, value) = (WINDOW_PARTIAL.into(), Some(Bytes::from_static(b"true")));
+            result.headers.insert(0, Header { name, value });
+        }
     }
 
     /// Records the outcome of each row, in offset order.

@@ -131,7 +131,7 @@ impl Restoration {
             ..
         } = self;
         let initial = || Progress::initial(&options, vec![options.start; options.definition.inputs()]);
-        let progress = progress.unwrap_or_else(initial).adopted_by(&options.definition);
+        let progress = progress.unwrap_or_else(initial).adopted_by(&options);
         let mut progress = progress.ok_or(RestoreError::OtherWindows)?;
         if progress.epoch > options.epoch {
             return Err(RestoreError::Fenced {
@@ -141,6 +141,7 @@ impl Restoration {
         }
         let mut tally = restored_tally(&mut progress, is_new);
         tally.set_revision(options.revision);
+        tally.set_settings(options.settings, progress.stream_time);
         if progress.revision != options.revision {
             // The count stays, so a revision that is still wrong is reported at its first rejection.
             progress.rejections.last_reason = None;
@@ -161,6 +162,7 @@ impl Restoration {
             counters: progress.counters,
             tally,
             gaps: Vec::new(),
+            arrivals: Default::default(),
             reopening: None,
             rejections: progress.rejections,
             has_changed_keys: false,

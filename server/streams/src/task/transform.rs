@@ -47,7 +47,7 @@ impl Transforming {
     /// the same.
     fn counted_time(&self, row: &Row<'_>) -> Option<Timestamp> {
         let (time, core) = (row.timestamp(), &self.core);
-        let is_valid = (0..=TIME_MS_MAX).contains(&time.millis()) && core.future_rejection(time).is_none();
+        let is_valid = (0..=TIME_MS_MAX).contains(&time.millis()) && core.future_rejection(row, time).is_none();
         (is_valid && core.has_event_time(row)).then_some(time)
     }
 

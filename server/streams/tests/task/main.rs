@@ -19,6 +19,8 @@ mod operators;
 #[cfg(test)]
 mod oracle;
 #[cfg(test)]
+mod pace;
+#[cfg(test)]
 mod plugin_trouble;
 #[cfg(test)]
 mod properties;

@@ -17,6 +17,8 @@ use crate::errors::Refusal;
 pub(crate) struct Slice {
     pub(crate) records: Bytes,
     pub(crate) record_count: u64,
+    /// The offsets that `records` span.
+    pub(crate) offsets: Range<Offset>,
     pub(crate) ends: Option<LogEnds>,
     /// Nothing was read, because the read would have blocked on the disk.
     pub(crate) on_disk: bool,
@@ -29,6 +31,7 @@ impl Slice {
         Slice {
             records: Bytes::new(),
             record_count: 0,
+            offsets: Offset::ZERO..Offset::ZERO,
             ends,
             on_disk: false,
             has_more: false,
@@ -73,6 +76,7 @@ impl Partition {
             Ok(read) => Ok(Slice {
                 records: read.bytes,
                 record_count: read.record_count,
+                offsets: read.first_offset..read.next_offset,
                 ends: Some(ends),
                 on_disk: false,
                 has_more: read.next_offset < range.end,

@@ -65,7 +65,7 @@ impl Partition {
         // All partitions share this lock, so an empty read does not take it.
         let take_shared = || self.queues.shared_reads().take(start, read.bytes_max, fetch.now);
         if let Some(records) = accepted.has_records(read).then(take_shared).flatten() {
-            return Some(accepted.with_records(&self.current_log.load().reader, read, records));
+            return accepted.with_records(&self.current_log.load().reader, read, records, fetch.wait);
         }
         let answer = accepted.read(&self.current_log.load().reader, read, fetch.wait)?;
         // The read took no lock. In a later epoch, this replica may have replaced the records.

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 
 use axum::extract::{FromRequestParts, Path};
-use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
 use client::{CallContext, Client, Isolation, Partition, Start, Topic};
 use model::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::gateway::Gateway;
+use crate::idempotency::{self, Answer, KeyedRequest};
 use crate::problem::Problem;
 use crate::routes::parameters::{Caller, topic_name};
 
+#[derive(Clone)]
 pub(super) struct Call {
     pub(super) gateway: Gateway,
     pub(super) context: CallContext,
@@ -76,6 +79,21 @@ impl Call {
             },
             found,
         ))
+    }
+
+    /// Runs `write`, unless an earlier request with this `Idempotency-Key` has. `content` determines the records.
+    pub(super) async fn once(
+        &self,
+        headers: &HeaderMap,
+        content: &[&[u8]],
+        write: impl Future<Output = Result<Answer, Problem>> + Send + 'static,
+    ) -> Result<Response, Problem> {
+        let Some(key) = idempotency::key_of(headers)? else {
+            return Ok(write.await?.into_response());
+        };
+        let topic = self.topic_name()?;
+        let keyed = KeyedRequest::new(&self.gateway, self.context.clone(), &topic, &key, content);
+        Box::pin(keyed).await?.once(Box::pin(write)).await
     }
 
     /// The log start offset and the end offset.

@@ -364,3 +364,25 @@ fn a_replica_keeps_what_it_truncates_after_a_comparison_of_logs() {
         );
     }
 }
+
+#[test]
+fn a_follower_keeps_the_leaders_arrival_times_unless_the_leader_tells_none() {
+    let [mut leader, mut told, mut untold] = replicas(Durability::Fsync, &[1, 2, 3]);
+    append(&mut leader, &["a", "b"], false);
+    let later = Timestamp::from_millis(NOW.millis() + 60_000);
+    let over_the_wire = |answer: &mut Fetched| {
+        *answer = Fetched::from_wire(answer.clone().into_wire(PartitionIndex::new(0)));
+    };
+    fetch_at(&mut told, &mut leader, later, over_the_wire).unwrap();
+    let as_kafka = |answer: &mut Fetched| {
+        if let Fetched::Records { records, ends, .. } = answer {
+            *answer = Fetched::records(records.clone(), *ends);
+        }
+    };
+    fetch_at(&mut untold, &mut leader, later, as_kafka).unwrap();
+    let end = Offset::new(2);
+    for (follower, time) in [(told, NOW), (untold, later)] {
+        let arrivals = follower.log().reader().arrivals(Offset::ZERO..end, Wait::Allowed);
+        assert_eq!(arrivals.unwrap().as_slice(), [model::Arrival::new(end, time)]);
+    }
+}

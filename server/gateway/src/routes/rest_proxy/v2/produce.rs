@@ -1,17 +1,20 @@
 //! Produces a list of records in v2. If one record is malformed, none is written.
 
-use axum::response::Response;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use client::ProduceRecord;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::media::{Body, Embedded, answer};
+use super::media::{Body, Embedded};
 use crate::bodies::at_most;
 use crate::format::Format;
+use crate::idempotency::Answer;
 use crate::problem::Problem;
-use crate::rest_proxy_errors::Version;
+use crate::rest_proxy_errors::{V2_JSON, Version};
 use crate::routes::rest_proxy::call::Call;
 use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::{self, Header};
@@ -63,7 +66,7 @@ struct Outcome {
     outcome_open: bool,
 }
 
-pub(super) async fn produce(call: Call, body: Body<{ usize::MAX }>) -> Result<Response, Problem> {
+pub(super) async fn produce(call: Call, headers: HeaderMap, body: Body<{ usize::MAX }>) -> Result<Response, Problem> {
     let format = body.embedded.format()?;
     let mut drafts = read_records(&body, format)?;
     let topic = writing::destination(&call).await?;
@@ -74,11 +77,23 @@ pub(super) async fn produce(call: Call, body: Body<{ usize::MAX }>) -> Result<Re
         }
     }
     writing::apply_plugins(&call, &topic, [format; 2], &mut drafts).await?;
-    let outcomes = streaming_produce::send(&call.gateway, &topic, drafts).await?;
-    Ok(answer(Produced {
-        offsets: outcomes.into_iter().map(shown).collect(),
-        ..Produced::default()
-    }))
+    let (gateway, bytes, format) = (call.gateway.clone(), body.json.bytes.clone(), [format as u8]);
+    let write = async move {
+        let outcomes = streaming_produce::send(&gateway, &topic, drafts).await?;
+        // The body counts towards the node's memory until its records are written.
+        drop(body);
+        let produced = Produced {
+            offsets: outcomes.into_iter().map(shown).collect(),
+            ..Produced::default()
+        };
+        Ok(Answer(
+            StatusCode::OK,
+            serde_json::to_vec(&produced).expect("results are plain data"),
+        ))
+    };
+    let content: [&[u8]; 4] = [b"v2", &format, call.parameter("partition").as_bytes(), &bytes];
+    let response = call.once(&headers, &content, write).await?;
+    Ok(([(CONTENT_TYPE, V2_JSON)], response).into_response())
 }
 
 fn read_records(body: &Body<{ usize::MAX }>, format: Format) -> Result<Vec<Drafted>, Problem> {

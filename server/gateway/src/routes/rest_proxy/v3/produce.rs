@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use axum::Json;
 use axum::extract::Request;
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use chrono::{DateTime, SecondsFormat};
@@ -20,8 +19,10 @@ use super::scope::Scope;
 use super::splitter::Splitter;
 use crate::bodies::{self, JSON, RecordsBody, at_most};
 use crate::format::Format;
+use crate::idempotency::{self, Answer};
 use crate::problem::{Problem, RecordProblem};
 use crate::rest_proxy_errors::{ErrorDocument, Version};
+use crate::routes::rest_proxy::call::Call;
 use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::{self, Header, NO_SCHEMA_REGISTRY};
 use crate::streaming_produce::{self, Codec, Drafted, Settled};
@@ -108,13 +109,18 @@ struct Report<'a> {
 
 pub(super) async fn stream(scope: Scope, request: Request) -> Result<Response, Problem> {
     bodies::require_json(&request)?;
+    if request.headers().contains_key(idempotency::HEADER) {
+        return Err(Problem::invalid(
+            "`Idempotency-Key` cannot be used with a stream of records; send them to `records:batch`",
+        ));
+    }
     let codec = Records::open(scope).await?;
     let (gateway, topic) = (codec.scope.gateway.clone(), codec.topic.clone());
     let body = streaming_produce::respond(&gateway, topic, request, codec).await?;
     Ok(([(CONTENT_TYPE.as_str(), JSON), ("x-accel-buffering", "no")], body).into_response())
 }
 
-pub(super) async fn batch(scope: Scope, body: RecordsBody) -> Result<Response, Problem> {
+pub(super) async fn batch(scope: Scope, headers: HeaderMap, body: RecordsBody) -> Result<Response, Problem> {
     let invalid = |detail: &str| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_batch", detail);
     let entries = body
         .parse::<Batch<'_>>()
@@ -127,21 +133,24 @@ pub(super) async fn batch(scope: Scope, body: RecordsBody) -> Result<Response, P
         .collect();
     let mut records = Records::open(scope).await?;
     let (notes, drafts): (Vec<_>, Vec<_>) = records.prepare(texts).await?.into_iter().unzip();
-    let outcomes = streaming_produce::send(&records.scope.gateway, &records.topic, drafts).await?;
-    let (mut successes, mut failures) = (Vec::new(), Vec::new());
-    for ((id, note), outcome) in ids.into_iter().zip(notes).zip(outcomes) {
-        let (list, mut entry) = match records.describe(note, outcome, None) {
-            Ok(report) => (&mut successes, json!(report)),
-            Err(error) => (&mut failures, json!(error)),
-        };
-        entry["id"] = id.into();
-        list.push(entry);
-    }
-    Ok((
-        StatusCode::MULTI_STATUS,
-        Json(json!({"successes": successes, "failures": failures})),
-    )
-        .into_response())
+    let (call, bytes) = (Call::clone(&records.scope), body.bytes.clone());
+    let write = async move {
+        let outcomes = streaming_produce::send(&records.scope.gateway, &records.topic, drafts).await?;
+        // The body counts towards the node's memory until its records are written.
+        drop(body);
+        let (mut successes, mut failures) = (Vec::new(), Vec::new());
+        for ((id, note), outcome) in ids.into_iter().zip(notes).zip(outcomes) {
+            let (list, mut entry) = match records.describe(note, outcome, None) {
+                Ok(report) => (&mut successes, json!(report)),
+                Err(error) => (&mut failures, json!(error)),
+            };
+            entry["id"] = id.into();
+            list.push(entry);
+        }
+        let report = json!({"successes": successes, "failures": failures});
+        Ok(Answer(StatusCode::MULTI_STATUS, report.to_string().into_bytes()))
+    };
+    call.once(&headers, &[b"v3", &bytes], write).await
 }
 
 fn entry_ids(entries: &[&RawValue]) -> Result<Vec<String>, String> {
