@@ -92,6 +92,12 @@ groups:
         annotations:
           summary: A group coordinator does not answer, so the lag of some groups is missing
           description: Run `millstream cluster health`.
+      - alert: MillstreamGroupMissedRecords
+        expr: max by (job) (millstream_cluster_groups_with_missed_records) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Records were deleted before a consumer group read them
+          description: The overview in the web UI names the group. Raise the topic's retention, or keep the group's lag lower.
 
   - name: millstream-processors
     rules:

@@ -29,6 +29,8 @@ pub const LATE_PARTITION: &str = "late.partition";
 pub const LATE_OFFSET: &str = "late.offset";
 pub const LATE_PROCESSOR: &str = "late.processor";
 pub const LATE_REASON: &str = "late.reason";
+/// On a rekey's copy of a record from a fast clock: `TIMESTAMP,ARRIVAL`, the copy's timestamp and the arrival of the original.
+pub const REKEY_ARRIVAL: &str = "rekey.arrival";
 /// On a redriven copy: its [`RedriveTarget`].
 pub const REDRIVE_TARGET: &str = "redrive.target";
 /// On a redriven copy: the offset of the rejected record, in the same partition.

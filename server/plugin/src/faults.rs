@@ -1,6 +1,7 @@
 //! The rules that find a processor's faults in the status of its tasks. Each fault says what is wrong and what to do.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,10 @@ const DAY_MS: i64 = 86_400_000;
 const DELETION_SHOWN_MS: i64 = DAY_MS;
 /// Seconds that are read as milliseconds are below this.
 const FIRST_YEAR_MS: i64 = 365 * DAY_MS;
+/// The Unix seconds of the years 2001 to 2096.
+const RECENT_SECONDS: Range<i64> = 1_000_000_000..4_000_000_000;
+/// Times of this century that are written as year, month, day, hour and minute.
+const DATES_AS_DIGITS: Range<i64> = 200_001_010_000..210_000_000_000;
 /// Results that wait for more input are a fault once they are overdue by this much.
 const OVERDUE_MS_MIN: i64 = 30 * 60_000;
 /// Another partitioner rarely agrees with murmur2 on this many keys.
@@ -37,6 +42,7 @@ pub enum Allowance {
     SplitKeys,
     Idle,
     MixedState,
+    Misordered,
     Loop,
 }
 
@@ -52,6 +58,7 @@ impl Allowance {
             Allowance::SplitKeys => "split_keys",
             Allowance::Idle => "idle",
             Allowance::MixedState => "mixed_state",
+            Allowance::Misordered => "misordered",
             Allowance::Loop => "loop",
         }
     }
@@ -92,6 +99,7 @@ impl ProcessorStatus {
             (Allowance::SplitKeys, self.split_keys()),
             (Allowance::Late, self.late()),
             (Allowance::Unmatched, self.unmatched()),
+            (Allowance::Misordered, self.misordered()),
             (Allowance::WithoutKey, self.without_key()),
             (Allowance::WithoutValue, self.without_value()),
             (Allowance::Rejected, self.rejected()),
@@ -141,7 +149,8 @@ impl ProcessorStatus {
                     task.last_rejection
                         .as_deref()
                         .unwrap_or("all recent rows were rejected"),
-                    "Correct its configuration or its input, then redrive the dead letters.",
+                    "Correct its configuration or its input, then replay the processor. A redrive is not enough for records that \
+                     had no key, or whose windows have closed.",
                 ),
                 _ => return None,
             };
@@ -213,21 +222,34 @@ impl ProcessorStatus {
     }
 
     fn unclear_time_unit(&self) -> Option<Fault> {
-        let TimeSource::Field(name) = &self.operation().time else {
-            return None;
+        let is_in = |range: Range<i64>| {
+            let mut times = self.tasks.iter().filter_map(|task| task.stream_time);
+            times.any(|time| range.contains(&time.millis()))
         };
-        let is_early = |task: &TaskStatus| task.stream_time.is_some_and(|time| time.millis() < FIRST_YEAR_MS);
-        (split_unit(name).is_none() && self.tasks.iter().any(is_early)).then(|| {
-            incomplete(
-                "unclear_time_unit",
-                "may misread its event times",
+        let (detail, remedy) = match &self.operation().time {
+            TimeSource::Record if self.operation().window.is_some() && is_in(RECENT_SECONDS) => (
+                "The records' timestamps are in early 1970. They are probably seconds, and must be milliseconds.".to_owned(),
+                "Correct the producer, or take the time from a field with `--time field:NAME`. Then replay the processor.".to_owned(),
+            ),
+            TimeSource::Field(name) if split_unit(name).is_none() && is_in(0..FIRST_YEAR_MS) => (
                 format!("The numbers in field {name:?} are read as milliseconds, so the event times are in 1970."),
-                &format!(
+                format!(
                     "If they are seconds, deploy with `--time field:{name}:s` and replay the processor. Otherwise deploy with \
                      `--time field:{name}:ms`."
                 ),
-            )
-        })
+            ),
+            TimeSource::Field(name) if split_unit(name).is_none() && is_in(DATES_AS_DIGITS) => (
+                format!("The numbers in field {name:?} look like dates, such as 202612280700, and are read as milliseconds."),
+                format!("Write Unix times or RFC 3339 times. If the year 1976 is right, deploy with `--time field:{name}:ms`."),
+            ),
+            _ => return None,
+        };
+        Some(incomplete(
+            "unclear_time_unit",
+            "may misread its event times",
+            detail,
+            &remedy,
+        ))
     }
 
     fn late(&self) -> Option<Fault> {
@@ -239,7 +261,10 @@ impl ProcessorStatus {
             _ => "A rekey, a redrive, a slow producer or a wrong clock can cause this.",
         };
         let remedy = match self.operation().window {
-            Some(_) => "The processor's log shows which. Deploy it again with a longer grace period.",
+            Some(_) => {
+                "Deploy it again with a longer grace period, and then replay it to correct the earlier results. For a backlog that \
+                 a rekey has copied, the grace period must cover its time span."
+            }
             None => "Deploy a new processor with a longer grace period or history.",
         };
         let detail = format!("{share} arrived after a grace period or the history had passed. {cause}");
@@ -261,7 +286,7 @@ impl ProcessorStatus {
         let remedy = match join {
             JoinSpec::StreamTable { .. } => {
                 "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
-                 records miss a table that was loaded after them."
+                 records miss a table that was loaded after them. A table that is out of order needs `--history`."
             }
             _ => {
                 "Check that both topics write their keys alike, and that `before` and `after` cover the time between partners."
@@ -271,15 +296,46 @@ impl ProcessorStatus {
         Some(incomplete("unmatched_records", condition, detail, remedy))
     }
 
+    /// These results are wrong, not merely missing, so a small share is enough.
+    fn misordered(&self) -> Option<Fault> {
+        let (count, total) = (self.recent().misordered, self.recent().read());
+        let (what, remedy) = match &self.operation().join {
+            _ if count == 0 || count.saturating_mul(100) < total => return None,
+            Some(JoinSpec::StreamTable { history_ms: None, .. }) => (
+                "met the table out of time order, so some results have a table value from another time.",
+                "Deploy a new processor with `--history`, at least twice as long as records can be out of order. For a backlog \
+                 that a rekey has copied, that is twice its time span. Add `--grace` if table records arrive after the stream's.",
+            ),
+            Some(_) => (
+                "were table records that came after stream records which they apply to, or after a value from a fast clock.",
+                "Check the producers' clocks. Deploy a new processor with a longer `--grace` and `--history`.",
+            ),
+            None => (
+                "did not replace their key's value, because that value has a time from a fast clock.",
+                "Correct that clock and write the records again, or deploy a new processor without `--history`.",
+            ),
+        };
+        let detail = format!("{count} of the last {total} records {what}");
+        Some(incomplete(
+            "misordered_records",
+            "gets records out of order",
+            detail,
+            remedy,
+        ))
+    }
+
     fn without_key(&self) -> Option<Fault> {
         let share = self.share(SKIPPED_PERCENT_MIN, |it| (it.without_key, it.read()));
         let share = share.filter(|_| !self.is_rejecting())?;
         let Operation { rekey, table, .. } = self.operation();
         let (what, remedy) = match (rekey, table.as_ref().and_then(|it| it.count_by.as_ref())) {
-            (Some(_), _) => ("no value in the key field".to_owned(), "Check the name of the field."),
+            (Some(_), _) => (
+                "no value in the key field".to_owned(),
+                "Correct the name of the field, then replay the processor.",
+            ),
             (_, Some(field)) => (
                 format!("no key, or no value in field {field:?}"),
-                "Check the name of the field.",
+                "Correct the name of the field, then replay the processor.",
             ),
             _ => (
                 "no key".to_owned(),
@@ -319,7 +375,7 @@ impl ProcessorStatus {
             "rejected_records",
             "rejects many records",
             format!("{share} went to {topic}."),
-            "Correct its configuration or its input, then redrive the dead letters.",
+            "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed.",
         ))
     }
 

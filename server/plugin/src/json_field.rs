@@ -1,4 +1,4 @@
-//! Reads keys and times from the fields of JSON values. `order.customer` names a nested field.
+//! Reads keys and times from the fields of JSON values. `order.customer` names a nested field, and `items.0` an element of an array.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +27,28 @@ impl<'a> JsonFields<'a> {
             })
     }
 
+    /// Like [`JsonFields::parse`]. If `path` begins with a number, the value may also be an array, such as a join's result.
+    ///
+    /// # Errors
+    /// See [`JsonFields::parse`].
+    pub fn parse_for(value: &'a [u8], path: &str) -> Result<Self, String> {
+        Self::parse(value).or_else(|reason| {
+            let first = path.split(['.', ':']).next().unwrap_or_default();
+            let (index, elements) = (
+                first.parse::<usize>().ok(),
+                serde_json::from_slice::<Vec<&RawValue>>(value).ok(),
+            );
+            let (index, elements) = index.zip(elements).ok_or(reason)?;
+            Ok(JsonFields(
+                elements
+                    .get(index)
+                    .map(|it| (first.to_owned(), *it))
+                    .into_iter()
+                    .collect(),
+            ))
+        })
+    }
+
     /// A top-level field of exactly this name comes before a nested one.
     #[must_use]
     pub fn get(&self, path: &str) -> Option<&'a RawValue> {
@@ -34,7 +56,7 @@ impl<'a> JsonFields<'a> {
             let mut names = path.splitn(PATH_DEPTH_MAX, '.');
             let top = *self.0.get(names.next()?)?;
             names.try_fold(top, |json, name| {
-                Self::parse(json.get().as_bytes()).ok()?.0.remove(name)
+                Self::parse_for(json.get().as_bytes(), name).ok()?.0.remove(name)
             })
         })
     }

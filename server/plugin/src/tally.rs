@@ -6,7 +6,7 @@
 //! | the 9 counts: now, and at the start of the previous and the current period | period start | revision
 //! | deleted at + 1, or 0 | is flushed | for each input: count, sampled keys … | count, repeated from … |
 //! | partly late and rejected results, for the same three times | read at + 1, or 0 |
-//! | joined at + 1, or 0 | settings | settings changed at + 1, or 0 |
+//! | joined at + 1, or 0 | settings | settings changed at + 1, or 0 | misordered, for the three times |
 //! ```
 
 use model::{PartitionIndex, Timestamp};
@@ -40,6 +40,8 @@ pub struct RecordCounts {
     pub partly_late: u64,
     /// Results that became dead letters. Their records are in other counts.
     pub rejected_results: u64,
+    /// Records in other counts that met a table in another order than that of their event times.
+    pub misordered: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -102,6 +104,7 @@ impl RecordCounts {
             table_updates: both(self.table_updates, other.table_updates),
             partly_late: both(self.partly_late, other.partly_late),
             rejected_results: both(self.rejected_results, other.rejected_results),
+            misordered: both(self.misordered, other.misordered),
         }
     }
 }
@@ -161,6 +164,7 @@ impl Tally {
             numbers.extend([it.partly_late, it.rejected_results]);
         }
         numbers.extend([read_at, joined_at, self.settings, changed_at]);
+        numbers.extend([&self.counts, &self.periods[0], &self.periods[1]].map(|it| it.misordered));
         numbers
     }
 
@@ -204,6 +208,9 @@ impl Tally {
         let time = |number: u64| number.checked_sub(1).map(u64::cast_signed);
         (tally.read_at_ms, tally.joined_at_ms) = (time(optional()), time(optional()));
         (tally.settings, tally.changed_at_ms) = (optional(), time(optional()));
+        for it in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
+            it.misordered = optional();
+        }
         Some(tally)
     }
 
@@ -349,7 +356,7 @@ mod tests {
 
     #[test]
     fn the_stored_form_stays() {
-        let stored = Vec::from_iter((1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=60));
+        let stored = Vec::from_iter((1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=63));
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
             (tally.counts.late, tally.deleted_at_ms, tally.is_flushed),

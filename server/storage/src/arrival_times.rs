@@ -203,7 +203,8 @@ impl<D: Disk> ArrivalTimes<D> {
         let recent = tail.recent.clone();
         drop(tail);
         let file = self.disk.open(&self.path, OpenMode::Read)?;
-        let end = count(&file)?.min(index_of(&file, offsets.end, wait)? + 1);
+        // One more entry stands in if the last one is invalid.
+        let end = count(&file)?.min(index_of(&file, offsets.end, wait)? + 2);
         let first = index_of(&file, offsets.start, wait)?.clamp(end.saturating_sub(LOOKUP_MAX), end);
         // The last entry's end is in memory only. It can repeat an entry of the file, which is then skipped.
         let stored = read(&file, first..end, wait)?;

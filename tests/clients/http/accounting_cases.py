@@ -142,8 +142,7 @@ def windows_that_began_before_the_first_record_that_was_read_are_marked():
 def a_record_from_a_fast_clock_is_rejected_in_a_backlog_also_after_kill_9():
     with own_node() as node:
         events, fast_ms = source(), int(time.time() * 1000) + 8000
-        send(events, ("a", 1, 1))
-        send(events, ("a", 1, fast_ms), ("a", 1, 2))
+        send(events, ("a", 1, 1), ("a", 1, fast_ms), ("a", 1, 2))
         node.kill()
         time.sleep(max(0, fast_ms / 1000 - time.time()))
         node.start()
@@ -152,6 +151,9 @@ def a_record_from_a_fast_clock_is_rejected_in_a_backlog_also_after_kill_9():
             assert counts(minutes) == {"used": 2, "rejected": 1}
             tested = call("POST", f"{minutes.path}/test", minutes.specification, ok=200).json
             assert [it["offset"] for it in tested["rejections"]] == [1]
+        with Processor(events, rekey={"field": ""}) as copy:
+            with Processor(copy.wait().output, **counting(upload("window-aggregates"), MINUTES), max_future_ms=0) as minutes:
+                assert counts(minutes) == {"used": 2, "rejected": 1}
 
 
 @case
@@ -162,6 +164,40 @@ def a_join_that_finds_no_partners_says_so():
     with Processor(orders, **join(customers)) as joined:
         assert counts(joined) == {"used": 51, "unmatched": 20, "filtered": 1}
         assert "20 of the last 21" in faults(joined)["unmatched_records"]["detail"]
+
+
+@case
+def a_table_that_is_out_of_order_is_a_fault_whose_remedy_works():
+    orders, customers = source(), source()
+    send(customers, ("z", "last", 9000), ("a", "old", 1000), ("a", "new", 5000))
+    send(orders, ("a", 1, 2000), ("a", 2, 6000), ("a", 3, 9500), ("a", 4, 3000))
+    with Processor(orders, **join(customers, kind="left")) as joined:
+        assert faults(joined)["misordered_records"]["detail"].startswith("3 of the last 7")
+    with Processor(orders, **join(customers, kind="left", history_ms=20_000)) as joined:
+        assert ([value[1] for _, value in joined.results()], faults(joined)) == (["old", "new", "new", "old"], {})
+        with Processor(joined.output, rekey={"field": "1"}) as by_customer:
+            assert [key for key, _ in by_customer.results()] == ["old", "new", "new", "old"]
+            summing = counting(upload("window-aggregates"), TOTAL) | {"config": {"aggregate": "sum", "value_field": "0"}}
+            with Processor(by_customer.output, **summing) as totals:
+                assert dict(totals.results()) == {"old": 5, "new": 5}
+
+
+@case
+def a_value_from_a_fast_clock_that_hides_later_ones_is_a_fault():
+    orders, customers, now = source(), source(), int(time.time() * 1000)
+    send(customers, ("a", 1, now + 600_000), ("a", None, now))
+    for topic_name, settings in ((customers, {"table": {"history_ms": 1 << 30}}), (orders, join(customers, history_ms=1 << 30))):
+        with Processor(topic_name, **settings, max_future_ms=1 << 30) as table:
+            assert list(faults(table)) == ["misordered_records"]
+
+
+@case
+def times_in_seconds_or_as_digits_of_a_date_are_a_fault():
+    events = source()
+    send(events, ("a", {"at": 202612280700}, 1_798_441_200))
+    for source_of_time, cause in (("record", "probably seconds"), ("field:at", "look like dates")):
+        with Processor(events, **counting(upload("window-aggregates"), MINUTES), time=source_of_time) as minutes:
+            assert cause in faults(minutes)["unclear_time_unit"]["detail"]
 
 
 @case

@@ -69,7 +69,7 @@ export function troubleOf({ state, tasks, last_rejection: rejection }: Status): 
     return { tone: "bad", title, reason: briefReason(stopped.reason), remedy: "Fix the cause, then resume the processor." };
   }
   if (state === "rejecting") {
-    const remedy = "Fix the processor or its input, then redrive the dead letters.";
+    const remedy = "Fix the processor or its input, then replay it or redrive the dead letters.";
     return { tone: "bad", title: "A task rejected all of its recent records", reason: briefReason(rejection), remedy };
   }
   const retrying = tasks.find((task) => task.state === "backing_off");

@@ -72,7 +72,7 @@ impl Keying for WindowAggregates {
         };
         let key = match row.value().map(parse).transpose()? {
             None => Key::Nothing,
-            Some(value) if value.is_object() => match field(&value, path) {
+            Some(value) if value.is_object() || field(&value, path).is_some() => match field(&value, path) {
                 None | Some(Value::Null) => Key::Nothing,
                 Some(Value::String(text)) => Key::Is(text.clone().into_bytes()),
                 Some(other) => Key::Is(other.to_string().into_bytes()),
@@ -163,11 +163,13 @@ impl WindowAggregator for WindowAggregates {
     }
 }
 
-/// A top-level field of exactly this name, or else a nested one such as `order.amount`.
+/// A top-level field of exactly this name, or else a nested one such as `order.amount`. A number selects from an array.
 fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
-    value
-        .get(path)
-        .or_else(|| path.split('.').try_fold(value, |value, name| value.get(name)))
+    let inner = |value: &'a Value, name: &str| match value {
+        Value::Array(elements) => elements.get(name.parse::<usize>().ok()?),
+        _ => value.get(name),
+    };
+    value.get(path).or_else(|| path.split('.').try_fold(value, inner))
 }
 
 fn parse(value: &[u8]) -> Result<Value, String> {

@@ -157,7 +157,7 @@ impl Job {
             bytes_max: FETCH_BYTES_MAX,
             wait,
             isolation: Isolation::ReadCommitted,
-            wants_arrivals: self.deployment.max_future_ms.is_some(),
+            wants_arrivals: true,
         };
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         parts

@@ -36,7 +36,7 @@ Examples:
   millstream wasm deploy enrich --input orders --join stream-table --with customers \\
       --output-topic enriched-orders";
 
-const ALLOWANCES: [&str; 10] = [
+const ALLOWANCES: [&str; 11] = [
     "late",
     "unmatched",
     "without_key",
@@ -45,6 +45,7 @@ const ALLOWANCES: [&str; 10] = [
     "split_keys",
     "idle",
     "mixed_state",
+    "misordered",
     "loop",
     "none",
 ];
@@ -103,7 +104,7 @@ pub(crate) struct DeployArgs {
     from: From,
     /// What is intended, and therefore neither refused nor a fault. Separate several with commas.
     ///
-    /// A high share of late, unmatched, without_key, without_value or rejected records, one key in several partitions
+    /// A high share of late, unmatched, without_key, without_value, misordered or rejected records, one key in several partitions
     /// (split_keys), results that wait for an idle partition, windows that began with other settings (mixed_state), or a loop
     /// of processors. An existing processor keeps its list unless you give one, or `none`.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = ALLOWANCES)]

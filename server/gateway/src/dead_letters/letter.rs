@@ -6,8 +6,8 @@ use client::ProduceRecord;
 use model::record_batch::{Record, RecordHeader};
 use model::{PartitionIndex, Timestamp};
 use plugin::dead_letter::{
-    OFFSET, OMITTED, OUTPUT, PARTITION, REASON, REDRIVE_OFFSET, REDRIVE_TARGET, RedriveTarget, TIMESTAMP, TOPIC,
-    VERSION, WINDOW_START,
+    OFFSET, OMITTED, OUTPUT, PARTITION, REASON, REDRIVE_OFFSET, REDRIVE_TARGET, REKEY_ARRIVAL, RedriveTarget,
+    TIMESTAMP, TOPIC, VERSION, WINDOW_START,
 };
 
 /// A record of a dead-letter topic. Any client can write there, so every header may be missing.
@@ -71,7 +71,7 @@ impl<'a> Letter<'a> {
         let original = self
             .original
             .iter()
-            .filter(|it| it.key != REDRIVE_TARGET && it.key != REDRIVE_OFFSET);
+            .filter(|it| it.key != REDRIVE_TARGET && it.key != REDRIVE_OFFSET && it.key != REKEY_ARRIVAL);
         let timestamp = number(self.appended, TIMESTAMP).unwrap_or(self.record.timestamp.millis());
         Some(ProduceRecord {
             partition: Some(PartitionIndex::from_wire(partition)?),

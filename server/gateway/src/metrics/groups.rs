@@ -39,6 +39,16 @@ pub(super) fn figures(stats: &Stats, now: i64) -> Vec<Figure> {
     if stats.sampled_at == 0 {
         return figures;
     }
+    let overtaken = stats
+        .groups
+        .by_name
+        .values()
+        .filter(|it| it.missed_records_in(now).is_some());
+    figures.push(Figure::gauge(
+        "millstream_cluster_groups_with_missed_records",
+        "Groups whose records were deleted before they committed them, in the last 24 hours.",
+        overtaken.count() as f64,
+    ));
     for ((group, topic), lag) in bounded(lags(stats)) {
         let range = [
             Figure::gauge(

@@ -117,7 +117,7 @@ pub(crate) enum Emit {
     Interval,
 }
 
-/// A high share of `late`, `unmatched`, `without_key`, `without_value` or `rejected` records, one key in several partitions,
+/// A high share of `late`, `unmatched`, `without_key`, `without_value`, `misordered` or `rejected` records, one key in several partitions,
 /// results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), or a `loop` of processors.
 #[derive(ToSchema)]
 #[schema(rename_all = "snake_case")]
@@ -131,6 +131,7 @@ pub(crate) enum ProcessorAllowance {
     SplitKeys,
     Idle,
     MixedState,
+    Misordered,
     Loop,
 }
 

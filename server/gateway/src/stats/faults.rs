@@ -21,7 +21,6 @@ const DISK_NOTICE_MS: i64 = 3 * DAY_MS;
 const CATCH_UP_MS_MAX: i64 = 30 * MINUTE_MS;
 /// The lag of a group that has been unused for this long is no fault.
 const ABANDONED_AFTER_MS: i64 = DAY_MS;
-const LOSS_SHOWN_MS: i64 = DAY_MS;
 
 /// Something that needs an operator's attention.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -107,14 +106,11 @@ impl Faults {
 
 /// The groups that are in use and behind.
 pub(crate) fn lagging_groups(groups: &Groups, now: i64) -> impl Iterator<Item = (&String, &Group)> {
+    let is_used = move |group: &Group| group.active_at.is_some_and(|time| now - time < ABANDONED_AFTER_MS);
     groups
         .by_name
         .iter()
-        .filter(move |(_, group)| group.current.is_behind() && is_used(group, now))
-}
-
-fn is_used(group: &Group, now: i64) -> bool {
-    group.active_at.is_some_and(|time| now - time < ABANDONED_AFTER_MS)
+        .filter(move |(_, group)| group.current.is_behind() && is_used(group))
 }
 
 fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now: i64) -> Fault {
@@ -248,10 +244,10 @@ fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
 
 /// One fault for all groups whose records were deleted before they committed them. It explains the first.
 fn of_overtaken_groups(groups: &Groups, now: i64) -> Option<Fault> {
-    let mut overtaken = groups.by_name.iter().filter_map(|(name, group)| {
-        let (partition, time) = group.overtaken.as_ref()?;
-        (now - time < LOSS_SHOWN_MS && is_used(group, now)).then_some((name, partition))
-    });
+    let mut overtaken = groups
+        .by_name
+        .iter()
+        .filter_map(|(name, group)| Some((name, group.missed_records_in(now)?)));
     let (name, partition) = overtaken.next()?;
     let others = Vec::from_iter(overtaken.take(PARTITIONS_NAMED_MAX).map(|(name, _)| name.as_str()));
     let also = match &others[..] {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::events::{EventCode, Events, SubjectKind, counted};
-use super::meter::{HOUR_MS, MINUTE_MS, Meter, Tick, complete_sum, known_sum};
+use super::meter::{DAY_MS, HOUR_MS, MINUTE_MS, Meter, Tick, complete_sum, known_sum};
 use super::series::{COARSE, Series};
 use super::topics::Topics;
 use super::waiting::Waiting;
@@ -48,9 +48,9 @@ pub(crate) struct Group {
     /// The commits that were beyond the end, by partition. The group would still skip records after the log has grown past them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     beyond_end: BTreeMap<String, i64>,
-    /// The partition whose log start was last seen above the committed offset, and when.
+    /// A partition whose log start has passed the committed offset, that offset, and when the group last lost records there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) overtaken: Option<(String, i64)>,
+    overtaken: Option<(String, i64, i64)>,
     #[serde(skip)]
     pub(crate) current: GroupFigures,
 }
@@ -153,7 +153,15 @@ impl Groups {
                 group.active_at = Some(tick.now);
             }
             if let Some(position) = group.current.positions.iter().find(|it| it.is_below_start) {
-                group.overtaken = Some((position.partition.to_string(), tick.now));
+                let found = (position.partition.to_string(), position.committed, tick.now);
+                // An abandoned group stays below the log start for ever, and is reported once.
+                let is_known = group
+                    .overtaken
+                    .as_ref()
+                    .is_some_and(|it| (&it.0, it.1) == (&found.0, found.1));
+                if !is_known || group.current.members() > 0 {
+                    group.overtaken = Some(found);
+                }
             }
             if group.has_history() || histories < HISTORIES_MAX {
                 histories += usize::from(!group.has_history());
@@ -176,6 +184,12 @@ fn lost_commits<'a>(group: &'a GroupSample, sample: &'a ClusterSample) -> impl I
 }
 
 impl Group {
+    /// A partition whose records were deleted in the last day before the group committed them.
+    pub(crate) fn missed_records_in(&self, now: i64) -> Option<&String> {
+        let (partition, _, time) = self.overtaken.as_ref()?;
+        (now - time < DAY_MS).then_some(partition)
+    }
+
     fn has_history(&self) -> bool {
         [&self.lag_history, &self.written_history, &self.read_history]
             .iter()

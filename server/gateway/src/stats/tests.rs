@@ -259,9 +259,8 @@ fn records_that_are_deleted_before_a_group_commits_them_are_a_fault_for_a_day() 
     (script.start, script.committed, script.end) = (50, 50, 100);
     script.run(STEP_MS, 0, 0);
     assert!(script.fault("group_missed_records").is_none());
-    script.start = 51;
+    (script.start, script.members) = (51, 0);
     script.run(STEP_MS, 0, 0);
-    script.committed = 100;
     script.restart();
     script.run(STEP_MS, 0, 0);
     assert_eq!(

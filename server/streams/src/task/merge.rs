@@ -5,6 +5,9 @@
 //!
 //! A tombstone without an event time goes by its timestamp, and a row from a fast clock by its arrival. Neither goes after
 //! the next row of its input that has a proper time.
+//!
+//! A table with history is read ahead of the stream, so that its rows count even if they are out of order. The table gets half of
+//! the history that the grace period leaves. The other half is for stream rows that are out of order.
 
 use model::{Offset, Timestamp};
 use plugin::Batch;
@@ -13,6 +16,7 @@ use plugin::operation::TimeSource;
 use super::operator::{Core, Operator};
 use super::step::Step;
 use super::work::{self, Halt};
+use crate::definition::Definition;
 
 /// A batch should not end with a tombstone that lacks an event time while its input has more rows, unless it ends with this
 /// many. Those do not wait for the other input.
@@ -75,7 +79,12 @@ fn rank(core: &Core, batch: &Batch, index: usize, run_end: &mut RunEnd) -> (Opti
                 .map(|time| (time, if own > bound { own } else { time }))
         }
     };
-    (times, batch.input() == 0)
+    let lead_ms = match core.options.definition {
+        Definition::StreamTable(join) if batch.input() == 1 => join.history_ms.map_or(0, |it| (it - join.grace_ms) / 2),
+        _ => 0,
+    };
+    let earlier = |time: Timestamp| Timestamp::from_millis(time.millis().saturating_sub(lead_ms));
+    (times.map(|(time, own)| (earlier(time), own)), batch.input() == 0)
 }
 
 fn end_of_run(core: &Core, batch: &Batch, index: usize) -> RunEnd {
@@ -99,7 +108,7 @@ fn end_of_run(core: &Core, batch: &Batch, index: usize) -> RunEnd {
         )
     };
     let end_ms = match tombstones.count() {
-        0 if !core.options.definition.closes_by_time() => by_previous_row().or(Some(i64::MAX)),
+        0 if core.has_event_time(&batch.row(index)) => by_previous_row().or(Some(i64::MAX)),
         0..TOMBSTONE_RUN_MAX => Some(i64::MAX),
         _ => None,
     };
@@ -127,8 +136,11 @@ impl Place {
             _ => core.event_time(&row, row.timestamp()),
         };
         let Ok(own) = own else { return Place::Rejected };
-        match core.future_rejection(&row, own).and(core.arrival(&row)) {
-            Some(_) if core.options.definition.closes_by_time() => Place::Rejected,
+        let is_ahead = |arrival: &Timestamp| own > *arrival && core.options.max_future_ms.is_some();
+        match core.arrival(&row).filter(is_ahead) {
+            Some(_) if core.options.definition.closes_by_time() && core.future_rejection(&row, own).is_some() => {
+                Place::Rejected
+            }
             Some(bound) => Place::NotAfter { bound, own },
             None if core.has_event_time(&row) => Place::At(own),
             None => Place::NotAfter { bound: own, own },

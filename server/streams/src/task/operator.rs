@@ -14,7 +14,7 @@ use super::commit::Uncommitted;
 use super::entries::Entries;
 use super::schedule::Schedule;
 use super::step::Step;
-use super::stepwise::BusyKeys;
+use super::stepwise::{BusyKeys, RecentLookups};
 use super::work::{Halt, Setback};
 use super::{Calls, Commit, Counters, QueryError, TaskOptions};
 use crate::definition::Definition;
@@ -106,6 +106,7 @@ pub(super) struct Core {
     pub entries: Entries,
     /// Partial merges of sliding windows.
     pub busy_keys: BusyKeys,
+    pub recent_lookups: RecentLookups,
     pub uncommitted: Uncommitted,
     pub schedule: Schedule,
     /// The memory of the pane tombstones that the store has buffered since the last checkpoint.

@@ -6,6 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use model::{Offset, Timestamp};
 use plugin::calendar::unix_millis;
+use plugin::dead_letter::REKEY_ARRIVAL;
 use plugin::json_field::{JsonFields, split_unit};
 use plugin::operation::TimeSource;
 use plugin::tally::{RecordCounts, SampledKey};
@@ -250,7 +251,9 @@ impl Core {
             (TimeSource::Append, _) | (TimeSource::Field(_), None) => Ok(row.timestamp()),
             // A clock that is set back must not make rows late.
             (TimeSource::Processing, _) => Ok(self.wall_clock.max(self.stream_time).unwrap_or(assigned)),
-            (TimeSource::Field(name), Some(value)) => JsonFields::parse(value)?.time(name).map(Timestamp::from_millis),
+            (TimeSource::Field(name), Some(value)) => JsonFields::parse_for(value, name)?
+                .time(name)
+                .map(Timestamp::from_millis),
         }
     }
 
@@ -263,11 +266,23 @@ impl Core {
             .then(|| format!("event time {event_time} is {ahead_ms} ms in the future; max_future_ms is {limit_ms}"))
     }
 
-    /// The node's clock would give a row another verdict in a backlog or a replay, so it only stands in.
+    /// When the row, or the original that a rekey has copied, arrived at its broker.
     #[inline]
     pub(super) fn arrival(&self, row: &Row<'_>) -> Option<Timestamp> {
-        let stored = self.arrivals[row.input() as usize].time_of(row.offset());
-        stored.or(self.wall_clock)
+        let copied = row.headers().find(|(name, _)| *name == REKEY_ARRIVAL.as_bytes());
+        let original = copied.and_then(|(_, value)| {
+            let (time, arrival) = std::str::from_utf8(value?).ok()?.split_once(',')?;
+            // Later processors pass the header on, also to results with another time.
+            Timestamp::from_wire(arrival.parse().ok()?).filter(|_| time.parse() == Ok(row.timestamp().millis()))
+        });
+        let own = self.arrival_at(row.input(), row.offset());
+        own.min(original.or(own))
+    }
+
+    /// The node's clock would give a row another verdict in a backlog or a replay, so it only stands in.
+    #[inline]
+    pub(super) fn arrival_at(&self, input: u32, offset: Offset) -> Option<Timestamp> {
+        self.arrivals[input as usize].time_of(offset).or(self.wall_clock)
     }
 
     /// The local store takes keys below 64 KiB. An entry's key can be twice as long as the row's.
@@ -361,7 +376,11 @@ impl Core {
             .refusals
             .iter()
             .filter(|refusal| refusal.why == Refused::NullKey);
-        let keyless = keyless.map(|refusal| (refusal.offset, "the row has no key"));
+        let why = match &self.options.definition {
+            Definition::Rekey { field: Some(field) } => format!("the value has no field {field:?} to use as the key"),
+            _ => "the row has no key".to_owned(),
+        };
+        let keyless = keyless.map(|refusal| (refusal.offset, why.as_str()));
         let reasons: BTreeMap<_, _> = keyless.chain(dead).collect();
         for row in rows.rows().take(count) {
             match reasons.get(&row.offset()) {
@@ -373,7 +392,9 @@ impl Core {
 }
 
 fn is_read_as_seconds(row: &Row<'_>, field: &str, time: Timestamp) -> bool {
-    let json = row.value().and_then(|value| JsonFields::parse(value).ok()?.get(field));
+    let json = row
+        .value()
+        .and_then(|value| JsonFields::parse_for(value, field).ok()?.get(field));
     json.and_then(|json| unix_millis(json.get().trim_matches('"'), Some("s"))) == Some(time.millis())
 }
 

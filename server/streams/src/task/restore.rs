@@ -163,6 +163,7 @@ impl Restoration {
             tally,
             gaps: Vec::new(),
             arrivals: Default::default(),
+            recent_lookups: Default::default(),
             reopening: None,
             rejections: progress.rejections,
             has_changed_keys: false,

@@ -8,6 +8,7 @@
 //! timer fires right after the row that makes it due, so results do not depend on where a call ends.
 
 mod call;
+mod recent_lookups;
 mod rekey;
 mod results;
 mod session;
@@ -19,6 +20,7 @@ mod table_table;
 mod updates;
 mod versions;
 
+pub(super) use recent_lookups::RecentLookups;
 pub(super) use sliding::BusyKeys;
 
 use bytes::Bytes;

@@ -78,7 +78,7 @@ type Sent = (Record, i64);
 
 fn any_record() -> impl Strategy<Value = Drawn> {
     let key = prop::option::weighted(0.95, prop::sample::select(&["a", "b"][..]));
-    let fast = prop_oneof![5 => Just(0), 1 => 20..600_i64];
+    let fast = prop_oneof![5 => Just(0), 1 => 14..600_i64];
     (
         0..2_u32,
         key,
@@ -188,11 +188,14 @@ proptest! {
         (operation, disorder_max) in prop::sample::select(&OPERATIONS[..]),
         time in prop::sample::select(&["record", "field:at"][..]),
         drawn in prop::collection::vec(any_record(), 1..24),
+        max_future_ms in prop::sample::select(&[1_000, 60_000][..]),
         paused_at in any::<prop::sample::Index>(),
     ) {
         let operation = serde_json::from_str(&format!(r#"{{{operation},"time":"{time}"}}"#)).unwrap();
         let mut options = TaskOptions::of(&operation).unwrap();
-        options.max_future_ms = Some(1_000);
+        // A fast clock within the limit moves stream time, which puts the records after it beyond a join's grace period.
+        let has_grace = options.definition.inputs() == 2 && disorder_max > 0;
+        options.max_future_ms = Some(if has_grace { 1_000 } else { max_future_ms });
         let sent = send(&options, disorder_max, &drawn);
         let live = process(&options, &sent, sent.len(), 0);
         prop_assert_eq!(live.counts.read(), sent.len() as u64);

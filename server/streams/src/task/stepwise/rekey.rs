@@ -7,6 +7,8 @@
 //! Right   ──►   the name of the field, after the first row with a key; marked once the field has differed from that key
 //! ```
 
+use plugin::Header;
+use plugin::dead_letter::REKEY_ARRIVAL;
 use plugin::json_field::JsonFields;
 
 use super::call::Call;
@@ -32,7 +34,7 @@ impl Pattern for Rekey {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
         let key = match (&self.field, event.row.value()) {
             (Some(field), Some(value)) => {
-                let key = JsonFields::parse(value).map(|fields| fields.key(field));
+                let key = JsonFields::parse_for(value, field).map(|fields| fields.key(field));
                 if let (Ok(Some(key)), Some(own)) = (&key, event.key) {
                     note_key(field, **key == *own, call)?;
                 }
@@ -49,7 +51,13 @@ impl Pattern for Rekey {
             Ok(None) if self.field.is_some() => call.outcome.refuse(&event.row, Refused::NullKey),
             Ok(key) => {
                 call.observe(event);
-                call.send(key, event.row.shared_value(), event.time).headers = headers(&event.row);
+                let mut headers = headers(&event.row);
+                if let Some(arrival) = call.core.arrival(&event.row).filter(|it| it.millis() < event.time) {
+                    headers.retain(|it| it.name != REKEY_ARRIVAL);
+                    let (name, value) = (REKEY_ARRIVAL.into(), Some(format!("{},{arrival}", event.time).into()));
+                    headers.push(Header { name, value });
+                }
+                call.send(key, event.row.shared_value(), event.time).headers = headers;
             }
         }
         Ok(())

@@ -10,7 +10,7 @@
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};
-use model::Offset;
+use model::{Offset, Timestamp};
 use plugin::Header;
 use plugin::operation::JoinKind;
 
@@ -48,7 +48,14 @@ impl StreamTable {
             (None, None) => call.entries().remove(&entry),
             (None, value) => call.entries().put(&entry, &Stored::new(event.time, value)),
         }
-        call.outcome.unused.table_updates += u64::from(call.outcome.unused.late == late);
+        if call.outcome.unused.late == late {
+            let is_misordered = call.core.recent_lookups.has_passed(key, event.time)
+                || self
+                    .versions()
+                    .map_or(Ok(false), |it| it.has_future_version(key, event, call))?;
+            call.outcome.unused.table_updates += 1;
+            call.outcome.unused.misordered += u64::from(is_misordered);
+        }
         Ok(())
     }
 
@@ -64,6 +71,13 @@ impl StreamTable {
                 time: found.time,
             })
         });
+        // A row from a fast clock, on either side, has its place in the order by its arrival.
+        let arrival_ms = call.core.arrival_at(0, offset).map_or(i64::MAX, Timestamp::millis);
+        if let Some(key) = row.key.as_ref().filter(|_| time <= arrival_ms) {
+            call.core.recent_lookups.note(key, time);
+        }
+        let is_newer = |it: &Side| time < it.time && it.time <= arrival_ms;
+        call.outcome.unused.misordered += u64::from(found.as_ref().is_some_and(is_newer));
         if found.is_none() {
             *call.alone(row.key.is_some()) += 1;
         }

@@ -24,7 +24,7 @@ impl definition::Table {
     /// Fails with the reason to reject the row.
     fn group(&self, value: Option<&[u8]>) -> Result<Option<Bytes>, String> {
         match (&self.count_by, value) {
-            (Some(field), Some(value)) => Ok(JsonFields::parse(value)?.key(field)),
+            (Some(field), Some(value)) => Ok(JsonFields::parse_for(value, field)?.key(field)),
             _ => Ok(None),
         }
     }
@@ -51,6 +51,8 @@ impl Pattern for definition::Table {
         let old = if needs_old { call.entries().get(&entry)? } else { None };
         let is_older = |old: &Stored| old.time <= event.time || event.follows_tombstone(old);
         let is_latest = self.history_ms.is_none() || old.as_ref().is_none_or(is_older);
+        let is_future = |old: &Stored| call.core.arrival(&event.row).is_some_and(|it| it.millis() < old.time);
+        call.outcome.unused.misordered += u64::from(!is_latest && old.as_ref().is_some_and(is_future));
         let value = event.row.shared_value();
         match (&value, self.history_ms) {
             _ if !is_latest => {}

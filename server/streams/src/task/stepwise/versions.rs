@@ -61,6 +61,27 @@ impl Versions {
         Ok(version)
     }
 
+    /// Whether the key has a later value than this row's, with a time that had not come when the row arrived.
+    pub(super) fn has_future_version(
+        self,
+        key: &[u8],
+        event: &Event<'_>,
+        call: &mut Call<'_>,
+    ) -> Result<bool, Setback> {
+        let from = call
+            .core
+            .arrival(&event.row)
+            .map_or(i64::MAX, |it| it.millis().max(event.time));
+        if table_time(call)? <= from {
+            return Ok(false);
+        }
+        let versions = Key::new(Table::Right).bytes(key);
+        Ok(call
+            .entries()
+            .last(&versions.clone().number(from + 1), &versions.end())?
+            .is_some())
+    }
+
     /// Forgets a deleted key once stream time has passed the history of its tombstone.
     pub(super) fn on_timer(self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
         if call
