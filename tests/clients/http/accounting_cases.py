@@ -5,7 +5,7 @@ import zlib
 
 import server
 from api import call, case, own_node, records, topic, wait_ready, write
-from plugin_files import upload
+from plugin_files import upload, upload_example
 from processors import Processor, counting, everything, headers, send, source, specification
 
 MINUTES = {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}
@@ -177,7 +177,7 @@ def a_table_that_is_out_of_order_is_a_fault_whose_remedy_works():
         assert ([value[1] for _, value in joined.results()], faults(joined)) == (["old", "new", "new", "old"], {})
         with Processor(joined.output, rekey={"field": "1"}) as by_customer:
             assert [key for key, _ in by_customer.results()] == ["old", "new", "new", "old"]
-            summing = counting(upload("window-aggregates"), TOTAL) | {"config": {"aggregate": "sum", "value_field": "0"}}
+            summing = counting(upload_example("window-aggregates"), TOTAL) | {"config": {"aggregate": "sum", "value_field": "0"}}
             with Processor(by_customer.output, **summing) as totals:
                 assert dict(totals.results()) == {"old": 5, "new": 5}
 

@@ -158,12 +158,13 @@ impl Cache {
         self.uncommitted_bytes = 0;
     }
 
-    /// Writes the panes that the store lacks. They must all be committed.
+    /// Writes the panes that the store lacks. They must all be committed. In the order of their keys, they cost it far less.
     pub(super) fn store(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         assert_eq!(self.uncommitted_bytes, 0, "a store holds only committed state");
         let (mut encoder, mut buffered_bytes) = (PaneEncoder::default(), 0);
         for (&start, window) in &mut self.windows {
-            for pane in window.iter_mut().filter(|pane| pane.is_unstored) {
+            for index in window.in_key_order(|pane| pane.is_unstored) {
+                let pane = window.get_mut(index);
                 let record = encoder.record(start, pane.key(), pane.state().as_ref());
                 buffered_bytes += record.size_bytes();
                 store.apply(&[record])?;

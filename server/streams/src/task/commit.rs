@@ -33,7 +33,12 @@ impl Core {
     pub(super) fn checkpoint(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
         assert!(self.is_committed(), "a store holds only committed state");
         let progress = self.progress_record(self.tally.is_flushed);
-        self.entries.checkpoint()?;
+        self.stored_time = self.stream_time;
+        let cache_bytes = self.options.cache_bytes;
+        // Freeing a quarter spreads the cost of a checkpoint over many rows.
+        let kept_bytes = cache_bytes / 4 * 3;
+        self.entries
+            .checkpoint(kept_bytes.saturating_sub(self.busy_keys.size_bytes(cache_bytes)))?;
         let store = self.entries.store.as_mut();
         self.cache.store(store)?;
         store.apply(&[progress])?;
@@ -41,8 +46,7 @@ impl Core {
         (self.schedule.is_store_behind, self.buffered_tombstone_bytes) = (false, 0);
         self.schedule.done(Action::Checkpoint);
         if self.is_cache_full() {
-            // Freeing a quarter spreads the cost of a checkpoint over many rows.
-            self.cache.evict(self.options.cache_bytes / 4 * 3);
+            self.cache.evict(kept_bytes);
         }
         Ok(())
     }

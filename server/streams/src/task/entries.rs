@@ -7,8 +7,10 @@
 //!
 //! A read sees the newest layer that has the key. An entry that is inserted and removed between two commits never
 //! reaches the changelog.
+//!
+//! While the whole state fits into the cache, a checkpoint leaves it in `unstored` too, and no read goes to the store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -18,13 +20,32 @@ use plugin::state::{Clock, StateEntry, StatePage, StateQuery};
 use super::entry_format::{Key, Parts, Stored, read_timer_key, timer_key, timer_kind};
 use super::work::Setback;
 use super::{Limits, QueryError};
-use crate::changelog::{ChangelogError, ChangelogRecord, record_bytes};
+use crate::changelog::{ChangelogError, ChangelogRecord, ENTRY, record_bytes};
 use crate::store::{MemoryStore, STORE_WRITE_BYTES_MAX, ScanLimit, Store, StoreError};
 
 /// The memory of a change apart from its record.
 const CHANGE_OVERHEAD_BYTES: usize = 128;
 /// The limit of a page of a query.
 pub(super) const PAGE_BYTES_MAX: usize = 4 << 20;
+
+/// The timers that one read of the store fetches.
+const TIMER_PAGE: ScanLimit = ScanLimit {
+    entries: 128,
+    bytes: 16 << 10,
+};
+
+const LOAD_PAGE: ScanLimit = ScanLimit {
+    entries: 1024,
+    bytes: 1 << 20,
+};
+
+/// Which layers a read needs. A read of the store costs many times more than one of the others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Layers {
+    /// The store has no other key in the range.
+    InMemory,
+    All,
+}
 
 type Layer = BTreeMap<Bytes, Change>;
 
@@ -33,6 +54,8 @@ struct Change {
     value: Option<Bytes>,
     /// No older layer has the key, so removing it needs no tombstone.
     is_new: bool,
+    /// The store has the same value.
+    is_stored: bool,
 }
 
 pub(super) struct Entries {
@@ -41,6 +64,8 @@ pub(super) struct Entries {
     uncommitted_bytes: usize,
     unstored: Layer,
     unstored_bytes: usize,
+    /// The layers in which reads find everything.
+    complete: Layers,
     /// What `uncommitted` held before each write of the current call.
     undo: Vec<(Bytes, Option<Change>)>,
     /// The size of the current call's writes, and of the largest one.
@@ -48,6 +73,8 @@ pub(super) struct Entries {
     /// By clock: no timer has a lower key. `None` if there is no timer. Scans start here to skip removed timers.
     first_timers: [Option<Bytes>; 2],
     first_timers_before_call: [Option<Bytes>; 2],
+    /// By clock: the store's next timers. `None` if it has no more.
+    stored_timers: [Option<VecDeque<Bytes>>; 2],
 }
 
 impl Default for Entries {
@@ -58,16 +85,19 @@ impl Default for Entries {
             uncommitted_bytes: 0,
             unstored: Layer::new(),
             unstored_bytes: 0,
+            complete: Layers::InMemory,
             undo: Vec::new(),
             written_bytes: (0, 0),
             first_timers: [None, None],
             first_timers_before_call: [None, None],
+            stored_timers: unread_timers(),
         }
     }
 }
 
 impl Entries {
-    pub(super) fn restored(store: Box<dyn Store>) -> Result<Self, StoreError> {
+    /// Loads the state if it takes no more memory than `bytes_max`.
+    pub(super) fn restored(store: Box<dyn Store>, bytes_max: usize) -> Result<Self, StoreError> {
         let first = |clock| {
             let found = store.scan(
                 &[timer_kind(clock)],
@@ -76,11 +106,35 @@ impl Entries {
             );
             found.map(|mut found| found.pop().map(|(key, _)| key))
         };
-        Ok(Entries {
+        let mut entries = Entries {
             first_timers: [first(Clock::EventTime)?, first(Clock::WallClock)?],
             store,
             ..Entries::default()
-        })
+        };
+        for kind in [ENTRY, timer_kind(Clock::EventTime), timer_kind(Clock::WallClock)] {
+            let mut from = Bytes::copy_from_slice(&[kind]);
+            while let page @ [.., (last, _)] = &entries.store.scan(&from, &[kind + 1], LOAD_PAGE)?[..] {
+                from = successor(last);
+                for (key, value) in page {
+                    entries.unstored_bytes += record_bytes(key, Some(value));
+                    // A shared buffer could hold far more memory than is counted.
+                    let (value, is_new, is_stored) = (Some(Bytes::copy_from_slice(value)), false, true);
+                    entries.unstored.insert(
+                        Bytes::copy_from_slice(key),
+                        Change {
+                            value,
+                            is_new,
+                            is_stored,
+                        },
+                    );
+                }
+                if entries.memory_bytes() > bytes_max {
+                    entries.evict();
+                    return Ok(entries);
+                }
+            }
+        }
+        Ok(entries)
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Stored>, StoreError> {
@@ -90,21 +144,47 @@ impl Entries {
     fn get_bytes(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.uncommitted.get(key).or_else(|| self.unstored.get(key)) {
             Some(change) => Ok(change.value.clone()),
+            None if self.complete == Layers::InMemory => Ok(None),
             None => self.store.get(key),
         }
     }
 
     /// The first entries from `from` (inclusive) to `to` (exclusive), within `limit`.
     pub(super) fn scan(&self, from: &[u8], to: &[u8], limit: ScanLimit) -> Result<Vec<(Bytes, Stored)>, StoreError> {
+        self.scan_in(Layers::All, from, to, limit)
+    }
+
+    pub(super) fn scan_in(
+        &self,
+        layers: Layers,
+        from: &[u8],
+        to: &[u8],
+        limit: ScanLimit,
+    ) -> Result<Vec<(Bytes, Stored)>, StoreError> {
         let decode = |(key, value)| Ok((key, Stored::decode(value)?));
-        self.scan_bytes(from, to, limit)?.into_iter().map(decode).collect()
+        self.scan_bytes(layers, from, to, limit)?
+            .into_iter()
+            .map(decode)
+            .collect()
     }
 
     /// The last entry from `from` (inclusive) to `to` (exclusive).
     pub(super) fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Stored)>, StoreError> {
+        self.last_in(Layers::All, from, to)
+    }
+
+    pub(super) fn last_in(
+        &self,
+        layers: Layers,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<Option<(Bytes, Stored)>, StoreError> {
         let mut to = Bytes::copy_from_slice(to);
         while *from < *to {
-            let stored = self.store.last(from, &to)?;
+            let stored = match layers.min(self.complete) {
+                Layers::All => self.store.last(from, &to)?,
+                Layers::InMemory => None,
+            };
             let start = stored.as_ref().map_or(from, |(key, _)| key);
             let changes = overlay(
                 changes(&self.uncommitted, start, &to).rev(),
@@ -165,20 +245,42 @@ impl Entries {
         clock: Clock,
         until: Timestamp,
     ) -> Result<Option<(Timestamp, Bytes)>, StoreError> {
-        let Some(from) = &self.first_timers[clock as usize] else {
+        let Some(from) = self.first_timers[clock as usize].clone() else {
             return Ok(None);
         };
-        if read_timer_key(from)?.0 > until {
+        if read_timer_key(&from)?.0 > until {
             return Ok(None);
         }
+        let (stored, end) = (self.first_stored_timer(clock, &from)?, [timer_kind(clock) + 1]);
         let one = ScanLimit { entries: 1, bytes: 0 };
-        let first = self
-            .scan_bytes(from, &[timer_kind(clock) + 1], one)?
-            .pop()
-            .map(|(key, _)| key);
+        let mut earlier = self.scan_bytes(Layers::InMemory, &from, stored.as_deref().unwrap_or(&end), one)?;
+        let first = earlier.pop().map(|(key, _)| key).or(stored);
         let timer = first.as_ref().map(read_timer_key).transpose()?;
         self.first_timers[clock as usize] = first;
         Ok(timer.filter(|(due, _)| *due <= until))
+    }
+
+    /// The store's first timer from `from` on that has not been cancelled since.
+    fn first_stored_timer(&mut self, clock: Clock, from: &Bytes) -> Result<Option<Bytes>, StoreError> {
+        if self.complete == Layers::InMemory {
+            return Ok(None);
+        }
+        let mut from = from.clone();
+        while let Some(timers) = &mut self.stored_timers[clock as usize] {
+            let Some(key) = timers.front() else {
+                let page = self.store.scan(&from, &[timer_kind(clock) + 1], TIMER_PAGE)?;
+                let keys = VecDeque::from_iter(page.into_iter().map(|(key, _)| key));
+                self.stored_timers[clock as usize] = Some(keys).filter(|it| !it.is_empty());
+                continue;
+            };
+            let change = self.uncommitted.get(key).or_else(|| self.unstored.get(key));
+            if change.is_none_or(|it| it.value.is_some()) {
+                return Ok(Some(key.clone()));
+            }
+            from = from.max(successor(key));
+            timers.pop_front();
+        }
+        Ok(None)
     }
 
     pub(super) fn next_event_timer(&mut self) -> Result<Option<Timestamp>, StoreError> {
@@ -203,7 +305,7 @@ impl Entries {
         while let Some((key, before)) = self.undo.pop() {
             self.replace(key, before);
         }
-        self.first_timers = self.first_timers_before_call.clone();
+        (self.first_timers, self.stored_timers) = (self.first_timers_before_call.clone(), unread_timers());
         self.written_bytes = (0, 0);
     }
 
@@ -254,19 +356,34 @@ impl Entries {
         self.uncommitted_bytes = 0;
     }
 
-    /// Moves the committed changes to the store.
-    pub(super) fn checkpoint(&mut self) -> Result<(), StoreError> {
+    /// Writes the committed changes to the store. The state stays in memory if it is complete there and within `bytes_max`.
+    pub(super) fn checkpoint(&mut self, bytes_max: usize) -> Result<(), StoreError> {
         let mut buffered_bytes = 0;
-        self.unstored_bytes = 0;
-        for (key, Change { value, .. }) in std::mem::take(&mut self.unstored) {
-            buffered_bytes += record_bytes(&key, value.as_deref());
+        for (key, change) in self.unstored.iter_mut().filter(|(_, it)| !it.is_stored) {
+            let (key, value) = (key.clone(), change.value.clone());
+            (change.is_new, change.is_stored) = (false, true);
+            let size_bytes = record_bytes(&key, value.as_deref());
+            buffered_bytes += size_bytes;
+            self.unstored_bytes -= if value.is_none() { size_bytes } else { 0 };
             self.store.apply(&[ChangelogRecord { key, value }])?;
             if buffered_bytes >= STORE_WRITE_BYTES_MAX {
                 self.store.write()?;
                 buffered_bytes = 0;
             }
         }
+        if self.complete == Layers::InMemory {
+            self.unstored.retain(|_, it| it.value.is_some());
+        }
+        if self.complete == Layers::All || self.memory_bytes() > bytes_max {
+            self.evict();
+        }
         Ok(())
+    }
+
+    /// Frees the entries that are in the store, which must be all.
+    fn evict(&mut self) {
+        (self.unstored, self.unstored_bytes) = (Layer::new(), 0);
+        (self.complete, self.stored_timers) = (Layers::All, unread_timers());
     }
 
     /// Answers a query for the entries whose keys continue `prefix` with the user's key. `show` gets the remaining parts
@@ -293,7 +410,7 @@ impl Entries {
         let mut page = StatePage::default();
         if let Some((last, _)) = found.last() {
             let after = successor(last);
-            let more = self.scan_bytes(&after, &to, ScanLimit { entries: 1, bytes: 0 })?;
+            let more = self.scan_bytes(Layers::All, &after, &to, ScanLimit { entries: 1, bytes: 0 })?;
             page.next = (!more.is_empty()).then_some(after);
         }
         for (key, stored) in found {
@@ -303,11 +420,20 @@ impl Entries {
         Ok(page)
     }
 
-    fn scan_bytes(&self, from: &[u8], to: &[u8], limit: ScanLimit) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+    fn scan_bytes(
+        &self,
+        layers: Layers,
+        from: &[u8],
+        to: &[u8],
+        limit: ScanLimit,
+    ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         let (mut found, mut bytes) = (Vec::new(), 0);
         let mut from = Bytes::copy_from_slice(from);
         while *from < *to && found.len() < limit.entries {
-            let page = self.store.scan(&from, to, limit)?;
+            let page = match layers.min(self.complete) {
+                Layers::All => self.store.scan(&from, to, limit)?,
+                Layers::InMemory => Vec::new(),
+            };
             // After a page, the store may have more entries that come before the next change.
             let end = page
                 .last()
@@ -334,7 +460,11 @@ impl Entries {
         let size_bytes = record_bytes(&key, value.as_deref());
         self.written_bytes = (self.written_bytes.0 + size_bytes, self.written_bytes.1.max(size_bytes));
         let is_new = self.uncommitted.get(&key).map_or(is_absent, |change| change.is_new);
-        let change = (value.is_some() || !is_new).then_some(Change { value, is_new });
+        let change = (value.is_some() || !is_new).then_some(Change {
+            value,
+            is_new,
+            is_stored: false,
+        });
         let before = self.replace(key.clone(), change);
         self.undo.push((key, before));
     }
@@ -349,6 +479,10 @@ impl Entries {
         self.uncommitted_bytes -= size(&before);
         before
     }
+}
+
+fn unread_timers() -> [Option<VecDeque<Bytes>>; 2] {
+    [Some(VecDeque::new()), Some(VecDeque::new())]
 }
 
 /// The lowest key above `key`.
@@ -410,8 +544,9 @@ mod tests {
                     _ => entries.commit(&mut changelog),
                 }
                 if action == 11 {
-                    entries.checkpoint().unwrap();
-                    prop_assert_eq!(entries.memory_bytes(), 0);
+                    let bytes_max = usize::from(to) * CHANGE_OVERHEAD_BYTES;
+                    entries.checkpoint(bytes_max).unwrap();
+                    prop_assert!(entries.memory_bytes() <= bytes_max);
                 }
                 if action >= 9 {
                     before_call.clone_from(&model);
@@ -425,6 +560,7 @@ mod tests {
             }
             entries.commit(&mut changelog);
             let mut restored = Entries::default();
+            restored.evict();
             restored.store.apply(&changelog).unwrap();
             for key in 0..8 {
                 prop_assert_eq!(restored.get(&[key]).unwrap(), model.get(&key).cloned());

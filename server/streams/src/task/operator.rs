@@ -112,6 +112,8 @@ pub(super) struct Core {
     /// The memory of the pane tombstones that the store has buffered since the last checkpoint.
     pub buffered_tombstone_bytes: usize,
     pub stream_time: Option<Timestamp>,
+    /// The stream time when the local store was last written.
+    pub stored_time: Option<Timestamp>,
     /// By input.
     pub positions: Vec<Offset>,
     /// The input and offset of the row that was processed last. `None` after a restore and while idle.

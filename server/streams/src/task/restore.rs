@@ -149,7 +149,7 @@ impl Restoration {
         let is_inherited = progress.epoch < options.epoch;
         let mut core = Core {
             cache: Cache::new(options.hash_key),
-            entries: Entries::restored(store)?,
+            entries: Entries::restored(store, options.cache_bytes / 2)?,
             busy_keys: BusyKeys::default(),
             uncommitted: Uncommitted::default(),
             schedule: Schedule::default(),
@@ -163,6 +163,7 @@ impl Restoration {
             tally,
             gaps: Vec::new(),
             arrivals: Default::default(),
+            stored_time: progress.stream_time,
             recent_lookups: Default::default(),
             reopening: None,
             rejections: progress.rejections,

@@ -56,8 +56,16 @@ impl WindowPanes {
         self.panes.iter()
     }
 
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut CachedPane> {
-        self.panes.iter_mut()
+    /// The indexes of some panes, sorted by key.
+    pub(super) fn in_key_order(&self, is_wanted: impl Fn(&CachedPane) -> bool) -> Vec<u32> {
+        // Most comparisons are decided by the prefixes, without a cache miss for each key.
+        let wanted = self.iter().zip(0u32..).filter(|(pane, _)| is_wanted(pane));
+        let mut order = Vec::from_iter(wanted.map(|(pane, index)| (prefix(pane.key()), index)));
+        order.sort_unstable_by(|(left_prefix, left), (right_prefix, right)| {
+            let by_key = || self.get(*left).key().cmp(self.get(*right).key());
+            left_prefix.cmp(right_prefix).then_with(by_key)
+        });
+        order.into_iter().map(|(_, index)| index).collect()
     }
 
     /// Drops the other panes, which must be stored, and returns their memory.
@@ -91,20 +99,15 @@ impl WindowPanes {
             return;
         }
         (self.table, self.closed) = (HashTable::new(), Some(0));
-        // Most comparisons are decided by the prefixes, without a cache miss for each key.
-        let mut order: Vec<_> = self.iter().map(|pane| prefix(pane.key())).zip(0u32..).collect();
-        order.sort_unstable_by(|(left_prefix, left), (right_prefix, right)| {
-            let by_key = || self.get(*left).key().cmp(self.get(*right).key());
-            left_prefix.cmp(right_prefix).then_with(by_key)
-        });
+        let order = self.in_key_order(|_| true);
         let mut moved_to = vec![0; order.len()];
-        for ((_, from), to) in order.iter().zip(0..) {
+        for (from, to) in order.iter().zip(0..) {
             moved_to[*from as usize] = to;
         }
         for index in self.uncommitted.iter_mut().chain(&mut self.unemitted) {
             *index = moved_to[*index as usize];
         }
-        let take = |(_, from)| std::mem::replace(self.get_mut(from), CachedPane::new(&[], 0));
+        let take = |from| std::mem::replace(self.get_mut(from), CachedPane::new(&[], 0));
         self.panes = order.into_iter().map(take).collect();
     }
 

@@ -13,7 +13,7 @@ use super::results::Pending;
 use super::sliding::BusyKey;
 use crate::store::ScanLimit;
 use crate::task::Refused;
-use crate::task::entries::Entries;
+use crate::task::entries::{Entries, Layers};
 use crate::task::entry_format::Stored;
 use crate::task::operator::{Core, Plugin};
 use crate::task::outcome::{Assigned, Outcome, reasons};
@@ -135,19 +135,28 @@ impl<'a> Call<'a> {
 
     /// All entries in a range. A row that needs more of them than fit into a call is rejected.
     pub(super) fn all(&self, from: &[u8], to: &[u8]) -> Result<Vec<(Bytes, Stored)>, Setback> {
-        let (found, bytes) = self.up_to_limits(from, to)?;
+        self.all_in(Layers::All, from, to)
+    }
+
+    pub(super) fn all_in(&self, layers: Layers, from: &[u8], to: &[u8]) -> Result<Vec<(Bytes, Stored)>, Setback> {
+        let (found, bytes) = self.up_to_limits(layers, from, to)?;
         self.check_limits(found.len(), bytes)?;
         Ok(found)
     }
 
     /// The entries in a range, and their size. If these are not all, they fail [`Call::check_limits`].
-    pub(super) fn up_to_limits(&self, from: &[u8], to: &[u8]) -> Result<(Vec<(Bytes, Stored)>, usize), Setback> {
+    pub(super) fn up_to_limits(
+        &self,
+        layers: Layers,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<(Vec<(Bytes, Stored)>, usize), Setback> {
         let limits = &self.core.options.limits;
         let page = ScanLimit {
             entries: limits.entries_per_row + 1,
             bytes: limits.call_bytes.saturating_add(limits.pane_bytes),
         };
-        let found = self.core.entries.scan(from, to, page)?;
+        let found = self.core.entries.scan_in(layers, from, to, page)?;
         let bytes = found.iter().map(|(key, stored)| entry_bytes(key, stored)).sum();
         Ok((found, bytes))
     }

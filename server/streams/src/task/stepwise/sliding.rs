@@ -34,6 +34,7 @@ use crate::changelog::ChangelogError;
 use crate::definition::Sliding;
 use crate::emit::Emit;
 use crate::task::Refused;
+use crate::task::entries::Layers;
 use crate::task::entry_format::{Key, Parts, Stored, Table, time_of};
 use crate::task::work::Setback;
 use busy::busy_until;
@@ -178,21 +179,21 @@ impl Pattern for Sliding {
         if parts.is_in(Table::Busy) {
             return self.on_busy_timer(entry, call);
         }
-        if self.emit == Emit::Final
-            && parts.is_in(Table::Windows)
-            && let Some(mut window) = call.entries().get(entry)?
-        {
+        if self.emit == Emit::Final && parts.is_in(Table::Windows) {
             let (key, start) = (parts.bytes()?, parts.number()?);
-            if busy_until(&key, call)?.is_some() {
-                window = (self.merge_closed(&key, start, call)?).unwrap_or(Stored::new(window.time, None));
+            let window = match busy_until(&key, call)? {
+                None => call.entries().get(entry)?,
+                Some(_) => match self.merge_closed(&key, start, call)? {
+                    None => call
+                        .entries()
+                        .get(entry)?
+                        .map(|given_up| Stored::new(given_up.time, None)),
+                    merged => merged,
+                },
+            };
+            if let Some(Stored { time, value, .. }) = window {
+                call.fire(&key, self.window(start), value.unwrap_or_default(), time, true);
             }
-            call.fire(
-                &key,
-                self.window(start),
-                window.value.unwrap_or_default(),
-                window.time,
-                true,
-            );
         }
         call.entries().remove(entry);
         Ok(())
@@ -218,11 +219,19 @@ impl Pattern for Sliding {
     }
 }
 
+/// The layers that can hold rows from `time` on. Each row advances stream time to its own.
+fn layers_from(time: i64, call: &Call<'_>) -> Layers {
+    match call.core.stored_time < Some(Timestamp::from_millis(time)) {
+        true => Layers::InMemory,
+        false => Layers::All,
+    }
+}
+
 /// The stored rows of a key in a range of time, in the order of their arrival.
 fn rows(key: &[u8], times: Range<i64>, call: &Call<'_>) -> Result<Vec<Kept>, Setback> {
     let at = |time| Key::new(Table::Rows).bytes(key).number(time);
     let mut kept = Vec::new();
-    for (entry, row) in call.all(&at(times.start), &at(times.end))? {
+    for (entry, row) in call.all_in(layers_from(times.start, call), &at(times.start), &at(times.end))? {
         let mut parts = Parts::of(&entry)?;
         let (_, time, offset) = (parts.bytes()?, parts.number()?, parts.number()?);
         kept.push(Kept {

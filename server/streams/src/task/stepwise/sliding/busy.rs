@@ -17,10 +17,10 @@ use plugin::state::StatePage;
 
 use super::busy_keys::BusyKey;
 use super::merge_tree::NODE_BYTES;
-use super::{Event, Kept};
+use super::{Event, Kept, layers_from};
 use crate::definition::Sliding;
 use crate::store::ScanLimit;
-use crate::task::entries::PAGE_BYTES_MAX;
+use crate::task::entries::{Layers, PAGE_BYTES_MAX};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::stepwise::call::{Call, entry_bytes};
 use crate::task::work::Setback;
@@ -116,11 +116,15 @@ impl Sliding {
     fn create_windows(&self, key: &[u8], event: &Event<'_>, row: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
         let (time, first_open) = (event.time, self.first_open(call));
         let at = |time| Key::new(Table::Rows).bytes(key).number(time);
-        let before = call
+        let earliest = at((time - self.size_ms).max(first_open) - 1);
+        let before = match call.entries().last_in(Layers::InMemory, &earliest, row)? {
+            Some(found) if layers_from(found.1.time, call) == Layers::InMemory => Some(found),
+            _ => call.entries().last(&earliest, row)?,
+        };
+        let (layers, one) = (layers_from(time + 1, call), ScanLimit { entries: 1, bytes: 0 });
+        let mut after = call
             .entries()
-            .last(&at((time - self.size_ms).max(first_open) - 1), row)?;
-        let one = ScanLimit { entries: 1, bytes: 0 };
-        let mut after = call.entries().scan(&at(time + 1), &at(time + self.size_ms + 2), one)?;
+            .scan_in(layers, &at(time + 1), &at(time + self.size_ms + 2), one)?;
         let starts = [
             Some(self.left_start(time)),
             before
@@ -158,7 +162,7 @@ impl Sliding {
             let counts = match busy.slices.entry(slice) {
                 Entry::Occupied(counts) => *counts.get(),
                 Entry::Vacant(counts) => {
-                    let (found, found_bytes) = call.up_to_limits(&at(slice), &at(slice + 1))?;
+                    let (found, found_bytes) = call.up_to_limits(Layers::All, &at(slice), &at(slice + 1))?;
                     call.loaded_bytes += found_bytes;
                     *counts.insert((found.len(), found_bytes))
                 }
