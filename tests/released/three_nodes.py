@@ -68,9 +68,13 @@ def _status(node):
     return node.get("cluster/status?partitions=true")
 
 
-def wait_until_healthy(node):
-    """Without a fault, all brokers and voters are up and all replicas are in sync."""
-    until_equal([], lambda: _status(node)["faults"], "the list of faults")
+def wait_until_healthy(node, allowed=()):
+    """Without a fault, all brokers and voters are up and all replicas are in sync. `allowed` are values of `--allow`."""
+
+    def faults():
+        return [it for it in _status(node)["faults"] if not any(f"`--allow {name}`" in it["remedy"] for name in allowed)]
+
+    until_equal([], faults, "the list of faults")
 
 
 def snapshot(node):

@@ -1373,7 +1373,7 @@ export interface components {
              * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
-             *     `uncleanable_partitions`, `stray_partitions` or `processor_fault`.
+             *     `uncleanable_partitions`, `stray_partitions`, `unenforced_validator` or `processor_fault`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -1725,7 +1725,7 @@ export interface components {
         Fault: {
             /**
              * @description A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
-             *     `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
+             *     `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
              */
             code: string;
             /** @description The cause, as far as it is known. */
@@ -2375,7 +2375,7 @@ export interface components {
             from: string;
             /**
              * Format: int64
-             * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             * @description Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
              */
             future_rows: number;
             /**
@@ -2392,7 +2392,7 @@ export interface components {
             late_topic?: string;
             /**
              * Format: int64
-             * @description How far a record's event time may be ahead of the node's clock; null for no limit.
+             * @description How far a record's event time may be ahead of its arrival; null for no limit.
              */
             max_future_ms: number | null;
             /** @description The SHA-256 of its module. Empty if it has none. */
@@ -2417,11 +2417,11 @@ export interface components {
             window: components["schemas"]["ProcessorWindow"];
         };
         /**
-         * @description A high share of `late`, `unmatched`, `without_key`, `without_value` or `rejected` records, one key in several partitions,
-         *     results that wait for an `idle` partition, or a `loop` of processors.
+         * @description A high share of `late`, `unmatched`, `without_key`, `without_value`, `misordered` or `rejected` records, one key in several partitions,
+         *     results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), or a `loop` of processors.
          * @enum {string}
          */
-        ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "loop";
+        ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "mixed_state" | "misordered" | "loop";
         /** @description A reason why the results of a processor lack records. */
         ProcessorFault: {
             /** @description `deleted_unread`, `split_keys`, `late_records`, `unmatched_records`, `keyless_records` or `rejected_records`. */
@@ -2594,7 +2594,7 @@ export interface components {
             late_topic?: string | null;
             /**
              * Format: int64
-             * @description How far a record's event time may be ahead of the node's clock; null for no limit. A record beyond the limit
+             * @description How far a record's event time may be ahead of its arrival; null for no limit. A record beyond the limit
              *     goes to the dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` +
              *     60000 and an existing one keeps its value.
              */
@@ -2669,7 +2669,7 @@ export interface components {
             faults: components["schemas"]["ProcessorFault"][];
             /**
              * Format: int64
-             * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             * @description Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
              */
             future_rows: number;
             /** @description The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence. */
@@ -2715,7 +2715,7 @@ export interface components {
             end_offset: number | null;
             /**
              * Format: int64
-             * @description Records rejected because their event time was more than `max_future_ms` ahead of the node's clock.
+             * @description Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
              */
             future_rows: number;
             /**

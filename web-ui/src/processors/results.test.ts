@@ -46,6 +46,14 @@ describe("results", () => {
     ]);
   });
 
+  it("show that a window began before the processor started", () => {
+    const { store, view } = results();
+    const first = result("a", 0, "1");
+    store.take({ ...first, headers: [...first.headers, { name: "window.partial", value: "true", isBase64: false }] });
+    store.take(result("a", 10, "2"));
+    expect(view().results.map(({ isPartial }) => isPartial)).toEqual([true, false]);
+  });
+
   it("skip and count records without a window", () => {
     const { store, view } = results();
     store.take({ ...result("a", 0, "1"), headers: [] });

@@ -129,11 +129,12 @@ mod tests {
         lines.iter().map(short).collect()
     }
 
-    fn expected(topic: &str, min: &str, max: &str, complete: u8) -> [String; 3] {
+    fn expected(topic: &str, min: &str, max: &str, complete: u8) -> [String; 4] {
         [
             format!("group_lag_min_records{{topic=\"{topic}\"}} {min}"),
             format!("group_lag_records{{topic=\"{topic}\"}} {max}"),
             format!("groups_complete {complete}"),
+            "groups_with_missed_records 0".to_owned(),
         ]
     }
 
@@ -176,7 +177,7 @@ mod tests {
         groups.get_mut("g").unwrap().current.positions[0].lag = Some(11);
         groups.extend((0..LAGS_MAX + 2).map(|number| (number.to_string(), model.clone())));
         let lines = values(&script.stats, 0);
-        assert_eq!(lines.len(), 2 * (LAGS_MAX + 1) + 1);
+        assert_eq!(lines.len(), 2 * (LAGS_MAX + 1) + 2);
         for line in [r#"{topic="t"} 11"#, r#"{group="(other)",topic="(other)"} 30"#] {
             assert!(lines.contains(&format!("group_lag_records{line}")), "{line}");
         }

@@ -1,3 +1,5 @@
+//! Tests arrival times through a log on the simulated disk.
+
 use model::LeaderEpoch;
 use model::record_batch::{BatchBuilder, BatchOptions};
 use proptest::prelude::*;
