@@ -104,10 +104,12 @@ impl NodePlugins {
     fn unenforced_validators(&self) -> Option<ClusterFault> {
         let view = self.broker.view();
         let (cluster, topics) = (&view.image.cluster, &view.image.topics);
-        // Only Kafka's brokers register this feature.
+        // Only Kafka's brokers support a level of this feature above 0.
         let is_kafka = |id: &BrokerId| {
             let features = cluster.broker(*id).map_or(&[][..], |it| &it.features);
-            features.iter().any(|it| &*it.feature == FeaturesImage::STREAMS)
+            features
+                .iter()
+                .any(|it| &*it.feature == FeaturesImage::STREAMS && it.greatest > 0)
         };
         let is_reporter = |id: &&BrokerId| !is_kafka(id) && cluster.broker(**id).is_some_and(|it| !it.fenced);
         cluster
