@@ -136,6 +136,10 @@ def windows_that_began_before_the_first_record_that_was_read_are_marked():
         for start, marks in (("offset:1", expected), ("earliest", [None] * 4)):
             with Processor(events, **counting(upload("window-aggregates"), window), **{"from": start}) as counted:
                 assert [headers(it).get("window.partial") for it in everything(counted.wait().output)] == marks
+    for settings in ({"emit": "final"}, {"emit": "interval", "emit_interval_ms": 86_400_000}):
+        with Processor(events, **counting(upload("window-aggregates"), MINUTES, **settings), **{"from": "offset:1"}) as counted:
+            first_minute = [it for it in everything(counted.wait().output) if headers(it)["window.start"] == "0"]
+            assert [headers(it).get("window.partial") for it in first_minute] == ["true", "true"], settings
 
 
 @case

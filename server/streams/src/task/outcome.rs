@@ -344,7 +344,7 @@ impl Core {
     }
 
     /// Marks the results of windows that may lack records from before the task's start.
-    fn mark_partial(&self, results: &mut [ResultRow]) {
+    pub(super) fn mark_partial(&self, results: &mut [ResultRow]) {
         let Some(joined_ms) = self.tally.joined_at_ms else {
             return;
         };

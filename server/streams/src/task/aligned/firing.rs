@@ -180,6 +180,7 @@ impl Aggregation {
             true
         });
         self.hide_global_window(&mut results);
+        self.core.mark_partial(&mut results);
         step.add_results(results, taken_bytes);
     }
 
