@@ -218,10 +218,7 @@ fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
     });
     let (name, partitions) = skipping.next()?;
     let others = Vec::from_iter(skipping.map(|(name, _)| name.as_str()));
-    let also = match &others[..others.len().min(PARTITIONS_NAMED_MAX)] {
-        [] => String::new(),
-        named => format!(" The same holds for {}.", named.join(", ")),
-    };
+    let also = also_holds_for(&others);
     Some(Fault {
         code: "group_beyond_end",
         severity: Severity::Warning,
@@ -249,11 +246,7 @@ fn of_overtaken_groups(groups: &Groups, now: i64) -> Option<Fault> {
         .iter()
         .filter_map(|(name, group)| Some((name, group.missed_records_in(now)?)));
     let (name, partition) = overtaken.next()?;
-    let others = Vec::from_iter(overtaken.take(PARTITIONS_NAMED_MAX).map(|(name, _)| name.as_str()));
-    let also = match &others[..] {
-        [] => String::new(),
-        named => format!(" The same holds for {}.", named.join(", ")),
-    };
+    let also = also_holds_for(&Vec::from_iter(overtaken.map(|(name, _)| name.as_str())));
     Some(Fault {
         code: "group_missed_records",
         severity: Severity::Warning,
@@ -265,6 +258,14 @@ fn of_overtaken_groups(groups: &Groups, now: i64) -> Option<Fault> {
         subject: SubjectKind::Group.named(name),
         partitions: vec![partition.clone()],
     })
+}
+
+/// A sentence that names the other groups with the same fault, if there are any.
+fn also_holds_for(groups: &[&str]) -> String {
+    match &groups[..groups.len().min(PARTITIONS_NAMED_MAX)] {
+        [] => String::new(),
+        named => format!(" The same holds for {}.", named.join(", ")),
+    }
 }
 
 /// One fault for all groups. It explains the worst.
