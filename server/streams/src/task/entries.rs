@@ -8,23 +8,26 @@
 //! A read sees the newest layer that has the key. An entry that is inserted and removed between two commits never
 //! reaches the changelog.
 //!
-//! While the whole state fits into the cache, a checkpoint leaves it in `unstored` too, and no read goes to the store.
+//! A checkpoint leaves as much of the state in `unstored` as fits, from the lowest key on. Only reads of higher keys go to the
+//! store. Timers have the highest keys and so leave first, which suits them: they are read in order.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+mod layer;
 
-use bytes::Bytes;
+use std::collections::VecDeque;
+
+use bytes::{Bytes, BytesMut};
 use model::Timestamp;
 use plugin::state::{Clock, StateEntry, StatePage, StateQuery};
 
 use super::entry_format::{Key, Parts, Stored, read_timer_key, timer_key, timer_kind};
 use super::work::Setback;
 use super::{Limits, QueryError};
-use crate::changelog::{ChangelogError, ChangelogRecord, ENTRY, record_bytes};
+use crate::changelog::{ChangelogError, ChangelogRecord, ENTRY, WALL_TIMER, record_bytes};
 use crate::store::{MemoryStore, STORE_WRITE_BYTES_MAX, ScanLimit, Store, StoreError};
+use layer::{Change, Item, Layer, Leaf};
 
-/// The memory of a change apart from its record.
-const CHANGE_OVERHEAD_BYTES: usize = 128;
+/// The lowest key above all entries and timers.
+const END: &[u8] = &[WALL_TIMER + 1];
 /// The limit of a page of a query.
 pub(super) const PAGE_BYTES_MAX: usize = 4 << 20;
 
@@ -40,22 +43,11 @@ const LOAD_PAGE: ScanLimit = ScanLimit {
 };
 
 /// Which layers a read needs. A read of the store costs many times more than one of the others.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layers {
     /// The store has no other key in the range.
     InMemory,
     All,
-}
-
-type Layer = BTreeMap<Bytes, Change>;
-
-#[derive(Clone)]
-struct Change {
-    value: Option<Bytes>,
-    /// No older layer has the key, so removing it needs no tombstone.
-    is_new: bool,
-    /// The store has the same value.
-    is_stored: bool,
 }
 
 pub(super) struct Entries {
@@ -63,11 +55,10 @@ pub(super) struct Entries {
     uncommitted: Layer,
     uncommitted_bytes: usize,
     unstored: Layer,
-    unstored_bytes: usize,
-    /// The layers in which reads find everything.
-    complete: Layers,
+    /// The store has no key below this one that `unstored` lacks.
+    complete_below: Vec<u8>,
     /// What `uncommitted` held before each write of the current call.
-    undo: Vec<(Bytes, Option<Change>)>,
+    undo: Leaf,
     /// The size of the current call's writes, and of the largest one.
     written_bytes: (usize, usize),
     /// By clock: no timer has a lower key. `None` if there is no timer. Scans start here to skip removed timers.
@@ -81,12 +72,11 @@ impl Default for Entries {
     fn default() -> Self {
         Entries {
             store: Box::new(MemoryStore::new()),
-            uncommitted: Layer::new(),
+            uncommitted: Layer::default(),
             uncommitted_bytes: 0,
-            unstored: Layer::new(),
-            unstored_bytes: 0,
-            complete: Layers::InMemory,
-            undo: Vec::new(),
+            unstored: Layer::default(),
+            complete_below: END.to_vec(),
+            undo: Leaf::default(),
             written_bytes: (0, 0),
             first_timers: [None, None],
             first_timers_before_call: [None, None],
@@ -96,7 +86,7 @@ impl Default for Entries {
 }
 
 impl Entries {
-    /// Loads the state if it takes no more memory than `bytes_max`.
+    /// Loads as much of the state as fits into `bytes_max`.
     pub(super) fn restored(store: Box<dyn Store>, bytes_max: usize) -> Result<Self, StoreError> {
         let first = |clock| {
             let found = store.scan(
@@ -109,31 +99,10 @@ impl Entries {
         let mut entries = Entries {
             first_timers: [first(Clock::EventTime)?, first(Clock::WallClock)?],
             store,
+            complete_below: vec![ENTRY],
             ..Entries::default()
         };
-        for kind in [ENTRY, timer_kind(Clock::EventTime), timer_kind(Clock::WallClock)] {
-            let mut from = Bytes::copy_from_slice(&[kind]);
-            while let page @ [.., (last, _)] = &entries.store.scan(&from, &[kind + 1], LOAD_PAGE)?[..] {
-                from = successor(last);
-                for (key, value) in page {
-                    entries.unstored_bytes += record_bytes(key, Some(value));
-                    // A shared buffer could hold far more memory than is counted.
-                    let (value, is_new, is_stored) = (Some(Bytes::copy_from_slice(value)), false, true);
-                    entries.unstored.insert(
-                        Bytes::copy_from_slice(key),
-                        Change {
-                            value,
-                            is_new,
-                            is_stored,
-                        },
-                    );
-                }
-                if entries.memory_bytes() > bytes_max {
-                    entries.evict();
-                    return Ok(entries);
-                }
-            }
-        }
+        entries.load(bytes_max)?;
         Ok(entries)
     }
 
@@ -142,11 +111,20 @@ impl Entries {
     }
 
     fn get_bytes(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match self.uncommitted.get(key).or_else(|| self.unstored.get(key)) {
-            Some(change) => Ok(change.value.clone()),
-            None if self.complete == Layers::InMemory => Ok(None),
+        match self.change(key) {
+            Some(change) => Ok(change.value.map(Bytes::copy_from_slice)),
+            None if *key < *self.complete_below => Ok(None),
             None => self.store.get(key),
         }
+    }
+
+    fn change(&self, key: &[u8]) -> Option<Change<'_>> {
+        self.uncommitted.get(key).or_else(|| self.unstored.get(key))
+    }
+
+    /// Whether a read of keys below `to` must ask the store.
+    fn needs_store(&self, layers: Layers, to: &[u8]) -> bool {
+        layers == Layers::All && *to > *self.complete_below
     }
 
     /// The first entries from `from` (inclusive) to `to` (exclusive), within `limit`.
@@ -179,40 +157,40 @@ impl Entries {
         from: &[u8],
         to: &[u8],
     ) -> Result<Option<(Bytes, Stored)>, StoreError> {
-        let mut to = Bytes::copy_from_slice(to);
-        while *from < *to {
-            let stored = match layers.min(self.complete) {
-                Layers::All => self.store.last(from, &to)?,
-                Layers::InMemory => None,
+        let mut removed: Option<Bytes> = None;
+        loop {
+            let to = removed.as_deref().unwrap_or(to);
+            let stored = match from < to && self.needs_store(layers, to) {
+                true => self.store.last(from, to)?,
+                false => None,
             };
             let start = stored.as_ref().map_or(from, |(key, _)| key);
             let changes = overlay(
-                changes(&self.uncommitted, start, &to).rev(),
-                changes(&self.unstored, start, &to).rev(),
+                self.uncommitted.descending(start, to),
+                self.unstored.descending(start, to),
                 true,
             );
-            let oldest = stored.iter().map(|(key, value)| (key, Some(value)));
-            if let Some((key, value)) = overlay(changes, oldest, true).find_map(|(key, value)| Some((key, value?))) {
-                return Ok(Some((key.clone(), Stored::decode(value.clone())?)));
+            if let Some((key, value)) = overlay(changes, items(stored.as_slice()), true).find_map(present) {
+                let value = Stored::decode(Bytes::copy_from_slice(value))?;
+                return Ok(Some((Bytes::copy_from_slice(key), value)));
             }
             // The store's last entry has been removed since.
-            let Some((key, _)) = stored else { break };
-            to = key;
+            let Some((key, _)) = stored else { return Ok(None) };
+            removed = Some(key);
         }
-        Ok(None)
     }
 
     /// Adds an entry whose key is absent.
     pub(super) fn insert(&mut self, key: &[u8], value: &Stored) {
-        self.write(Bytes::copy_from_slice(key), Some(value.encode()), true);
+        self.write(key, Some(&value.encode()), true);
     }
 
     pub(super) fn put(&mut self, key: &[u8], value: &Stored) {
-        self.write(Bytes::copy_from_slice(key), Some(value.encode()), false);
+        self.write(key, Some(&value.encode()), false);
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
-        self.write(Bytes::copy_from_slice(key), None, false);
+        self.write(key, None, false);
     }
 
     /// Adds a timer for an entry. The entry must not have a timer with the same time.
@@ -222,7 +200,7 @@ impl Entries {
         if first.as_ref().is_none_or(|first| key < *first) {
             *first = Some(key.clone());
         }
-        self.write(key, Some(Bytes::new()), true);
+        self.write(&key, Some(&[]), true);
     }
 
     /// Adds a timer that the entry may have already.
@@ -236,7 +214,7 @@ impl Entries {
     }
 
     pub(super) fn cancel_timer(&mut self, clock: Clock, due: i64, entry: &[u8]) {
-        self.write(timer_key(clock, due, entry), None, false);
+        self.write(&timer_key(clock, due, entry), None, false);
     }
 
     /// The time and the entry of the earliest timer, if it is due by `until`.
@@ -262,7 +240,7 @@ impl Entries {
 
     /// The store's first timer from `from` on that has not been cancelled since.
     fn first_stored_timer(&mut self, clock: Clock, from: &Bytes) -> Result<Option<Bytes>, StoreError> {
-        if self.complete == Layers::InMemory {
+        if !self.needs_store(Layers::All, &[timer_kind(clock) + 1]) {
             return Ok(None);
         }
         let mut from = from.clone();
@@ -296,14 +274,17 @@ impl Entries {
 
     /// Keeps the writes so far, and starts a call whose writes can be taken back.
     pub(super) fn begin_call(&mut self) {
-        self.undo.clear();
+        self.undo = Leaf::default();
         self.written_bytes = (0, 0);
         self.first_timers_before_call = self.first_timers.clone();
     }
 
     pub(super) fn roll_back(&mut self) {
-        while let Some((key, before)) = self.undo.pop() {
-            self.replace(key, before);
+        for (key, before) in std::mem::take(&mut self.undo).iter().rev() {
+            self.uncommitted.update(key, |undone| {
+                self.uncommitted_bytes = self.uncommitted_bytes + commit_bytes(key, before) - commit_bytes(key, undone);
+                before
+            });
         }
         (self.first_timers, self.stored_timers) = (self.first_timers_before_call.clone(), unread_timers());
         self.written_bytes = (0, 0);
@@ -331,59 +312,62 @@ impl Entries {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let changes = self.uncommitted.len() + self.unstored.len();
-        self.uncommitted_bytes + self.unstored_bytes + changes * CHANGE_OVERHEAD_BYTES
+        self.uncommitted.size_bytes() + self.unstored.size_bytes()
     }
 
     /// Adds the entries that have changed to a commit.
     pub(super) fn commit(&mut self, records: &mut Vec<ChangelogRecord>) {
         self.begin_call();
-        records.reserve(self.uncommitted.len());
-        for (key, mut change) in std::mem::take(&mut self.uncommitted) {
-            records.push(ChangelogRecord {
-                key: key.clone(),
-                value: change.value.clone(),
+        let mut buffer = BytesMut::with_capacity(std::mem::take(&mut self.uncommitted_bytes));
+        for (key, change) in std::mem::take(&mut self.uncommitted).iter() {
+            records.push(record(key, change.value, &mut buffer));
+            let is_new = change.is_new || *key < *self.complete_below;
+            self.unstored.update(key, |older| Change {
+                is_new: if older.is_absent() { is_new } else { older.is_new },
+                ..change
             });
-            if let Some(older) = self.unstored.remove(&key) {
-                self.unstored_bytes -= record_bytes(&key, older.value.as_deref());
-                change.is_new = older.is_new;
-            }
-            if change.value.is_some() || !change.is_new {
-                self.unstored_bytes += record_bytes(&key, change.value.as_deref());
-                self.unstored.insert(key, change);
-            }
         }
-        self.uncommitted_bytes = 0;
     }
 
-    /// Writes the committed changes to the store. The state stays in memory if it is complete there and within `bytes_max`.
+    /// Writes the committed changes to the store, and keeps at most `bytes_max` of the state in memory.
     pub(super) fn checkpoint(&mut self, bytes_max: usize) -> Result<(), StoreError> {
-        let mut buffered_bytes = 0;
-        for (key, change) in self.unstored.iter_mut().filter(|(_, it)| !it.is_stored) {
-            let (key, value) = (key.clone(), change.value.clone());
-            (change.is_new, change.is_stored) = (false, true);
-            let size_bytes = record_bytes(&key, value.as_deref());
-            buffered_bytes += size_bytes;
-            self.unstored_bytes -= if value.is_none() { size_bytes } else { 0 };
-            self.store.apply(&[ChangelogRecord { key, value }])?;
+        let (mut buffer, mut buffered_bytes) = (BytesMut::new(), 0);
+        self.unstored.store(|key, value| {
+            buffered_bytes += record_bytes(key, value);
+            self.store.apply(&[record(key, value, &mut buffer)])?;
             if buffered_bytes >= STORE_WRITE_BYTES_MAX {
                 self.store.write()?;
                 buffered_bytes = 0;
             }
-        }
-        if self.complete == Layers::InMemory {
-            self.unstored.retain(|_, it| it.value.is_some());
-        }
-        if self.complete == Layers::All || self.memory_bytes() > bytes_max {
-            self.evict();
+            Ok::<_, StoreError>(())
+        })?;
+        self.unstored.truncate(&self.complete_below);
+        self.stored_timers = unread_timers();
+        // The gap between the two sizes keeps a steady state from being loaded and dropped in turn.
+        match self.memory_bytes() < bytes_max / 2 {
+            true => self.load(bytes_max)?,
+            false => self.shrink_to(bytes_max),
         }
         Ok(())
     }
 
-    /// Frees the entries that are in the store, which must be all.
-    fn evict(&mut self) {
-        (self.unstored, self.unstored_bytes) = (Layer::new(), 0);
-        (self.complete, self.stored_timers) = (Layers::All, unread_timers());
+    /// Reads further keys from the store, which must have all changes.
+    fn load(&mut self, bytes_max: usize) -> Result<(), StoreError> {
+        while *self.complete_below < *END && self.memory_bytes() < bytes_max {
+            let page = self.store.scan(&self.complete_below, END, LOAD_PAGE)?;
+            for (key, value) in &page {
+                self.unstored.update(key, |_| Change::stored(value));
+            }
+            self.complete_below = page.last().map_or(END.to_vec(), |(last, _)| successor(last).into());
+        }
+        self.shrink_to(bytes_max);
+        Ok(())
+    }
+
+    fn shrink_to(&mut self, bytes_max: usize) {
+        if let Some(from) = self.unstored.shrink_to(bytes_max) {
+            self.complete_below = from.max(vec![ENTRY]);
+        }
     }
 
     /// Answers a query for the entries whose keys continue `prefix` with the user's key. `show` gets the remaining parts
@@ -427,57 +411,73 @@ impl Entries {
         to: &[u8],
         limit: ScanLimit,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        let (mut found, mut bytes) = (Vec::new(), 0);
-        let mut from = Bytes::copy_from_slice(from);
-        while *from < *to && found.len() < limit.entries {
-            let page = match layers.min(self.complete) {
-                Layers::All => self.store.scan(&from, to, limit)?,
-                Layers::InMemory => Vec::new(),
+        let (mut found, mut bytes, mut after_page) = (Vec::new(), 0, None::<Bytes>);
+        loop {
+            let from = after_page.as_deref().unwrap_or(from);
+            let page = match from < to && found.len() < limit.entries && self.needs_store(layers, to) {
+                true => self.store.scan(from, to, limit)?,
+                false => Vec::new(),
             };
             // After a page, the store may have more entries that come before the next change.
-            let end = page
-                .last()
-                .map_or_else(|| Bytes::copy_from_slice(to), |(last, _)| successor(last));
+            let next = page.last().map(|(last, _)| successor(last));
+            let end = next.as_deref().unwrap_or(to);
             let changes = overlay(
-                changes(&self.uncommitted, &from, &end),
-                changes(&self.unstored, &from, &end),
+                self.uncommitted.ascending(from, end),
+                self.unstored.ascending(from, end),
                 false,
             );
-            let stored = page.iter().map(|(key, value)| (key, Some(value)));
-            for (key, value) in overlay(changes, stored, false).filter_map(|(key, value)| Some((key, value?))) {
+            for (key, value) in overlay(changes, items(&page), false).filter_map(present) {
                 bytes += key.len() + value.len();
                 if found.len() == limit.entries || (bytes > limit.bytes && !found.is_empty()) {
                     return Ok(found);
                 }
-                found.push((key.clone(), value.clone()));
+                found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
             }
-            from = end;
+            if next.is_none() {
+                return Ok(found);
+            }
+            after_page = next;
         }
-        Ok(found)
     }
 
-    fn write(&mut self, key: Bytes, value: Option<Bytes>, is_absent: bool) {
-        let size_bytes = record_bytes(&key, value.as_deref());
+    fn write(&mut self, key: &[u8], value: Option<&[u8]>, is_absent: bool) {
+        let size_bytes = record_bytes(key, value);
         self.written_bytes = (self.written_bytes.0 + size_bytes, self.written_bytes.1.max(size_bytes));
-        let is_new = self.uncommitted.get(&key).map_or(is_absent, |change| change.is_new);
-        let change = (value.is_some() || !is_new).then_some(Change {
-            value,
-            is_new,
-            is_stored: false,
+        self.uncommitted.update(key, |before| {
+            let change = Change {
+                value,
+                is_new: if before.is_absent() { is_absent } else { before.is_new },
+                is_stored: false,
+            };
+            self.undo.push(key, before);
+            self.uncommitted_bytes = self.uncommitted_bytes + commit_bytes(key, change) - commit_bytes(key, before);
+            change
         });
-        let before = self.replace(key.clone(), change);
-        self.undo.push((key, before));
     }
+}
 
-    fn replace(&mut self, key: Bytes, change: Option<Change>) -> Option<Change> {
-        let size = |change: &Option<Change>| change.as_ref().map_or(0, |it| record_bytes(&key, it.value.as_deref()));
-        self.uncommitted_bytes += size(&change);
-        let before = match change {
-            Some(change) => self.uncommitted.insert(key.clone(), change),
-            None => self.uncommitted.remove(&key),
-        };
-        self.uncommitted_bytes -= size(&before);
-        before
+fn commit_bytes(key: &[u8], change: Change<'_>) -> usize {
+    if change.is_absent() {
+        0
+    } else {
+        record_bytes(key, change.value)
+    }
+}
+
+/// Records that share a buffer need no allocations of their own.
+fn record(key: &[u8], value: Option<&[u8]>, buffer: &mut BytesMut) -> ChangelogRecord {
+    const BUFFER_BYTES_MIN: usize = 16 << 10;
+    let size_bytes = key.len() + value.map_or(0, <[u8]>::len);
+    if buffer.capacity() < size_bytes {
+        *buffer = BytesMut::with_capacity(size_bytes.max(BUFFER_BYTES_MIN));
+    }
+    let mut copy = |part: &[u8]| {
+        buffer.extend_from_slice(part);
+        buffer.split().freeze()
+    };
+    ChangelogRecord {
+        key: copy(key),
+        value: value.map(copy),
     }
 }
 
@@ -490,12 +490,13 @@ pub(super) fn successor(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
-/// A key and its value, or `None` if it is removed.
-type Item<'a> = (&'a Bytes, Option<&'a Bytes>);
+fn items(stored: &[(Bytes, Bytes)]) -> impl Iterator<Item = Item<'_>> {
+    stored.iter().map(|(key, value)| (&key[..], Change::stored(value)))
+}
 
-fn changes<'a>(layer: &'a Layer, from: &[u8], to: &[u8]) -> impl DoubleEndedIterator<Item = Item<'a>> + use<'a> {
-    let changes = layer.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)));
-    changes.map(|(key, change)| (key, change.value.as_ref()))
+/// The key and value of an item that is no tombstone.
+fn present((key, change): Item<'_>) -> Option<(&[u8], &[u8])> {
+    Some((key, change.value?))
 }
 
 /// Merges two sorted layers. Where both have a key, `newer` wins.
@@ -517,6 +518,8 @@ fn overlay<'a>(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use proptest::prelude::*;
 
@@ -530,11 +533,11 @@ mod tests {
             for (time, (action, key, to)) in (0..).zip(steps) {
                 let value = Stored::new(time, None);
                 match action {
-                    0..5 if model.insert(key, value.clone()).is_none() && action < 3 => entries.insert(&[key], &value),
-                    0..5 => entries.put(&[key], &value),
+                    0..5 if model.insert(key, value.clone()).is_none() && action < 3 => entries.insert(&[ENTRY, key], &value),
+                    0..5 => entries.put(&[ENTRY, key], &value),
                     5..8 => {
                         model.remove(&key);
-                        entries.remove(&[key]);
+                        entries.remove(&[ENTRY, key]);
                     }
                     8 => {
                         model.clone_from(&before_call);
@@ -544,7 +547,7 @@ mod tests {
                     _ => entries.commit(&mut changelog),
                 }
                 if action == 11 {
-                    let bytes_max = usize::from(to) * CHANGE_OVERHEAD_BYTES;
+                    let bytes_max = usize::from(to) * 128;
                     entries.checkpoint(bytes_max).unwrap();
                     prop_assert!(entries.memory_bytes() <= bytes_max);
                 }
@@ -552,18 +555,18 @@ mod tests {
                     before_call.clone_from(&model);
                 }
                 let range = model.iter().filter(|(it, _)| (key / 2..to).contains(*it));
-                let range: Vec<_> = range.map(|(key, value)| (Bytes::from(vec![*key]), value.clone())).collect();
-                let found = entries.scan(&[key / 2], &[to], ScanLimit { entries: 3, bytes: 99 }).unwrap();
+                let range: Vec<_> = range.map(|(key, value)| (Bytes::from(vec![ENTRY, *key]), value.clone())).collect();
+                let found = entries.scan(&[ENTRY, key / 2], &[ENTRY, to], ScanLimit { entries: 3, bytes: 99 }).unwrap();
                 prop_assert_eq!(&found[..], &range[..range.len().min(3)]);
-                prop_assert_eq!(entries.last(&[key / 2], &[to]).unwrap(), range.last().cloned());
-                prop_assert_eq!(entries.get(&[key]).unwrap(), model.get(&key).cloned());
+                prop_assert_eq!(entries.last(&[ENTRY, key / 2], &[ENTRY, to]).unwrap(), range.last().cloned());
+                prop_assert_eq!(entries.get(&[ENTRY, key]).unwrap(), model.get(&key).cloned());
             }
             entries.commit(&mut changelog);
-            let mut restored = Entries::default();
-            restored.evict();
-            restored.store.apply(&changelog).unwrap();
+            let mut store = MemoryStore::new();
+            store.apply(&changelog).unwrap();
+            let restored = Entries::restored(Box::new(store), 500).unwrap();
             for key in 0..8 {
-                prop_assert_eq!(restored.get(&[key]).unwrap(), model.get(&key).cloned());
+                prop_assert_eq!(restored.get(&[ENTRY, key]).unwrap(), model.get(&key).cloned());
             }
         }
     }
