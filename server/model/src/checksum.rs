@@ -7,6 +7,12 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
+/// The other common CRC-32, that of zlib. librdkafka chooses partitions with it.
+#[must_use]
+pub fn crc32(bytes: &[u8]) -> u32 {
+    crc_fast::crc32_iso_hdlc(bytes)
+}
+
 /// Returns the checksum of the data that had `checksum`, followed by `bytes`. The checksum of no data is 0.
 #[must_use]
 pub fn crc32c_append(checksum: u32, bytes: &[u8]) -> u32 {

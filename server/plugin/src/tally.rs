@@ -7,16 +7,26 @@
 //! | deleted at + 1, or 0 | is flushed | for each input: count, sampled keys … | count, repeated from … |
 //! | partly late and rejected results, for the same three times | read at + 1, or 0 |
 //! | joined at + 1, or 0 | settings | settings changed at + 1, or 0 | misordered, for the three times |
+//! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
+//! | count, the worst shares: loss, count, total, time … |
 //! ```
 
-use model::{PartitionIndex, Timestamp};
+mod keys;
 
-use crate::builtin::murmur2;
+pub use keys::{KeySample, PartitionPlace, Partitioner, SampledKey, rank};
+
+use model::Timestamp;
 
 /// A period of recent records ends after this many, or after this long.
 const PERIOD_RECORDS: u64 = 10_000;
 const PERIOD_MS: i64 = 3_600_000;
-const SAMPLED_KEYS_MAX: usize = 8;
+/// How long a loss is remembered.
+pub(crate) const DAY_MS: i64 = 86_400_000;
+/// A share of fewer records says little.
+pub(crate) const RECORDS_MIN: u64 = 10;
+pub(crate) const HIGH_PERCENT: u64 = 5;
+/// Many joins expect most records to have no partner, and half of a stream of changes can be tombstones.
+pub(crate) const NEARLY_ALL_PERCENT: u64 = 90;
 
 /// Each record is in exactly one count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -42,6 +52,8 @@ pub struct RecordCounts {
     pub rejected_results: u64,
     /// Records in other counts that met a table in another order than that of their event times.
     pub misordered: u64,
+    /// The part of `late` that belongs to a long run of late records of one key.
+    pub late_in_a_row: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -50,6 +62,8 @@ pub struct Tally {
     /// The counts at the start of the previous period and of the current one.
     periods: [RecordCounts; 2],
     period_start_ms: i64,
+    /// By loss: the worst recent share of the last day, and when the last of its records was read.
+    worst: [(Share, i64); Loss::ALL.len()],
     revision: u64,
     /// When the task last found that records were deleted unread.
     pub deleted_at_ms: Option<i64>,
@@ -69,13 +83,69 @@ pub struct Tally {
     pub repeated_from: Vec<i64>,
 }
 
-/// The keys with the lowest hashes. A key that is in several partitions has the same hash in all, so their samples share it.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct KeySample(Vec<SampledKey>);
+/// A way in which results become wrong, and stay so until a replay. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    Late = 0,
+    LateKey = 1,
+    Unmatched = 2,
+    Misordered = 3,
+    WithoutKey = 4,
+    RejectedResults = 5,
+}
 
-/// A key's rank in the upper half, and its murmur2 hash in the lower.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SampledKey(u64);
+/// Some records among a number of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Share {
+    pub count: u64,
+    pub total: u64,
+}
+
+impl Loss {
+    pub const ALL: [Loss; 6] = [
+        Loss::Late,
+        Loss::LateKey,
+        Loss::Unmatched,
+        Loss::Misordered,
+        Loss::WithoutKey,
+        Loss::RejectedResults,
+    ];
+
+    #[must_use]
+    pub fn share(self, it: RecordCounts) -> Share {
+        let joined = it.used.saturating_sub(it.table_updates);
+        let (count, total) = match self {
+            Loss::Late => (it.late.saturating_add(it.partly_late), it.read()),
+            Loss::LateKey => (it.late_in_a_row, it.read()),
+            Loss::Unmatched => (it.unmatched, it.unmatched.saturating_add(joined)),
+            Loss::Misordered => (it.misordered, it.read()),
+            Loss::WithoutKey => (it.without_key, it.read()),
+            Loss::RejectedResults => (it.rejected_results, it.read()),
+        };
+        Share { count, total }
+    }
+
+    /// Orders shares. Those that are certainly a fault are equal, so that the latest one is remembered.
+    fn weight(self, share: Share) -> (u64, u64) {
+        let percent_max = if self == Loss::Unmatched {
+            NEARLY_ALL_PERCENT
+        } else {
+            HIGH_PERCENT
+        };
+        (share.count.min(RECORDS_MIN), share.percent().min(percent_max))
+    }
+}
+
+impl Share {
+    #[must_use]
+    pub fn percent(self) -> u64 {
+        self.count
+            .saturating_mul(100)
+            .checked_div(self.total)
+            .unwrap_or(0)
+            .min(100)
+    }
+}
 
 impl RecordCounts {
     /// The sum of all counts.
@@ -105,6 +175,7 @@ impl RecordCounts {
             partly_late: both(self.partly_late, other.partly_late),
             rejected_results: both(self.rejected_results, other.rejected_results),
             misordered: both(self.misordered, other.misordered),
+            late_in_a_row: both(self.late_in_a_row, other.late_in_a_row),
         }
     }
 }
@@ -136,7 +207,7 @@ impl Tally {
     /// The stored form.
     #[must_use]
     pub fn numbers(&self) -> Vec<u64> {
-        let mut numbers = Vec::with_capacity(64);
+        let mut numbers = Vec::with_capacity(96);
         for it in [&self.counts, &self.periods[0], &self.periods[1]] {
             numbers.extend_from_slice(&[it.used, it.filtered, it.unmatched, it.waiting, it.late]);
             numbers.extend_from_slice(&[it.rejected, it.without_key, it.deleted_unread, it.table_updates]);
@@ -155,8 +226,13 @@ impl Tally {
             self.is_flushed.into(),
         ]);
         for sample in &self.keys {
-            numbers.push(sample.0.len() as u64);
-            numbers.extend(sample.0.iter().map(|key| key.0));
+            numbers.push(sample.keys.len() as u64);
+            numbers.extend(
+                sample
+                    .keys
+                    .iter()
+                    .map(|key| u64::from(key.rank) << 32 | u64::from(key.hashes[0])),
+            );
         }
         numbers.push(self.repeated_from.len() as u64);
         numbers.extend(self.repeated_from.iter().map(|it| it.cast_unsigned()));
@@ -165,6 +241,15 @@ impl Tally {
         }
         numbers.extend([read_at, joined_at, self.settings, changed_at]);
         numbers.extend([&self.counts, &self.periods[0], &self.periods[1]].map(|it| it.misordered));
+        numbers.extend([&self.counts, &self.periods[0], &self.periods[1]].map(|it| it.late_in_a_row));
+        for sample in &self.keys {
+            numbers.extend(sample.keys.iter().map(|key| u64::from(key.hashes[1])));
+            numbers.extend(sample.outliers.map(|hash| hash.map_or(0, |it| u64::from(it) + 1)));
+        }
+        let worst = (0..).zip(&self.worst).filter(|(_, (share, _))| share.count > 0);
+        numbers.push(worst.clone().count() as u64);
+        numbers
+            .extend(worst.flat_map(|(loss, (share, at_ms))| [loss, share.count, share.total, at_ms.cast_unsigned()]));
         numbers
     }
 
@@ -195,7 +280,9 @@ impl Tally {
         };
         for sample in &mut tally.keys {
             for _ in 0..numbers.next()? {
-                sample.add(SampledKey(numbers.next()?));
+                let number = numbers.next()?;
+                let (rank, hashes) = ((number >> 32) as u32, [number as u32, 0]);
+                sample.keys.push(SampledKey { rank, hashes });
             }
         }
         for _ in 0..numbers.next()? {
@@ -211,6 +298,19 @@ impl Tally {
         for it in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
             it.misordered = optional();
         }
+        for it in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
+            it.late_in_a_row = optional();
+        }
+        for sample in &mut tally.keys {
+            sample.keys.iter_mut().for_each(|key| key.hashes[1] = optional() as u32);
+            sample.outliers = [optional(), optional()].map(|number| number.checked_sub(1).map(|hash| hash as u32));
+        }
+        for _ in 0..optional() {
+            let [loss, count, total, at_ms] = [numbers.next()?, numbers.next()?, numbers.next()?, numbers.next()?];
+            if let Some(worst) = tally.worst.get_mut(loss as usize) {
+                *worst = (Share { count, total }, at_ms.cast_signed());
+            }
+        }
         Some(tally)
     }
 
@@ -220,6 +320,7 @@ impl Tally {
         let is_over = counts.read().saturating_sub(self.periods[1].read()) >= PERIOD_RECORDS
             || now_ms.saturating_sub(self.period_start_ms) >= PERIOD_MS;
         if is_over && read > 0 {
+            self.remember_losses();
             (self.periods, self.period_start_ms) = ([self.periods[1], counts], now_ms);
         }
         if read > 0 {
@@ -248,60 +349,39 @@ impl Tally {
         }
     }
 
-    /// A changed deployment is judged by its own records.
+    /// A changed deployment is judged by its own records. Earlier losses are remembered apart.
     pub fn set_revision(&mut self, revision: u64) {
         if std::mem::replace(&mut self.revision, revision) != revision {
+            self.remember_losses();
             self.periods = [self.counts; 2];
         }
     }
-}
 
-impl KeySample {
-    /// Returns the key if it would change the sample.
-    #[inline]
+    /// The worst share of the last day among records that may no longer be recent.
     #[must_use]
-    pub fn candidate(&self, key: &[u8]) -> Option<SampledKey> {
-        let rank = rank(key);
-        let is_low = self.0.get(SAMPLED_KEYS_MAX - 1).is_none_or(|last| rank < last.0 >> 32);
-        let is_new = is_low && self.0.iter().all(|known| known.0 >> 32 != rank);
-        is_new.then(|| SampledKey(rank << 32 | u64::from(murmur2(key).cast_unsigned())))
-    }
-
-    pub fn add(&mut self, key: SampledKey) {
-        if let Err(at) = self.0.binary_search(&key) {
-            self.0.insert(at, key);
-            self.0.truncate(SAMPLED_KEYS_MAX);
+    pub fn worst(&self, loss: Loss, now: Timestamp) -> Share {
+        let (share, at_ms) = self.worst[loss as usize];
+        if now.millis().saturating_sub(at_ms) < DAY_MS {
+            share
+        } else {
+            Share::default()
         }
     }
 
-    #[must_use]
-    pub fn keys(&self) -> &[SampledKey] {
-        &self.0
+    fn remember_losses(&mut self) {
+        let (recent, at_ms) = (self.recent(), self.read_at_ms.unwrap_or(0));
+        for loss in Loss::ALL {
+            let share = loss.share(recent);
+            if loss.weight(share) >= loss.weight(self.worst(loss, Timestamp::from_millis(at_ms))) {
+                // Without records, nothing is stored.
+                self.worst[loss as usize] = if share.count > 0 {
+                    (share, at_ms)
+                } else {
+                    Default::default()
+                };
+            }
+        }
     }
-}
-
-impl SampledKey {
-    /// Whether Kafka's Java client writes the key to this partition.
-    #[must_use]
-    pub fn belongs_in(self, partition: PartitionIndex, partitions: usize) -> bool {
-        (self.0 & 0x7fff_ffff).checked_rem(partitions as u64) == u64::try_from(partition.get()).ok()
-    }
-}
-
-/// A hash of 32 bits that is cheaper than murmur2 and unrelated to it. Samples are stored, so it must not change.
-#[inline]
-fn rank(key: &[u8]) -> u64 {
-    const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
-    let mix = |hash: u64, word: u64| (hash.rotate_left(32) ^ word).wrapping_mul(ODD);
-    let (words, rest) = key.as_chunks::<8>();
-    let last = match key.last_chunk() {
-        Some(last) => u64::from_le_bytes(*last),
-        None => rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)),
-    };
-    let hash = words
-        .iter()
-        .fold(key.len() as u64, |hash, word| mix(hash, u64::from_le_bytes(*word)));
-    mix(mix(hash, last), 0) >> 32
 }
 
 #[cfg(test)]
@@ -340,36 +420,38 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_does_not_depend_on_the_order_of_its_keys() {
-        let sample = |numbers: &mut dyn Iterator<Item = u32>| {
-            let mut sample = KeySample::default();
-            for number in numbers {
-                if let Some(key) = sample.candidate(format!("customer-{}", number % 500).as_bytes()) {
-                    sample.add(key);
-                }
-            }
-            sample
-        };
-        assert_eq!(sample(&mut (0..1000)), sample(&mut (0..500).rev()));
-        assert_eq!(sample(&mut (0..1000)).keys().len(), SAMPLED_KEYS_MAX);
+    fn the_worst_share_of_a_loss_is_kept_for_a_day() {
+        let (mut tally, at) = (Tally::default(), Timestamp::from_millis);
+        let worst = |tally: &Tally, now_ms| tally.worst(Loss::Late, at(now_ms)).count;
+        for (now_ms, count) in [(1, 1700), (2, 0), (3, 0), (4, 20), (5, 0), (6, 0), (7, 0)] {
+            tally.add(PERIOD_RECORDS, 0, late(count), Some(at(now_ms)));
+        }
+        assert_eq!((tally.recent().late, worst(&tally, DAY_MS + 1)), (0, 1700));
+        assert_eq!(worst(&tally, DAY_MS + 2), 0);
+        tally.add(40, 0, late(30), Some(at(DAY_MS + 9)));
+        tally.set_revision(1);
+        assert_eq!((tally.recent().late, worst(&tally, 2 * DAY_MS)), (0, 30));
     }
 
     #[test]
     fn the_stored_form_stays() {
-        let stored = Vec::from_iter((1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=63));
+        let first = (1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=66);
+        let stored = Vec::from_iter(first.chain([8, 9, 0, 0, 0]).chain([1, 2, 70, 80, 90]));
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
             (tally.counts.late, tally.deleted_at_ms, tally.is_flushed),
             (5, Some(29), true)
         );
-        assert_eq!(
-            (tally.keys[0].keys(), &tally.repeated_from[..]),
-            (&[SampledKey(7)][..], &[40, 41][..])
-        );
+        let (key, outliers) = (tally.keys[0].keys[0], tally.keys[0].outliers);
+        assert_eq!((key.hashes, outliers), ([7, 8], [Some(8), None]));
         assert_eq!((tally.counts.rejected_results, tally.read_at_ms), (52, Some(56)));
+        assert_eq!(
+            (&tally.repeated_from[..], tally.counts.late_in_a_row),
+            (&[40, 41][..], 64)
+        );
+        assert_eq!(tally.worst(Loss::Unmatched, Timestamp::from_millis(90)).total, 80);
         assert_eq!(tally.numbers(), stored);
         assert!(Tally::from_numbers(stored.iter().copied().take(37)).is_some());
         assert_eq!(Tally::from_numbers(stored.into_iter().take(36)), None);
-        assert_eq!([&b"a"[..], b"customer-17"].map(rank), [57_242_757, 1_301_607_607]);
     }
 }

@@ -24,6 +24,7 @@ mod effect;
 mod entries;
 mod entry_format;
 mod idle;
+mod late_keys;
 mod merge;
 mod operator;
 mod options;
@@ -153,6 +154,13 @@ impl Task {
     /// Sets the time for processing time and wall-clock timers.
     pub fn set_wall_clock(&mut self, now: Timestamp) {
         self.operator.core_mut().wall_clock = Some(now);
+    }
+
+    /// Sets the number of partitions of the input, by which the task checks where its keys belong.
+    pub fn set_partition_count(&mut self, count: u32) {
+        let core = self.operator.core_mut();
+        core.place.count = count;
+        core.tally.keys.iter_mut().for_each(|sample| sample.move_to(core.place));
     }
 
     /// Sets the time by which the task measures its intervals.

@@ -65,6 +65,27 @@ def many_late_or_keyless_records_are_faults_until_they_are_allowed():
 
 
 @case
+def results_that_lack_records_stay_a_fault_until_a_replay():
+    events = source()
+    send(events, ("a", 1, 600_000), *[("a", 1, 5)] * 12)
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES)) as minutes:
+        assert list(faults(minutes)) == ["late_records"]
+        redeploy(minutes, window=MINUTES | {"grace_ms": 600_000})
+        send(events, ("a", 1, 600_001))
+        assert faults(minutes)["uncorrected_results"]["detail"].startswith("12 of an earlier 13 records")
+        call("POST", f"{minutes.path}/replay", {"from": "earliest"}, ok=200)
+        assert (counts(minutes), faults(minutes)) == ({"used": 14}, {})
+
+
+@case
+def a_quiet_key_whose_records_are_all_late_is_a_fault():
+    events = source()
+    send(events, *[("quiet", 1, 5) if number % 100 == 99 else ("busy", 1, 600_000) for number in range(1000)])
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES, "final")) as minutes:
+        assert "in a row for one key" in faults(minutes)["late_records"]["detail"]
+
+
+@case
 def records_that_miss_some_windows_or_lack_the_counted_field_are_faults():
     events, hopping = source(), {"type": "hopping", "size_ms": 400, "advance_ms": 100, "grace_ms": 0}
     send(events, ("a", {"shop": 1}, 1000), *[("a", {"shop": 1}, 750)] * 12)
@@ -84,7 +105,7 @@ def a_result_that_its_topic_refuses_is_a_fault_also_after_a_restart():
             node.stop()
             node.start()
             wait_ready()
-            assert faults(table)["rejected_results"]["detail"].startswith("1 of its recent results")
+            assert faults(table)["rejected_results"]["detail"].startswith("1 of the last 3 records")
 
 
 @case
@@ -239,6 +260,16 @@ def sides_with_different_partitioners_are_a_fault_whose_remedy_works():
         assert f"Copy {customers} with a `--repartition`" in faults(joined)["split_keys"]["remedy"]
     with Processor(customers, rekey={"field": ""}) as copy, Processor(orders, **join(copy.wait().output)) as joined:
         assert (len(joined.results()), faults(joined), faults(copy)) == (120, {}, {})
+
+
+@case
+def one_record_from_a_producer_with_another_partitioner_is_a_fault():
+    events, keys = source(3), [f"customer-{number}" for number in range(900)]
+    write(events, [{"key": key, "value": 1, "partition": as_librdkafka(key, 3)} for key in keys])
+    with Processor(events, **counting(upload("window-aggregates"), TOTAL)) as totals:
+        assert faults(totals) == {}
+        write(events, [{"key": keys[0], "value": 1, "partition": (as_librdkafka(keys[0], 3) + 1) % 3}])
+        assert "places most keys as librdkafka does" in faults(totals)["split_keys"]["detail"]
 
 
 @case

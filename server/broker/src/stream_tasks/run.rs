@@ -289,12 +289,7 @@ impl Job {
         if self.has_warned_of_partial_results || !task.has_changed_keys() {
             return;
         }
-        let (view, input) = (self.parts.broker.view(), &self.deployment.input);
-        let count = view
-            .image
-            .topics
-            .by_name(input.as_str())
-            .map_or(0, |topic| topic.partitions.len());
+        let (count, input) = (self.partition_count(), &self.deployment.input);
         if count > 1 {
             self.has_warned_of_partial_results = true;
             let message = format!(
@@ -303,6 +298,12 @@ impl Job {
             );
             self.log(Level::Warn, message, Vec::new());
         }
+    }
+
+    fn partition_count(&self) -> u32 {
+        let view = self.parts.broker.view();
+        let input = view.image.topics.by_name(self.deployment.input.as_str());
+        input.map_or(0, |topic| u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX))
     }
 
     fn log_time_zone_rules(&self) {
@@ -320,6 +321,7 @@ impl Job {
         let clock = self.parts.broker.clock();
         task.set_wall_clock(clock.now());
         task.set_clock(clock.monotonic());
+        task.set_partition_count(self.partition_count());
         let (before, traps) = (task.counters().processed, task.calls().traps);
         let called = self.on_pool(move || {
             let (mut effects, start) = (Vec::new(), Instant::now());

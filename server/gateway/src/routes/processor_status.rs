@@ -86,7 +86,7 @@ impl ProcessorRecords {
 /// A reason why the results of a processor lack records.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorFault {
-    /// `deleted_unread`, `split_keys`, `late_records`, `unmatched_records`, `keyless_records` or `rejected_records`.
+    /// The kind of fault, such as `late_records` or `split_keys`. The manual's page on processors lists all.
     code: &'static str,
     /// What is wrong.
     title: String,

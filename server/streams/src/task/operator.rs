@@ -6,15 +6,16 @@ use std::time::Duration;
 use model::{Arrivals, Monotonic, Offset, Timestamp};
 use plugin::builtin::JsonPairs;
 use plugin::state::{StatePage, StateQuery};
-use plugin::tally::Tally;
+use plugin::tally::{PartitionPlace, Tally};
 use plugin::{Batch, CallError, InstanceSettings, Joiner, Module, ModuleError, Transform, WindowAggregator};
 
 use super::cache::Cache;
 use super::commit::Uncommitted;
 use super::entries::Entries;
+use super::late_keys::LateKeys;
 use super::schedule::Schedule;
 use super::step::Step;
-use super::stepwise::{BusyKeys, RecentLookups};
+use super::stepwise::{BusyKeys, Delay, RecentLookups};
 use super::work::{Halt, Setback};
 use super::{Calls, Commit, Counters, QueryError, TaskOptions};
 use crate::definition::Definition;
@@ -107,6 +108,10 @@ pub(super) struct Core {
     /// Partial merges of sliding windows.
     pub busy_keys: BusyKeys,
     pub recent_lookups: RecentLookups,
+    /// By input.
+    pub delays: [Delay; 2],
+    pub late_keys: LateKeys,
+    pub place: PartitionPlace,
     pub uncommitted: Uncommitted,
     pub schedule: Schedule,
     /// The memory of the pane tombstones that the store has buffered since the last checkpoint.

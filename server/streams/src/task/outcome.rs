@@ -31,6 +31,8 @@ pub(super) struct Outcome {
     pub dead_letters: Vec<DeadLetter>,
     late: Vec<DeadLetter>,
     refusals: Vec<Refusal>,
+    /// The rows that count as late, in order.
+    late_offsets: Vec<Offset>,
     pub counters: Counters,
     /// The rows that are not simply used.
     pub unused: RecordCounts,
@@ -108,12 +110,19 @@ impl Outcome {
             Refused::Late { windows, of } => {
                 self.counters.late += u64::from(windows);
                 self.counters.late_rows += u64::from(windows == of);
-                self.unused.late += u64::from(windows == of);
-                self.unused.partly_late += u64::from(windows < of);
+                match windows == of {
+                    true => self.count_late(row),
+                    false => self.unused.partly_late += 1,
+                }
             }
         }
         let (input, offset) = (row.input(), row.offset());
         self.refusals.push(Refusal { input, offset, why });
+    }
+
+    pub(super) fn count_late(&mut self, row: &Row<'_>) {
+        self.unused.late += 1;
+        self.late_offsets.push(row.offset());
     }
 
     /// Keeps a row that was too late to have any effect, if the task has a late topic.
@@ -196,7 +205,7 @@ impl Core {
     /// A rekey keeps no state by key, so its input may have a key in any partition.
     #[inline]
     fn sample(&self, row: &Row<'_>, key: Option<&[u8]>, outcome: &mut Outcome) {
-        if let Some(key) = key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key))
+        if let Some(key) = key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key, self.place))
             && !matches!(self.options.definition, Definition::Rekey { .. })
         {
             outcome.sampled_keys.push(key);
@@ -303,7 +312,7 @@ impl Core {
     /// Applies the outcome of the first `count` rows. `end` is the position after all of `rows`.
     pub(super) fn settle_rows(
         &mut self,
-        outcome: Outcome,
+        mut outcome: Outcome,
         rows: &Batch,
         count: usize,
         end: Offset,
@@ -313,6 +322,7 @@ impl Core {
             self.tally.joined_at_ms = outcome.first_time.map(Timestamp::millis);
         }
         self.track_rejections(&outcome, rows, count);
+        self.track_late_keys(&mut outcome, rows, count);
         self.counters.processed += count as u64;
         self.positions[rows.input() as usize] = if count < rows.len() {
             rows.row(count).offset()
@@ -321,7 +331,7 @@ impl Core {
         };
         self.last_row = Some((rows.input(), rows.row(count - 1).offset()));
         for key in &outcome.sampled_keys {
-            self.tally.keys[rows.input() as usize].add(*key);
+            self.tally.keys[rows.input() as usize].add(*key, self.place);
         }
         self.settle_counted(outcome, count as u64, step);
     }
@@ -356,6 +366,19 @@ impl Core {
         for result in results.iter_mut().filter(is_partial) {
             let (name, value) = (WINDOW_PARTIAL.into(), Some(Bytes::from_static(b"true")));
             result.headers.insert(0, Header { name, value });
+        }
+    }
+
+    fn track_late_keys(&mut self, outcome: &mut Outcome, rows: &Batch, count: usize) {
+        if outcome.late_offsets.is_empty() && self.late_keys.is_empty() {
+            return;
+        }
+        let mut late = outcome.late_offsets.iter().peekable();
+        for row in rows.rows().take(count) {
+            let is_late = late.next_if_eq(&&row.offset()).is_some();
+            outcome.unused.late_in_a_row += row
+                .key()
+                .map_or(0, |key| self.late_keys.note(row.input(), key, is_late));
         }
     }
 

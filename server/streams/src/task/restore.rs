@@ -4,7 +4,7 @@
 //! progress record. Commits from a fenced owner (a lower epoch after a higher one) are skipped.
 
 use model::Offset;
-use plugin::tally::Tally;
+use plugin::tally::{PartitionPlace, Tally};
 
 use super::aligned::Aggregation;
 use super::cache::Cache;
@@ -165,6 +165,12 @@ impl Restoration {
             arrivals: Default::default(),
             stored_time: progress.stream_time,
             recent_lookups: Default::default(),
+            delays: Default::default(),
+            late_keys: Default::default(),
+            place: PartitionPlace {
+                index: options.partition,
+                count: 0,
+            },
             reopening: None,
             rejections: progress.rejections,
             has_changed_keys: false,

@@ -8,6 +8,7 @@
 //! timer fires right after the row that makes it due, so results do not depend on where a call ends.
 
 mod call;
+mod delay;
 mod recent_lookups;
 mod rekey;
 mod results;
@@ -20,6 +21,7 @@ mod table_table;
 mod updates;
 mod versions;
 
+pub(super) use delay::Delay;
 pub(super) use recent_lookups::RecentLookups;
 pub(super) use sliding::BusyKeys;
 

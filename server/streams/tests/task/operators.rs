@@ -281,9 +281,10 @@ fn check(definition: Definition, scenario: &Scenario) -> Result<(), TestCaseErro
         task = world.step(task, &records, *rows, *crash);
     }
     world.finish(task, &records);
-    // A task forgets its lookups in a crash, so this count is only a warning sign.
+    // A task forgets its lookups and late keys in a crash, so these counts are only warning signs.
     let counts = RecordCounts {
         misordered: 0,
+        late_in_a_row: 0,
         ..world.restore().tally().counts
     };
     prop_assert_eq!(counts, expected.counts);

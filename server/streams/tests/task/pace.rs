@@ -214,3 +214,42 @@ fn in_a_load_of_old_events_a_row_from_a_fast_clock_does_not_wait_for_the_whole_t
     trial.push_merged(&[&stream, &table]).unwrap();
     assert_eq!(crate::clocks::values(&mut trial), ["[1,7]", "[2,7]"]);
 }
+
+/// One record a second on each side, for a minute. `time` gives the event time from the input and the arrival.
+fn misordered(time: impl Fn(u32, i64) -> i64, live: usize) -> u64 {
+    let join = r#"{"join":{"type":"stream-table","with":"t","kind":"left"}}"#;
+    let options = TaskOptions::of(&serde_json::from_str(join).unwrap()).unwrap();
+    let record = |number: i64| {
+        let (input, at) = ((number % 2) as u32, START_MS + number * 500);
+        let (offset, key, value, time) = (number / 2, Some("a"), Some("1".to_owned()), time(input, at));
+        (
+            Record {
+                offset,
+                input,
+                key,
+                value,
+                time,
+            },
+            at,
+        )
+    };
+    process(&options, &Vec::from_iter((0..120).map(record)), live, HOUR_MS)
+        .counts
+        .misordered
+}
+
+#[test]
+fn a_slow_clock_on_one_side_of_a_join_is_noticed_live_and_in_a_backlog() {
+    for slow_ms in [10_000, HOUR_MS] {
+        for (side, live) in [(0, 0), (1, 0), (0, 120), (1, 120)] {
+            let count = misordered(|input, at| at - slow_ms * i64::from(input == side), live);
+            assert!(
+                count > 40,
+                "{count} with side {side} behind by {slow_ms} ms, and {live} records live"
+            );
+        }
+        assert_eq!(misordered(|_, at| at - slow_ms, 0), 0, "both clocks are equally slow");
+    }
+    let load = |input, at| (at - START_MS) * 1000 + HOUR_MS * i64::from(input);
+    assert_eq!(misordered(load, 0), 0, "a load of old records");
+}

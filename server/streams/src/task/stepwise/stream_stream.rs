@@ -82,7 +82,7 @@ impl Pattern for StreamStream {
                     call.join(pair(None));
                 }
                 (true, Some(_)) => {
-                    call.outcome.unused.late += 1;
+                    call.outcome.count_late(&event.row);
                     call.join(pair(None));
                 }
                 (false, None) => call.outcome.refuse(&event.row, Refused::NullKey),

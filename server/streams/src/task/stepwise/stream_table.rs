@@ -15,6 +15,7 @@ use plugin::Header;
 use plugin::operation::JoinKind;
 
 use super::call::Call;
+use super::delay::DELAY_ERROR_MS;
 use super::results::{Match, Side};
 use super::versions::Versions;
 use super::{Event, Pattern};
@@ -49,7 +50,13 @@ impl StreamTable {
             (None, value) => call.entries().put(&entry, &Stored::new(event.time, value)),
         }
         if call.outcome.unused.late == late {
-            let is_misordered = call.core.recent_lookups.has_passed(key, event.time)
+            // With a slow clock, the stream's rows from this time on arrived after this row.
+            let arrival = call.core.arrival_at(1, event.row.offset());
+            let later = arrival.zip(call.core.delays[0].steady_ms);
+            let later = later.map_or(i64::MAX, |(arrival, delay_ms)| {
+                arrival.millis() - delay_ms + DELAY_ERROR_MS
+            });
+            let is_misordered = call.core.recent_lookups.has_passed(key, event.time.min(later))
                 || self
                     .versions()
                     .map_or(Ok(false), |it| it.has_future_version(key, event, call))?;
@@ -76,7 +83,11 @@ impl StreamTable {
         if let Some(key) = row.key.as_ref().filter(|_| time <= arrival_ms) {
             call.core.recent_lookups.note(key, time);
         }
-        let is_newer = |it: &Side| time < it.time && it.time <= arrival_ms;
+        // With a slow clock, the table's rows from this time on arrived after this row.
+        let later = call.core.delays[1]
+            .steady_ms
+            .map(|delay_ms| arrival_ms.saturating_add(DELAY_ERROR_MS - delay_ms));
+        let is_newer = |it: &Side| time.min(later.unwrap_or(time)) < it.time && it.time <= arrival_ms;
         call.outcome.unused.misordered += u64::from(found.as_ref().is_some_and(is_newer));
         if found.is_none() {
             *call.alone(row.key.is_some()) += 1;
@@ -97,6 +108,12 @@ impl StreamTable {
 
 impl Pattern for StreamTable {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        // A history gives the same results whatever the order of arrival.
+        if let Some(arrival) = call.core.arrival_at(event.row.input(), event.row.offset())
+            && self.history_ms.is_none()
+        {
+            call.core.delays[event.row.input() as usize].note(event.time, arrival.millis());
+        }
         if event.row.input() == 1 {
             return self.on_table_row(event, call);
         }

@@ -1,0 +1,99 @@
+//! Finds keys whose records go to several tasks, from the [samples](crate::tally::KeySample) of all tasks.
+
+use std::collections::BTreeMap;
+
+use super::{Fault, incomplete};
+use crate::running::{ProcessorStatus, TaskStatus};
+use crate::tally::{PartitionPlace, Partitioner};
+
+/// Two partitioners rarely agree on this many keys.
+const PLACED_KEYS_MIN: usize = 12;
+
+impl ProcessorStatus {
+    pub(super) fn split_keys(&self) -> Option<Fault> {
+        let inputs = Vec::from_iter(self.deployed.deployment.inputs().map(|it| it.as_str()));
+        let is_misplaced = |side: &usize| {
+            self.placed(*side, Partitioner::Java).1 > 0 || self.outlier(*side, Partitioner::Java).is_some()
+        };
+        let misplaced = Vec::from_iter((0..inputs.len()).filter(is_misplaced));
+        let other_side = || match misplaced[..] {
+            [side] if self.placed(1 - side, Partitioner::Java).0 >= PLACED_KEYS_MIN => Some(format!(
+                "{} places keys as Kafka's Java client does, and {} uses other partitions.",
+                inputs[1 - side],
+                inputs[side]
+            )),
+            _ => None,
+        };
+        let mixed = || (0..inputs.len()).find_map(|side| self.mixed_partitioners(side, inputs[side]));
+        let detail = self.shared_key(&inputs).or_else(other_side).or_else(mixed)?;
+        let to_copy = Vec::from_iter(misplaced.iter().map(|side| inputs[*side])).join(" and ");
+        Some(incomplete(
+            "split_keys",
+            "gets the records of one key in several partitions",
+            format!(
+                "{detail} Each partition has its own state, so results are partial. The usual causes are added partitions, \
+                 a module that chooses the key, and different partitioners: librdkafka uses CRC32, and Java murmur2."
+            ),
+            &format!(
+                "Copy {to_copy} with a `--repartition` processor, or with `--rekey FIELD` if the module chooses the key. \
+                 Then deploy a new processor that reads the copy."
+            ),
+        ))
+    }
+
+    fn shared_key(&self, inputs: &[&str]) -> Option<String> {
+        let mut places = BTreeMap::new();
+        for task in &self.tasks {
+            for (sample, input) in task.tally.keys.iter().zip(inputs) {
+                for key in sample.keys() {
+                    let (one, first) = *places.entry(*key).or_insert((input, task.partition));
+                    if first != task.partition {
+                        let second = task.partition;
+                        return Some(format!(
+                            "The same key is in partition {first} of {one} and in partition {second} of {input}."
+                        ));
+                    }
+                }
+            }
+        }
+        None
+    }
+
+    /// Finds a few keys from a second producer, which the samples are unlikely to hold.
+    fn mixed_partitioners(&self, side: usize, input: &str) -> Option<String> {
+        let usual = Partitioner::ALL.into_iter().find(|it| {
+            let (placed, misplaced) = self.placed(side, *it);
+            placed >= PLACED_KEYS_MIN + 3 * misplaced
+        })?;
+        let client = match usual {
+            Partitioner::Java => "Kafka's Java client",
+            Partitioner::Librdkafka => "librdkafka",
+        };
+        Some(format!(
+            "{input} places most keys as {client} does, but partition {} has a key that this client writes to another one.",
+            self.outlier(side, usual)?.partition
+        ))
+    }
+
+    /// How many sampled keys are where a partitioner puts them, and how many are not.
+    fn placed(&self, side: usize, partitioner: Partitioner) -> (usize, usize) {
+        let keys = self.tasks.iter().flat_map(|task| {
+            let keys = task.tally.keys[side].keys().iter();
+            keys.map(move |key| key.is_placed_by(partitioner, self.place(task)))
+        });
+        let placed = keys.clone().filter(|is_placed| *is_placed).count();
+        (placed, keys.count() - placed)
+    }
+
+    fn outlier(&self, side: usize, partitioner: Partitioner) -> Option<&TaskStatus> {
+        let has_outlier = |task: &&TaskStatus| task.tally.keys[side].has_outlier(partitioner, self.place(task));
+        self.tasks.iter().find(has_outlier)
+    }
+
+    fn place(&self, task: &TaskStatus) -> PartitionPlace {
+        PartitionPlace {
+            index: task.partition,
+            count: u32::try_from(self.tasks.len()).unwrap_or(u32::MAX),
+        }
+    }
+}

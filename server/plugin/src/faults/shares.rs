@@ -1,0 +1,242 @@
+//! The faults that a high share of the records raises, such as that of late ones.
+//!
+//! A share that is no longer recent has still left wrong results, so it stays a fault for a day, under another code.
+
+use model::Timestamp;
+
+use super::{Allowance, Fault, incomplete};
+use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
+use crate::running::{ProcessorStatus, TaskStatus};
+use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, Share};
+
+/// Fewer records than [`RECORDS_MIN`] are enough if they are the majority.
+const MAJORITY_RECORDS_MIN: u64 = 3;
+
+/// The least share that is a fault.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Threshold {
+    Any,
+    /// For results that are wrong, not merely missing. One record is enough.
+    OnePercent,
+    High,
+    NearlyAll,
+}
+
+struct Rule {
+    allowance: Allowance,
+    threshold: Threshold,
+    code: &'static str,
+    condition: &'static str,
+    /// Continues a sentence that begins with the share.
+    what: String,
+    remedy: &'static str,
+}
+
+impl ProcessorStatus {
+    pub(super) fn loss(&self, loss: Loss, now: Timestamp) -> (Allowance, Option<Fault>) {
+        let rule = match loss {
+            Loss::Late => self.late(),
+            Loss::LateKey => Rule {
+                threshold: Threshold::Any,
+                what:
+                    "came too late, ten or more in a row for one key. Its producer may be slow, or have a slow clock."
+                        .to_owned(),
+                ..self.late()
+            },
+            Loss::Unmatched => self.unmatched(),
+            Loss::Misordered => self.misordered(),
+            Loss::WithoutKey => self.without_key(),
+            Loss::RejectedResults => self.rejected_results(),
+        };
+        let recent = self.share(rule.threshold, "the last ", |task| loss.share(task.tally.recent()));
+        let is_explained = matches!(loss, Loss::WithoutKey | Loss::RejectedResults) && self.is_rejecting();
+        let fault = match recent {
+            _ if is_explained => None,
+            Some(share) => Some(incomplete(rule.code, rule.condition, format!("{share} {}", rule.what), rule.remedy)),
+            None => self.share(rule.threshold, "an earlier ", |task| task.tally.worst(loss, now)).map(|share| {
+                incomplete(
+                    "uncorrected_results",
+                    "has earlier results that are still wrong",
+                    format!("{share} {}", rule.what),
+                    "Replay the processor once the cause is gone. Otherwise this fault ends 24 hours after those records.",
+                )
+            }),
+        };
+        (rule.allowance, fault)
+    }
+
+    /// Only a transform filters on purpose.
+    pub(super) fn without_value(&self) -> Option<Fault> {
+        let share = self.share(Threshold::NearlyAll, "the last ", |task| {
+            let it = task.tally.recent();
+            let (count, total) = (it.filtered, it.read().saturating_sub(it.table_updates));
+            Share { count, total }
+        });
+        let share = share.filter(|_| self.operation().kind() != Kind::Transform)?;
+        Some(incomplete(
+            "valueless_records",
+            "gets records without a value",
+            format!("{share} had a null value and were skipped."),
+            "Write the records with a value. An empty one is enough.",
+        ))
+    }
+
+    /// The dead letters stay in sight until they are redriven, so only a recent share counts.
+    pub(super) fn rejected(&self) -> Option<Fault> {
+        let share = self.share(Threshold::High, "the last ", |task| {
+            let (count, total) = (task.tally.recent().rejected, task.tally.recent().read());
+            Share { count, total }
+        });
+        let share = share.filter(|_| !self.is_rejecting())?;
+        Some(incomplete(
+            "rejected_records",
+            "rejects many records",
+            format!("{share} went to {}.", self.deployed.name.dead_letter_topic()),
+            "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed.",
+        ))
+    }
+
+    fn late(&self) -> Rule {
+        let cause = match self.operation().time {
+            TimeSource::Field(_) => "A rekey, a redrive, a slow producer or a wrong time field can cause this.",
+            _ => "A rekey, a redrive, a slow producer or a wrong clock can cause this.",
+        };
+        Rule {
+            allowance: Allowance::Late,
+            threshold: Threshold::High,
+            code: "late_records",
+            condition: "gets records too late",
+            what: format!("arrived after a grace period or the history had passed. {cause}"),
+            remedy: match self.operation().window {
+                Some(_) => {
+                    "Deploy it again with a longer grace period, and then replay it to correct the earlier results. For a backlog that \
+                     a rekey has copied, the grace period must cover its time span."
+                }
+                None => "Deploy a new processor with a longer grace period or history.",
+            },
+        }
+    }
+
+    fn unmatched(&self) -> Rule {
+        let join = &self.operation().join;
+        let (threshold, condition) = match join {
+            Some(JoinSpec::StreamTable {
+                kind: JoinKind::Inner, ..
+            }) => (Threshold::High, "drops records that have no partner"),
+            _ => (Threshold::NearlyAll, "finds few partners"),
+        };
+        Rule {
+            allowance: Allowance::Unmatched,
+            threshold,
+            code: "unmatched_records",
+            condition,
+            what: "of the stream found no partner.".to_owned(),
+            remedy: match join {
+                Some(JoinSpec::StreamTable { .. }) => {
+                    "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
+                     records miss a table that was loaded after them. A table that is out of order needs `--history`."
+                }
+                _ => {
+                    "Check that both topics write their keys alike, and that `before` and `after` cover the time between partners."
+                }
+            },
+        }
+    }
+
+    fn misordered(&self) -> Rule {
+        let (what, remedy) = match &self.operation().join {
+            Some(JoinSpec::StreamTable { history_ms: None, .. }) => (
+                "met the table out of time order, so some results have a table value from another time.",
+                "Check the producers' clocks. If they are right, deploy a new processor with `--history`, at least twice as long as \
+                 records can be out of order. For a backlog that a rekey has copied, that is twice its time span. Add `--grace` if \
+                 table records arrive after the stream's.",
+            ),
+            Some(_) => (
+                "were table records that came after stream records which they apply to, or after a value from a fast clock.",
+                "Check the producers' clocks. Deploy a new processor with a longer `--grace` and `--history`.",
+            ),
+            None => (
+                "did not replace their key's value, because that value has a time from a fast clock.",
+                "Correct that clock and write the records again, or deploy a new processor without `--history`.",
+            ),
+        };
+        Rule {
+            allowance: Allowance::Misordered,
+            threshold: Threshold::OnePercent,
+            code: "misordered_records",
+            condition: "gets records out of order",
+            what: what.to_owned(),
+            remedy,
+        }
+    }
+
+    fn without_key(&self) -> Rule {
+        const CORRECT_FIELD: &str = "Correct the name of the field, then replay the processor.";
+        let operation = self.operation();
+        let (what, remedy) = match (
+            &operation.rekey,
+            operation.table.as_ref().and_then(|it| it.count_by.as_ref()),
+        ) {
+            (Some(_), _) => ("had no value in the key field.".to_owned(), CORRECT_FIELD),
+            (_, Some(field)) => (format!("had no key, or no value in field {field:?}."), CORRECT_FIELD),
+            _ => (
+                "had no key.".to_owned(),
+                "Write the records with a key, or put a `--rekey FIELD` processor before this one.",
+            ),
+        };
+        Rule {
+            allowance: Allowance::WithoutKey,
+            threshold: Threshold::High,
+            code: "keyless_records",
+            condition: "gets records without a key",
+            what,
+            remedy,
+        }
+    }
+
+    /// One result can stand for any number of records, and cannot be redriven. So each one is a fault.
+    fn rejected_results(&self) -> Rule {
+        let topic = self.deployed.name.dead_letter_topic();
+        Rule {
+            allowance: Allowance::Rejected,
+            threshold: Threshold::Any,
+            code: "rejected_results",
+            condition: "has lost results",
+            what: format!("gave a result that could not be computed or written, and went to {topic}."),
+            remedy: "The dead letters give the reason. Remove it, then replay the processor.",
+        }
+    }
+
+    /// Describes a share that is a fault, in all tasks together or in one. `which` comes before the number of all records.
+    fn share(&self, threshold: Threshold, which: &str, of: impl Fn(&TaskStatus) -> Share) -> Option<String> {
+        let describe = |share: Share, is_whole: bool| {
+            // A window can lose its result long after its records were read.
+            let (count, total, percent) = (share.count, share.total.max(share.count), share.percent());
+            let is_enough = count >= RECORDS_MIN || (is_whole && count >= MAJORITY_RECORDS_MIN && percent > 50);
+            let is_fault = match threshold {
+                Threshold::Any => count > 0,
+                Threshold::OnePercent => percent >= 1 && (is_whole || is_enough),
+                Threshold::High => percent >= HIGH_PERCENT && is_enough,
+                Threshold::NearlyAll => percent >= NEARLY_ALL_PERCENT && is_enough,
+            };
+            let percent = if percent > 0 {
+                format!(" ({percent}%)")
+            } else {
+                String::new()
+            };
+            is_fault.then(|| format!("{count} of {which}{total} records{percent}"))
+        };
+        let in_task = |task: &TaskStatus| {
+            Some(format!(
+                "In partition {}, {}",
+                task.partition,
+                describe(of(task), false)?
+            ))
+        };
+        let whole = self.tasks.iter().map(&of).fold(Share::default(), |sum, it| Share {
+            count: sum.count.saturating_add(it.count),
+            total: sum.total.saturating_add(it.total),
+        });
+        describe(whole, true).or_else(|| self.tasks.iter().find_map(in_task))
+    }
+}

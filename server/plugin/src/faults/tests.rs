@@ -1,0 +1,242 @@
+//! Tests which faults a status has.
+
+use model::{BrokerId, PartitionIndex};
+
+use super::*;
+use crate::builtin::partition_for_key;
+use crate::deployment::{ProcessorName, decode_value};
+use crate::running::{Deployed, TaskStatus};
+use crate::tally::PartitionPlace;
+
+fn join(partitions: i32, allow: &str) -> ProcessorStatus {
+    let join = r#""join":{"type":"stream-table","kind":"left","with":"customers","grace_ms":0}"#;
+    processor(partitions, &format!(r#""allow":[{allow}],{join}"#))
+}
+
+fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
+    let deployment =
+        format!(r#"{{"version":1,"input":"orders","from":"earliest","output":"out","paused":false,{fields}}}"#);
+    let task = |index| TaskStatus::new(PartitionIndex::new(index), BrokerId::new(1), TaskPhase::Running);
+    ProcessorStatus {
+        deployed: Deployed {
+            name: ProcessorName::new("p").unwrap(),
+            deployment: std::sync::Arc::new(decode_value(deployment.as_bytes()).unwrap()),
+            since: Timestamp::from_millis(0),
+        },
+        tasks: (0..partitions).map(task).collect(),
+    }
+}
+
+fn codes(status: &ProcessorStatus, now_ms: i64) -> Vec<&'static str> {
+    let faults = status.faults(Timestamp::from_millis(now_ms));
+    faults.iter().map(|it| it.code).collect()
+}
+
+/// Writes keys to one side, `shift` partitions away from where murmur2 puts them.
+fn write(status: &mut ProcessorStatus, side: usize, numbers: std::ops::Range<u32>, shift: u32) {
+    write_with(status, side, numbers, |key, count| {
+        partition_for_key(key, count).unwrap().get().unsigned_abs() + shift
+    });
+}
+
+fn write_with(
+    status: &mut ProcessorStatus,
+    side: usize,
+    numbers: std::ops::Range<u32>,
+    hash: impl Fn(&[u8], u32) -> u32,
+) {
+    let count = u32::try_from(status.tasks.len()).unwrap();
+    for key in numbers.map(|number| format!("customer-{number}")) {
+        let task = &mut status.tasks[(hash(key.as_bytes(), count) % count) as usize];
+        let (index, sample) = (task.partition, &mut task.tally.keys[side]);
+        if let Some(key) = sample.candidate(key.as_bytes(), PartitionPlace { index, count }) {
+            sample.add(key, PartitionPlace { index, count });
+        }
+    }
+}
+
+#[test]
+fn a_high_share_of_enough_records_is_a_fault_unless_it_is_allowed() {
+    for (read, counts, allow, expected) in [
+        (200, r#"{"late":10}"#, "", &["late_records"][..]),
+        (201, r#"{"late":10}"#, "", &[]),
+        (18, r#"{"late":9}"#, "", &[]),
+        (5, r#"{"late":3}"#, "", &["late_records"]),
+        (2, r#"{"late":2}"#, "", &[]),
+        (200, r#"{"late":4,"partly_late":6}"#, "", &["late_records"]),
+        (900, r#"{"rejected_results":1}"#, "", &["rejected_results"]),
+        (900, r#"{"rejected_results":1}"#, r#""rejected""#, &[]),
+        (100, r#"{"filtered":50}"#, "", &[]),
+        (
+            900,
+            r#"{"filtered":90,"table_updates":800}"#,
+            "",
+            &["valueless_records"],
+        ),
+        (99, r#"{"late":30,"rejected":30}"#, r#""late""#, &["rejected_records"]),
+        (99, r#"{"without_key":30}"#, "", &["keyless_records"]),
+        (100, r#"{"unmatched":89}"#, "", &[]),
+        (
+            900,
+            r#"{"unmatched":90,"table_updates":800}"#,
+            "",
+            &["unmatched_records"],
+        ),
+        (100, r#"{"waiting":100}"#, "", &[]),
+    ] {
+        let mut status = join(2, allow);
+        let unused = decode_value(counts.as_bytes()).unwrap();
+        status.tasks[1].tally.add(read, 0, unused, None);
+        assert_eq!(codes(&status, 0), expected, "{counts} of {read}");
+    }
+}
+
+fn read(status: &mut ProcessorStatus, task: usize, records: u64, counts: &str) {
+    let (unused, now) = (decode_value(counts.as_bytes()).unwrap(), Timestamp::from_millis(0));
+    status.tasks[task].tally.add(records, 0, unused, Some(now));
+}
+
+#[test]
+fn one_late_partition_among_many_is_a_fault() {
+    let mut status = join(32, "");
+    for task in 0..32 {
+        read(&mut status, task, 100, if task == 7 { r#"{"late":99}"# } else { "{}" });
+    }
+    let detail = &status.faults(Timestamp::from_millis(0))[0].detail;
+    assert!(detail.starts_with("In partition 7, 99 of the last 100"), "{detail}");
+}
+
+#[test]
+fn a_loss_stays_a_fault_for_a_day_after_its_cause_is_gone() {
+    for (counts, code) in [
+        (r#"{"late":90}"#, "late_records"),
+        (r#"{"late":12,"late_in_a_row":12}"#, "late_records"),
+        (r#"{"unmatched":990}"#, "unmatched_records"),
+        (r#"{"misordered":10}"#, "misordered_records"),
+        (r#"{"without_key":90}"#, "keyless_records"),
+        (r#"{"rejected_results":1}"#, "rejected_results"),
+    ] {
+        let mut status = join(1, "");
+        read(&mut status, 0, 1000, counts);
+        assert_eq!(codes(&status, 0), [code]);
+        status.tasks[0].tally.set_revision(7);
+        (0..3).for_each(|_| read(&mut status, 0, 10_000, "{}"));
+        assert_eq!(codes(&status, DAY_MS - 1), ["uncorrected_results"], "{counts}");
+        assert!(codes(&status, DAY_MS).is_empty());
+    }
+}
+
+#[test]
+fn a_few_keys_from_another_partitioner_are_found_among_many() {
+    type Hash = fn(&[u8], u32) -> u32;
+    let java = |key: &[u8], count| partition_for_key(key, count).unwrap().get().unsigned_abs();
+    let librdkafka = |key: &[u8], _| model::checksum::crc32(key);
+    let third = |key: &[u8], _| model::checksum::crc32c(key) >> 7;
+    let hashes: [Hash; 3] = [java, librdkafka, third];
+    for partitions in [2, 3, 12] {
+        for (usual, other) in [(0, 0), (1, 1), (2, 2), (0, 1), (1, 0), (0, 2), (1, 2)] {
+            let mut status = processor(partitions, r#""table":{}"#);
+            write_with(&mut status, 0, 0..20_000, hashes[usual]);
+            write_with(&mut status, 0, 0..8, hashes[other]);
+            assert_eq!(
+                status.split_keys().is_some(),
+                usual != other,
+                "{partitions} {usual} {other}"
+            );
+        }
+    }
+}
+
+#[test]
+fn what_is_a_fault_depends_on_the_kind_of_processor() {
+    let inner = r#""join":{"type":"stream-table","kind":"inner","with":"customers"}"#;
+    for (fields, counts, expected) in [
+        (inner, r#"{"unmatched":10}"#, &["unmatched_records"][..]),
+        (r#""config":{}"#, r#"{"filtered":200}"#, &[]),
+        (
+            r#""table":{"count_by":"shpo"}"#,
+            r#"{"without_key":200}"#,
+            &["keyless_records"],
+        ),
+        (r#""table":{},"time":"field:at""#, "{}", &["unclear_time_unit"]),
+        (r#""table":{},"time":"field:at:ms""#, "{}", &[]),
+    ] {
+        let mut status = processor(1, fields);
+        read(&mut status, 0, 200, counts);
+        status.tasks[0].stream_time = Some(Timestamp::from_millis(999_999_999));
+        assert_eq!(codes(&status, 0), expected, "{fields}");
+    }
+}
+
+#[test]
+fn results_that_wait_for_a_quiet_partition_become_a_fault() {
+    let window = r#""window":{"type":"tumbling","size_ms":60,"grace_ms":40}"#;
+    let streams = r#""join":{"type":"stream-stream","with":"t","before_ms":10,"after_ms":50,"grace_ms":40"#;
+    for (fields, counts, is_fault) in [
+        (format!(r#"{window},"emit":"final""#), "{}", true),
+        (format!(r#"{window},"emit":"final","idle_after_ms":5"#), "{}", false),
+        (format!(r#"{window},"emit":"final","allow":["idle"]"#), "{}", false),
+        (format!(r#"{window},"emit":"update""#), "{}", false),
+        (format!(r#"{streams},"kind":"left"}}"#), r#"{"waiting":1}"#, true),
+        (format!(r#"{streams},"kind":"left"}}"#), "{}", false),
+        (format!(r#"{streams},"kind":"inner"}}"#), r#"{"waiting":1}"#, false),
+    ] {
+        let mut status = processor(2, &fields);
+        read(&mut status, 1, 2, counts);
+        assert!(codes(&status, OVERDUE_MS_MIN + 100).is_empty());
+        assert_eq!(
+            codes(&status, OVERDUE_MS_MIN + 101) == ["overdue_results"],
+            is_fault,
+            "{fields}"
+        );
+    }
+}
+
+#[test]
+fn sides_that_are_partitioned_differently_are_found_whatever_their_sizes() {
+    for (customers, shifts, to_copy) in [
+        (100, [0, 0], None),
+        (100, [1, 1], None),
+        (100, [0, 1], Some("Copy customers with")),
+        (100, [1, 2], Some("Copy orders and customers with")),
+        (100_000, [0, 1], Some("Copy customers with")),
+        (100_000, [1, 0], Some("Copy orders with")),
+    ] {
+        let mut status = join(3, "");
+        write(&mut status, 0, 0..100, shifts[0]);
+        write(&mut status, 1, 0..customers, shifts[1]);
+        let remedy = status.split_keys().map(|fault| fault.remedy);
+        assert_eq!(remedy.is_some(), to_copy.is_some(), "{customers} {shifts:?}");
+        assert!(remedy.unwrap_or_default().starts_with(to_copy.unwrap_or_default()));
+    }
+}
+
+#[test]
+fn the_worst_task_gives_the_fault() {
+    let (mut status, reason) = (join(3, ""), || "the cause".to_owned());
+    status.tasks[0].phase = TaskPhase::BackingOff { reason: reason() };
+    assert_eq!(codes(&status, 0), ["processor_retrying"]);
+    status.tasks[1].is_rejecting = true;
+    assert_eq!(codes(&status, 0), ["processor_rejecting"]);
+    status.tasks[2].phase = TaskPhase::Stopped { reason: reason() };
+    assert_eq!(codes(&status, 0), ["processor_failed"]);
+    assert_eq!(status.task_fault().unwrap().detail, "Partition 2: the cause.");
+}
+
+#[test]
+fn a_pause_hides_a_retry_but_not_a_stopped_task() {
+    let (mut status, reason) = (join(2, ""), || "the cause".to_owned());
+    std::sync::Arc::make_mut(&mut status.deployed.deployment).paused = true;
+    status.tasks[0].phase = TaskPhase::BackingOff { reason: reason() };
+    assert!(codes(&status, 0).is_empty());
+    status.tasks[1].phase = TaskPhase::Stopped { reason: reason() };
+    assert_eq!(codes(&status, 0), ["processor_failed"]);
+}
+
+#[test]
+fn a_deletion_is_shown_for_a_day() {
+    let mut status = join(1, "");
+    status.tasks[0].tally.deleted_at_ms = Some(5);
+    assert_eq!(codes(&status, DAY_MS + 4), ["deleted_unread"]);
+    assert!(codes(&status, DAY_MS + 5).is_empty());
+}
