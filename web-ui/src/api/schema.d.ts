@@ -2424,7 +2424,7 @@ export interface components {
         ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "mixed_state" | "misordered" | "loop";
         /** @description A reason why the results of a processor lack records. */
         ProcessorFault: {
-            /** @description `deleted_unread`, `split_keys`, `late_records`, `unmatched_records`, `keyless_records` or `rejected_records`. */
+            /** @description The kind of fault, such as `late_records` or `split_keys`. The manual's page on processors lists all. */
             code: string;
             /** @description The evidence, and the likely causes. */
             detail: string;
