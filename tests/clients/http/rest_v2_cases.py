@@ -187,6 +187,18 @@ def idle_instances_follow_new_members_partitions_and_topics():
 
 
 @case
+def a_late_commit_does_not_move_another_members_partition_back():
+    name, manual = topic(2), {"auto_commit_enable": False}
+    with Instance(name, **manual) as first, Instance(name, group=first.group, **manual) as second:
+        second.await_partitions(1)
+        first.await_partitions(1)
+        taken = second.get("assignments")["partitions"][0]["partition"]
+        for member, offset, stored in [(second, 5, 5), (first, 2, 5), (first, 7, 7), (second, 3, 3)]:
+            member.post("offsets", partitions=[{"topic": name, "partition": taken, "offset": offset}])
+            assert first.committed() == {taken: stored}, (offset, first.committed())
+
+
+@case
 def base_uri_is_the_address_that_the_client_used():
     for expected, headers in {
         "http://localhost:9": {"host": "localhost:9"},

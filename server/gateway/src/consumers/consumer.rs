@@ -175,6 +175,7 @@ impl Consumer {
                 self.restrict(state, &mut commit.offsets, is_implicit)
                     .map(|()| state.membership.clone())
             })?;
+            self.drop_overtaken(&mut commit.offsets).await?;
             match self.store(membership.as_deref(), &commit).await {
                 Ok(()) => {
                     self.update(|state| state.progress.on_client_commit(&commit.offsets));
@@ -216,6 +217,23 @@ impl Consumer {
             return Err(Problem::new(StatusCode::CONFLICT, "not_delivered", detail));
         }
         offsets.retain(|partition, offset| progress.advances(partition, *offset));
+        Ok(())
+    }
+
+    /// A late commit must not move a partition back that another member has taken over.
+    async fn drop_overtaken(&self, offsets: &mut Offsets) -> Result<(), Error> {
+        let moved: BTreeSet<TopicPartition> = self.view(|state| {
+            let has_moved =
+                |it: &&TopicPartition| state.source.subscribes_to(&it.topic) && !state.progress.is_assigned(it);
+            offsets.keys().filter(has_moved).cloned().gather()
+        });
+        if !moved.is_empty() {
+            let stored = self
+                .client
+                .group_offsets(&self.context, &self.id.group, Some(&moved), false)
+                .await?;
+            offsets.retain(|partition, offset| stored.get(partition).is_none_or(|it| it.offset < *offset));
+        }
         Ok(())
     }
 

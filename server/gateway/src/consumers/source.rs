@@ -39,6 +39,14 @@ impl Source {
         }
     }
 
+    pub(super) fn subscribes_to(&self, topic: &TopicName) -> bool {
+        match self {
+            Source::Topics(topics) => topics.contains(topic),
+            Source::Pattern(pattern) => pattern.matches(topic),
+            Source::Nothing | Source::Partitions(_) => false,
+        }
+    }
+
     /// As in Kafka's consumer, changing the kind of source requires unsubscribing first.
     pub(super) fn can_become(&self, other: &Source) -> bool {
         [self, other].contains(&&Source::Nothing) || std::mem::discriminant(self) == std::mem::discriminant(other)
