@@ -163,13 +163,13 @@ def a_running_total_continues_after_a_crash_and_a_rekey_makes_it_complete():
         clicks = source(3)
         rekey = Processor(clicks, rekey={"field": "user"})
         fields = counting(upload("window-aggregates"), {"type": "global"}, "interval", emit_interval_ms=20)
-        # The smallest cache, so that most keys are on disk.
+        # The smallest cache and long keys, so that many are on disk.
         totals = Processor(rekey.output, **fields, cache_bytes=65536)
         for _ in range(2):
-            send(clicks, *((f"page-{number}", {"user": f"user-{number % 1000}"}, number) for number in range(2000)))
+            send(clicks, *((f"page-{number}", {"user": f"{number % 1000:u>200}"}, number) for number in range(2000)))
             crash(node, rekey)
         totals.wait()
-        expected = {f"user-{number}": 4 for number in range(1000)}
+        expected = {f"{number:u>200}": 4 for number in range(1000)}
         assert sum(it["end"] for it in partitions(rekey.output)) == 4000
         pages = (totals.state(f"?partition={partition}&limit=1000") for partition in range(3))
         assert {it["key"]: it["value"] for page in pages for it in page["entries"]} == expected

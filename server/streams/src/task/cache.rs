@@ -17,7 +17,7 @@ use siphasher::sip::SipHasher13;
 
 use crate::changelog::{ChangelogRecord, PaneEncoder, PaneState, pane_bound, pane_key};
 use crate::store::{STORE_WRITE_BYTES_MAX, ScanLimit, Store, StoreError};
-pub(super) use pane::CachedPane;
+pub(super) use pane::{CachedPane, Flag};
 use window_panes::WindowPanes;
 
 /// The memory of a window without panes.
@@ -27,8 +27,10 @@ pub(super) struct Cache {
     /// By window start.
     windows: BTreeMap<Timestamp, WindowPanes>,
     hasher: SipHasher13,
-    /// The number of the current plugin call. It is the clock by which panes age.
-    call: u64,
+    /// Each pane of each plugin call gets the next number. It is the clock by which panes age.
+    next_touch: u64,
+    /// The first number of the current plugin call.
+    first_touch: u64,
     pane_bytes: usize,
     uncommitted_bytes: usize,
     /// The number of panes that owe an update.
@@ -55,7 +57,8 @@ impl Cache {
         Cache {
             windows: BTreeMap::new(),
             hasher: SipHasher13::new_with_keys(key0, key1),
-            call: 0,
+            next_touch: 1,
+            first_touch: 1,
             pane_bytes: 0,
             uncommitted_bytes: 0,
             unemitted: 0,
@@ -72,7 +75,7 @@ impl Cache {
     }
 
     pub(super) fn begin_call(&mut self) {
-        self.call += 1;
+        self.first_touch = self.next_touch;
     }
 
     pub(super) fn hash(&self, key: &[u8]) -> u64 {
@@ -80,12 +83,11 @@ impl Cache {
     }
 
     /// Finds a pane for the current call, and loads it from the store if necessary. A pane that is new to the call gets
-    /// the place `next_place`.
+    /// the next place in it.
     pub(super) fn touch(
         &mut self,
         start: Timestamp,
         (key, hash): (&[u8], u64),
-        next_place: u32,
         store: &dyn Store,
     ) -> Result<Touched, StoreError> {
         let window = match self.windows.get_mut(&start) {
@@ -98,22 +100,24 @@ impl Cache {
         let index = match window.find(key, hash) {
             Some(index) => index,
             None => {
-                let mut pane = CachedPane::new(key, hash);
+                let mut pane = CachedPane::new(key);
                 if window.may_be_stored
                     && let Some(stored) = store.get(&pane_key(start, key))?
                 {
                     pane.set_state(&PaneState::decode(&stored)?);
-                    pane.is_in_changelog = true;
+                    pane.set(Flag::InChangelog, true);
                 }
                 self.pane_bytes += pane.size_bytes();
-                window.insert(pane)
+                window.insert(pane, hash, &self.hasher)
             }
         };
         let pane = window.get_mut(index);
-        if pane.last_call == self.call {
-            return Ok(Touched::Again(pane.place));
+        if let Some(place) = pane.last_touch().checked_sub(self.first_touch) {
+            let place = u32::try_from(place).expect("the folds of a call are bounded");
+            return Ok(Touched::Again(place));
         }
-        (pane.last_call, pane.place) = (self.call, next_place);
+        pane.touch(self.next_touch);
+        self.next_touch += 1;
         Ok(Touched::First(PaneId { start, index }))
     }
 
@@ -128,9 +132,9 @@ impl Cache {
         self.pane_bytes -= pane.size_bytes();
         self.uncommitted_bytes -= pane.uncommitted_bytes();
         pane.set_state(state);
-        let was_uncommitted = std::mem::replace(&mut pane.is_uncommitted, true);
-        let begins_to_owe = state.updated_by.is_some() && !std::mem::replace(&mut pane.is_unemitted, true);
-        pane.is_unstored = true;
+        let was_uncommitted = pane.set(Flag::Uncommitted, true);
+        let begins_to_owe = state.updated_by.is_some() && !pane.set(Flag::Unemitted, true);
+        pane.set(Flag::Unstored, true);
         self.pane_bytes += pane.size_bytes();
         self.uncommitted_bytes += pane.uncommitted_bytes();
         if !was_uncommitted {
@@ -151,7 +155,8 @@ impl Cache {
                 let pane = window.get_mut(index);
                 if let Some(state) = pane.state() {
                     records.push(encoder.record(start, pane.key(), Some(&state)));
-                    (pane.is_uncommitted, pane.is_in_changelog) = (false, true);
+                    pane.set(Flag::Uncommitted, false);
+                    pane.set(Flag::InChangelog, true);
                 }
             }
         }
@@ -163,12 +168,12 @@ impl Cache {
         assert_eq!(self.uncommitted_bytes, 0, "a store holds only committed state");
         let (mut encoder, mut buffered_bytes) = (PaneEncoder::default(), 0);
         for (&start, window) in &mut self.windows {
-            for index in window.in_key_order(|pane| pane.is_unstored) {
+            for index in window.in_key_order(|pane| pane.is(Flag::Unstored)) {
                 let pane = window.get_mut(index);
                 let record = encoder.record(start, pane.key(), pane.state().as_ref());
                 buffered_bytes += record.size_bytes();
                 store.apply(&[record])?;
-                pane.is_unstored = false;
+                pane.set(Flag::Unstored, false);
                 if buffered_bytes >= STORE_WRITE_BYTES_MAX {
                     store.write()?;
                     buffered_bytes = 0;
@@ -181,21 +186,27 @@ impl Cache {
     /// Drops the least recently touched panes until at most `bytes` remain. All panes must be stored. Panes that owe an
     /// update or are being closed stay.
     pub(super) fn evict(&mut self, bytes: usize) {
-        let mut bytes_by_call: BTreeMap<u64, usize> = BTreeMap::new();
+        let now = self.next_touch;
+        let age = |pane: &CachedPane| rounded(now - pane.last_touch());
+        let mut bytes_by_age: BTreeMap<u64, usize> = BTreeMap::new();
         let open = self.windows.values().filter(|window| !window.is_closing());
-        for pane in open.flat_map(WindowPanes::iter).filter(|pane| !pane.is_unemitted) {
-            *bytes_by_call.entry(pane.last_call).or_default() += pane.size_bytes();
+        for pane in open
+            .flat_map(WindowPanes::iter)
+            .filter(|pane| !pane.is(Flag::Unemitted))
+        {
+            *bytes_by_age.entry(age(pane)).or_default() += pane.size_bytes();
         }
-        let (mut left_bytes, mut evicted_through) = (self.size_bytes(), None);
-        for (call, call_bytes) in bytes_by_call {
+        let (mut left_bytes, mut least_evicted_age) = (self.size_bytes(), u64::MAX);
+        for (age, age_bytes) in bytes_by_age.into_iter().rev() {
             if left_bytes <= bytes {
                 break;
             }
-            left_bytes -= call_bytes;
-            evicted_through = Some(call);
+            left_bytes -= age_bytes;
+            least_evicted_age = age;
         }
+        let is_kept = |pane: &CachedPane| pane.is(Flag::Unemitted) || age(pane) < least_evicted_age;
         for window in self.windows.values_mut().filter(|window| !window.is_closing()) {
-            self.pane_bytes -= window.retain(|pane| pane.is_unemitted || Some(pane.last_call) > evicted_through);
+            self.pane_bytes -= window.retain(is_kept, &self.hasher);
         }
         self.windows.retain(|_, window| window.iter().next().is_some());
     }
@@ -210,14 +221,14 @@ impl Cache {
             let indexes = window.unemitted.iter();
             indexes.map(move |&index| (start, window.get(index)))
         });
-        panes.filter(|(_, pane)| pane.is_unemitted)
+        panes.filter(|(_, pane)| pane.is(Flag::Unemitted))
     }
 
     /// Marks the first of [`Cache::unemitted`], which is in the given window.
     pub(super) fn mark_emitted(&mut self, start: Timestamp) {
         let window = self.windows.get_mut(&start).expect("the pane owes an update");
         while let Some(index) = window.unemitted.pop_front() {
-            if std::mem::take(&mut window.get_mut(index).is_unemitted) {
+            if window.get_mut(index).set(Flag::Unemitted, false) {
                 self.unemitted -= 1;
                 return;
             }
@@ -237,12 +248,11 @@ impl Cache {
     pub(super) fn remove_closed(&mut self, start: Timestamp) -> bool {
         let window = self.windows.get_mut(&start).expect("the window is closing");
         let pane = window.pop_closing().expect("the pane was listed");
-        self.uncommitted_bytes -= pane.uncommitted_bytes();
-        self.unemitted -= usize::from(pane.is_unemitted);
-        self.pane_bytes -= pane.size_bytes();
-        pane.clear();
-        self.pane_bytes += pane.size_bytes();
-        pane.is_in_changelog
+        let closed = std::mem::replace(pane, CachedPane::new(&[]));
+        self.uncommitted_bytes -= closed.uncommitted_bytes();
+        self.unemitted -= usize::from(closed.is(Flag::Unemitted));
+        self.pane_bytes -= closed.size_bytes() - pane.size_bytes();
+        closed.is(Flag::InChangelog)
     }
 
     /// Frees the windows that start below `bound`, once all their panes have been removed.
@@ -264,6 +274,12 @@ impl Cache {
         let panes = windows.flat_map(|(&start, window)| window.iter().map(move |pane| (start, pane)));
         panes.filter(|(_, pane)| pane.state().is_some())
     }
+}
+
+/// Rounds down by up to 3%, so that few different ages remain.
+fn rounded(age: u64) -> u64 {
+    let dropped_bits = age.checked_ilog2().unwrap_or(0).saturating_sub(5);
+    age >> dropped_bits << dropped_bits
 }
 
 /// One scan of a new window saves a lookup for each of its keys.

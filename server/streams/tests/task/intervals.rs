@@ -198,7 +198,7 @@ fn a_flush_leaves_nothing_outstanding() {
 fn a_full_cache_evicts_the_least_recently_touched_panes() {
     const COLD: [&str; 12] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"];
     let mut options = options(Emit::Final);
-    options.cache_bytes = 1_500;
+    options.cache_bytes = 900;
     let mut run = Run::new(options);
     for key in COLD {
         run.at(1, &[(key, 1), ("hot", 1)]);

@@ -11,7 +11,7 @@ use super::Aggregation;
 use super::stored::StoredPane;
 use crate::changelog::{PaneState, pane_record_bytes};
 use crate::emit::{Emit, update_reason};
-use crate::task::cache::CachedPane;
+use crate::task::cache::{CachedPane, Flag};
 use crate::task::outcome::result_size_bytes;
 use crate::task::step::Step;
 use crate::task::work::Halt;
@@ -56,7 +56,7 @@ impl DuePanes {
         let Some(due) = self.push(start, pane.key(), &state, &options.limits) else {
             return false;
         };
-        due.owes_result = options.definition.emit() == Some(Emit::Final) || pane.is_unemitted;
+        due.owes_result = options.definition.emit() == Some(Emit::Final) || pane.is(Flag::Unemitted);
         (due.is_cached, due.is_stored) = (true, is_stored);
         true
     }

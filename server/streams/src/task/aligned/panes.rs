@@ -88,13 +88,12 @@ impl Panes {
         cache: &mut Cache,
         store: &dyn Store,
     ) -> Result<(), StoreError> {
-        let next_place = u32::try_from(self.panes.len()).expect("the folds of a call are bounded");
-        let place = match cache.touch(start, (row.key, row.hash), next_place, store)? {
+        let place = match cache.touch(start, (row.key, row.hash), store)? {
             Touched::Again(place) => place,
             Touched::First(id) => {
                 self.size_bytes += cache.get(id).state().map_or(0, |state| state.accumulator.len());
                 self.panes.push((id, 0));
-                next_place
+                u32::try_from(self.panes.len() - 1).expect("the folds of a call are bounded")
             }
         };
         self.panes[place as usize].1 += 1;

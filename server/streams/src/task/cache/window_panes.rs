@@ -3,15 +3,19 @@
 use std::collections::VecDeque;
 
 use hashbrown::HashTable;
+use siphasher::sip::SipHasher13;
 
-use super::CachedPane;
+use super::{CachedPane, Flag};
+
+/// One list of all panes would leave up to half of its memory unused.
+const CHUNK_PANES: usize = 128;
 
 pub(super) struct WindowPanes {
-    panes: Vec<CachedPane>,
-    /// Indexes into `panes`, like the lists below.
+    chunks: Vec<Vec<CachedPane>>,
+    /// The indexes of the panes, like the lists below.
     table: HashTable<u32>,
-    /// Once the window is closing: how many of the first panes have closed.
-    closed: Option<usize>,
+    /// Once the window is closing: the panes that have yet to close, by key.
+    closing: Option<VecDeque<u32>>,
     /// These two lists may still name panes that have closed.
     pub(super) uncommitted: Vec<u32>,
     pub(super) unemitted: VecDeque<u32>,
@@ -22,9 +26,9 @@ pub(super) struct WindowPanes {
 impl WindowPanes {
     pub(super) fn new(may_be_stored: bool) -> Self {
         WindowPanes {
-            panes: Vec::new(),
+            chunks: Vec::new(),
             table: HashTable::new(),
-            closed: None,
+            closing: None,
             uncommitted: Vec::new(),
             unemitted: VecDeque::new(),
             may_be_stored,
@@ -35,25 +39,33 @@ impl WindowPanes {
         self.table.find(hash, |&index| self.get(index).key() == key).copied()
     }
 
-    pub(super) fn insert(&mut self, pane: CachedPane) -> u32 {
+    pub(super) fn insert(&mut self, pane: CachedPane, hash: u64, hasher: &SipHasher13) -> u32 {
         assert!(!self.is_closing(), "a closed window takes no rows");
-        let index = u32::try_from(self.panes.len()).expect("the cache is bounded");
-        let WindowPanes { panes, table, .. } = self;
-        table.insert_unique(pane.hash, index, |&index| panes[index as usize].hash);
-        panes.push(pane);
+        let WindowPanes { chunks, table, .. } = self;
+        let index = u32::try_from(table.len()).expect("the cache is bounded");
+        table.insert_unique(hash, index, |&index| hasher.hash(pane_at(chunks, index).key()));
+        match chunks.last_mut() {
+            Some(chunk) if chunk.len() < CHUNK_PANES => chunk.push(pane),
+            last => {
+                // Many windows never have a second pane.
+                let mut chunk = Vec::with_capacity(last.map_or(1, |_| CHUNK_PANES));
+                chunk.push(pane);
+                chunks.push(chunk);
+            }
+        }
         index
     }
 
     pub(super) fn get(&self, index: u32) -> &CachedPane {
-        &self.panes[index as usize]
+        pane_at(&self.chunks, index)
     }
 
     pub(super) fn get_mut(&mut self, index: u32) -> &mut CachedPane {
-        &mut self.panes[index as usize]
+        &mut self.chunks[index as usize / CHUNK_PANES][index as usize % CHUNK_PANES]
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &CachedPane> {
-        self.panes.iter()
+        self.chunks.iter().flatten()
     }
 
     /// The indexes of some panes, sorted by key.
@@ -65,63 +77,56 @@ impl WindowPanes {
             let by_key = || self.get(*left).key().cmp(self.get(*right).key());
             left_prefix.cmp(right_prefix).then_with(by_key)
         });
-        order.into_iter().map(|(_, index)| index).collect()
+        order.iter().map(|(_, index)| *index).collect()
     }
 
     /// Drops the other panes, which must be stored, and returns their memory.
-    pub(super) fn retain(&mut self, is_kept: impl Fn(&CachedPane) -> bool) -> usize {
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&CachedPane) -> bool, hasher: &SipHasher13) -> usize {
         if self.iter().all(&is_kept) {
             return 0;
         }
+        let chunks = std::mem::take(&mut self.chunks);
+        *self = WindowPanes::new(true);
+        let count = chunks.iter().flatten().filter(|pane| is_kept(pane)).count();
+        self.table = HashTable::with_capacity(count);
         let mut freed_bytes = 0;
-        for pane in std::mem::replace(self, WindowPanes::new(true)).panes {
+        for pane in chunks.into_iter().flatten() {
             if !is_kept(&pane) {
-                assert!(!pane.is_unstored, "only stored panes are evicted");
+                assert!(!pane.is(Flag::Unstored), "only stored panes are evicted");
                 freed_bytes += pane.size_bytes();
-            } else if pane.is_unemitted {
-                let index = self.insert(pane);
-                self.unemitted.push_back(index);
-            } else {
-                self.insert(pane);
+                continue;
             }
+            let (hash, is_unemitted) = (hasher.hash(pane.key()), pane.is(Flag::Unemitted));
+            let index = self.insert(pane, hash, hasher);
+            self.unemitted.extend(is_unemitted.then_some(index));
         }
         freed_bytes
     }
 
     pub(super) fn is_closing(&self) -> bool {
-        self.closed.is_some()
+        self.closing.is_some()
     }
 
-    /// Moves the panes into the order of their keys. Closing visits each pane twice, and a sorted list of indexes would
-    /// cost a cache miss both times.
     pub(super) fn begin_closing(&mut self) {
-        if self.is_closing() {
-            return;
+        if !self.is_closing() {
+            self.table = HashTable::new();
+            self.closing = Some(self.in_key_order(|pane| pane.is(Flag::HasState)).into());
         }
-        (self.table, self.closed) = (HashTable::new(), Some(0));
-        let order = self.in_key_order(|_| true);
-        let mut moved_to = vec![0; order.len()];
-        for (from, to) in order.iter().zip(0..) {
-            moved_to[*from as usize] = to;
-        }
-        for index in self.uncommitted.iter_mut().chain(&mut self.unemitted) {
-            *index = moved_to[*index as usize];
-        }
-        let take = |from| std::mem::replace(self.get_mut(from), CachedPane::new(&[], 0));
-        self.panes = order.into_iter().map(take).collect();
     }
 
     /// The panes that have yet to close, by key.
     pub(super) fn closing(&self) -> impl Iterator<Item = &CachedPane> {
-        let rest = self.closed.map_or(&[][..], |closed| &self.panes[closed..]);
-        rest.iter().filter(|pane| pane.state().is_some())
+        self.closing.iter().flatten().map(|index| self.get(*index))
     }
 
     pub(super) fn pop_closing(&mut self) -> Option<&mut CachedPane> {
-        let closed = self.closed.as_mut()?;
-        *closed += self.panes[*closed..].iter().position(|pane| pane.state().is_some())? + 1;
-        Some(&mut self.panes[*closed - 1])
+        let index = self.closing.as_mut()?.pop_front()?;
+        Some(self.get_mut(index))
     }
+}
+
+fn pane_at(chunks: &[Vec<CachedPane>], index: u32) -> &CachedPane {
+    &chunks[index as usize / CHUNK_PANES][index as usize % CHUNK_PANES]
 }
 
 /// The first 16 bytes of a key, padded with zeroes. A lower prefix implies a lower key.
