@@ -29,8 +29,8 @@ pub struct Limits {
     pub firings_per_call: usize,
     /// Maximum stored rows or windows of its key that a row may need. A row with more goes to the dead-letter topic.
     pub entries_per_row: usize,
-    /// Maximum rows in reach of a row for which final sliding windows are kept up to date. With more, the key is busy,
-    /// and its windows are merged when they close.
+    /// Maximum rows in reach of a row for which sliding windows are kept up to date. With more, the key is busy,
+    /// and its windows are merged when their results are due.
     pub quiet_key_rows: usize,
     /// Maximum accumulator bytes per call. A single row may exceed it.
     pub call_bytes: usize,

@@ -25,6 +25,8 @@ pub(super) use delay::Delay;
 pub(super) use recent_lookups::RecentLookups;
 pub(super) use sliding::BusyKeys;
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use model::{Offset, Timestamp};
 use plugin::state::{Clock, LEFT_STORE, StateEntry, StatePage, StateQuery, WINDOWS_STORE};
@@ -77,6 +79,17 @@ trait Pattern: Send + Sync {
 
     /// Handles the timer of an entry. Stream time has reached it, and it has been removed.
     fn on_timer(&self, _entry: &[u8], _call: &mut Call<'_>) -> Result<(), Setback> {
+        Ok(())
+    }
+
+    /// Turns up to `limit` changed windows of a key into waiting results.
+    fn on_changed(
+        &self,
+        _key: &[u8],
+        _starts: RangeInclusive<i64>,
+        _limit: usize,
+        _call: &mut Call<'_>,
+    ) -> Result<(), Setback> {
         Ok(())
     }
 
@@ -252,7 +265,7 @@ impl Operator for Stepwise {
                 call.is_giving_up = is_giving_up;
                 let done = match due {
                     Due::Timers => fire_timers(pattern, call, limit).map(drop),
-                    Due::Updates(from) => call.emit_updates(&from, limit),
+                    Due::Updates(from) => call.emit_updates(pattern, &from, limit),
                 };
                 handled = call.handled;
                 if let Some(reason) = given_up.take() {

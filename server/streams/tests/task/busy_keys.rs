@@ -1,4 +1,4 @@
-//! Tests the final sliding windows of keys with many rows: their cost, and that they equal those of quiet keys.
+//! Tests the sliding windows of keys with many rows: their cost, and that they equal those of quiet keys.
 
 use std::sync::{Arc, Mutex};
 
@@ -13,7 +13,11 @@ const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 3_600_000;
 
 fn options(size_ms: i64, grace_ms: i64) -> TaskOptions {
-    let emit = Emit::Final;
+    emitting(Emit::Final, size_ms, grace_ms)
+}
+
+/// The clock of these tests stands still, so only a flush ends an interval.
+fn emitting(emit: Emit, size_ms: i64, grace_ms: i64) -> TaskOptions {
     TaskOptions::for_definition(Definition::Sliding(Sliding {
         size_ms,
         grace_ms,
@@ -33,12 +37,15 @@ fn never_busy(mut options: TaskOptions) -> TaskOptions {
     options
 }
 
-/// Feeds the rows of one key, and then a row that closes all windows.
+/// Feeds the rows of one key in four intervals, and then a row that closes all windows.
 fn run(options: &TaskOptions, times: impl IntoIterator<Item = i64>, wishes: &Arc<Mutex<PluginControls>>) -> Shell {
     let events = times.into_iter().map(|time| event("a", HOUR_MS + time));
     let events: Vec<_> = events.chain([event("end", 2 * HOUR_MS)]).collect();
     let (mut task, mut shell) = (restore(options, Listing::wishing(wishes), Vec::new()), Shell::default());
-    feed(&mut task, &events, &mut shell);
+    for quarter in 1..=4 {
+        feed(&mut task, &events[..events.len() * quarter / 4], &mut shell);
+        shell.run(&mut task, Task::flush);
+    }
     shell
 }
 
@@ -68,6 +75,12 @@ fn ten_times_the_rate_costs_at_most_15_times_the_work() {
 }
 
 #[test]
+fn ten_times_the_rate_costs_at_most_15_times_the_work_with_interval_updates() {
+    let times = |rows| (0..rows).map(move |row| 3 * MINUTE_MS * i64::from(row) / i64::from(rows));
+    assert_grows_at_most_15_times(|rows| plugin_work(&emitting(Emit::Interval, MINUTE_MS, 0), times(rows)));
+}
+
+#[test]
 fn ten_times_the_rows_in_any_order_cost_at_most_15_times_the_work() {
     let times = |rows| (0..rows).map(move |row| 10 * i64::from(row * 577 % rows));
     assert_grows_at_most_15_times(|rows| plugin_work(&options(MINUTE_MS, MINUTE_MS), times(rows)));
@@ -93,6 +106,31 @@ fn a_window_that_traps_in_merge_does_not_hold_back_the_others() {
         panic!("{:?}", shell.dead)
     };
     assert!(matches!(letter.source, DeadLetterSource::Window(window) if window.end.millis() == HOUR_MS + 2));
+}
+
+#[test]
+fn an_interval_update_that_traps_in_merge_does_not_hold_back_the_others() {
+    for last in [event("a", 2), event("end", HOUR_MS)] {
+        let wishes: Arc<Mutex<PluginControls>> = Arc::default();
+        wishes.lock().unwrap().trap_at_merging = Some("0,1");
+        let options = always_busy(emitting(Emit::Interval, 1, 10));
+        let (mut task, mut shell) = (
+            restore(&options, Listing::wishing(&wishes), Vec::new()),
+            Shell::default(),
+        );
+        feed(
+            &mut task,
+            &[event("a", 1), event("a", 1), event("a", 2), event("a", 5), last],
+            &mut shell,
+        );
+        shell.run(&mut task, Task::flush);
+        let results = Vec::from_iter(shell.results.iter().map(|seen| seen.rows.as_str()));
+        assert!(results.starts_with(&["0,1"]) && results.contains(&"3"), "{results:?}");
+        let [letter] = &shell.dead[..] else {
+            panic!("{:?}", shell.dead)
+        };
+        assert!(matches!(letter.source, DeadLetterSource::Window(window) if window.start.millis() == 1));
+    }
 }
 
 #[test]
@@ -156,18 +194,22 @@ proptest! {
     #[test]
     fn busy_keys_give_the_results_and_answers_of_quiet_keys_and_continue_their_state(
         (size_ms, grace_ms) in (1..40i64, 0..40i64),
+        (emit, firings_per_call) in (prop_oneof![Just(Emit::Final), Just(Emit::Interval)], prop_oneof![1..5usize, Just(4_096)]),
         events in any_events(),
         (quiet_key_rows, cache_bytes) in (0..12usize, prop_oneof![0..20_000usize, Just(1 << 20)]),
         stops in prop::collection::vec((1..30usize, any::<bool>(), 1..20usize), 0..8),
     ) {
-        let quiet_options = never_busy(options(size_ms, grace_ms));
+        let quiet_options = never_busy(emitting(emit, size_ms, grace_ms));
         let mut options = TaskOptions { cache_bytes, ..quiet_options.clone() };
-        options.limits.quiet_key_rows = quiet_key_rows;
+        (options.limits.quiet_key_rows, options.limits.firings_per_call) = (quiet_key_rows, firings_per_call);
         let mut runs = [(); 2].map(|()| (restore(&quiet_options, Box::default(), Vec::new()), Shell::default()));
         let mut end = 0;
         for (stop, (rows, is_restored, limit)) in stops.into_iter().chain([(events.len(), false, 1)]).enumerate() {
             end = events.len().min(end + rows);
-            runs.iter_mut().for_each(|(task, shell)| feed(task, &events[..end], shell));
+            for (task, shell) in &mut runs {
+                feed(task, &events[..end], shell);
+                shell.run(task, Task::flush);
+            }
             let [(quiet, expected), (busy, shell)] = &mut runs;
             if is_restored || stop == 0 {
                 *busy = restore(&options, Box::default(), shell.compacted());

@@ -11,16 +11,17 @@
 //! Rows    | key | time | offset  ──►   value: the row's accumulator, kept while a new window could need it
 //! ```
 //!
-//! A row is merged into all its windows when it arrives, unless results are final and its key is [busy].
+//! A row is merged into all its windows when it arrives, unless its key is [busy].
 
 mod busy;
 mod busy_keys;
+mod changed;
 mod merge_tree;
 
 pub(in crate::task) use busy_keys::{BusyKey, BusyKeys};
 
 use std::collections::BTreeSet;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 use model::Timestamp;
@@ -163,12 +164,13 @@ impl Pattern for Sliding {
             call.outcome.refuse(&event.row, Refused::Late { windows: 1, of: 2 });
         }
 
-        let is_final = self.emit == Emit::Final;
-        if is_final && let Some(until) = busy_until(key, call)? {
+        // With `emit=update`, a row has a result in each of its windows.
+        let can_be_busy = self.emit != Emit::Update;
+        if can_be_busy && let Some(until) = busy_until(key, call)? {
             return self.on_busy_row((key, Some(until)), (event, &row), call);
         }
         let rows = self.rows_in_reach(key, time, call)?;
-        if is_final && rows.len() > call.core.options.limits.quiet_key_rows {
+        if can_be_busy && rows.len() > call.core.options.limits.quiet_key_rows {
             return self.on_busy_row((key, None), (event, &row), call);
         }
         self.update_windows(key, event, &rows, call)
@@ -183,7 +185,7 @@ impl Pattern for Sliding {
             let (key, start) = (parts.bytes()?, parts.number()?);
             let window = match busy_until(&key, call)? {
                 None => call.entries().get(entry)?,
-                Some(_) => match self.merge_closed(&key, start, call)? {
+                Some(_) => match self.merge_window(&key, start, call)? {
                     None => call
                         .entries()
                         .get(entry)?
@@ -195,8 +197,25 @@ impl Pattern for Sliding {
                 call.fire(&key, self.window(start), value.unwrap_or_default(), time, true);
             }
         }
+        if self.emit == Emit::Interval && parts.is_in(Table::Windows) {
+            let (key, start) = (parts.bytes()?, parts.number()?);
+            if changed::contains(&key, start, call)? {
+                let time = call.entries().get(entry)?.map_or(start, |window| window.time);
+                self.merge_update(&key, start, time, call)?;
+            }
+        }
         call.entries().remove(entry);
         Ok(())
+    }
+
+    fn on_changed(
+        &self,
+        key: &[u8],
+        starts: RangeInclusive<i64>,
+        limit: usize,
+        call: &mut Call<'_>,
+    ) -> Result<(), Setback> {
+        self.merge_changed(key, starts, limit, call)
     }
 
     fn due_at(&self, entry: &[u8]) -> Result<Option<i64>, ChangelogError> {

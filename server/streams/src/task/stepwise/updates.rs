@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! Unemitted | key | 0 | start | end   ──►   time: the result's, no value: the tombstone of a replaced session
+//! Unemitted | key | 0 | start | 0     ──►   time: the last start, marked: these sliding windows of a busy key have changed
 //! Unemitted | key | 1 | start | end   ──►   time: the result's, value: accumulator, marked: the window has no result yet
 //! ```
 //!
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use model::Timestamp;
 use plugin::Window;
 
+use super::Pattern;
 use super::call::Call;
 use crate::emit::Emit;
 use crate::store::{ScanLimit, StoreError};
@@ -84,7 +86,7 @@ impl Call<'_> {
     }
 
     /// Emits up to `limit` waiting results from the entry `from` on, while the call has room.
-    pub(super) fn emit_updates(&mut self, from: &[u8], limit: usize) -> Result<(), Setback> {
+    pub(super) fn emit_updates(&mut self, pattern: &dyn Pattern, from: &[u8], limit: usize) -> Result<(), Setback> {
         let page = ScanLimit {
             entries: limit,
             bytes: self.core.options.limits.pane_bytes,
@@ -94,11 +96,13 @@ impl Call<'_> {
             let mut parts = Parts::of(&entry)?;
             let (key, _) = (parts.bytes()?, parts.number()?);
             let [start, end] = [parts.number()?, parts.number()?].map(Timestamp::from_millis);
+            self.entries().remove(&entry);
             match stored.value {
+                // This adds entries, so the rest of the page is out of date.
+                None if stored.is_marked => return pattern.on_changed(&key, start.millis()..=stored.time, limit, self),
                 Some(accumulator) => self.fire(&key, Window { start, end }, accumulator, stored.time, false),
                 None => self.tombstone(&key, Window { start, end }),
             }
-            self.entries().remove(&entry);
             self.handled += 1;
             if self.is_full() {
                 break;
@@ -118,6 +122,15 @@ pub(super) fn first_unemitted(entries: &Entries, from: &[u8]) -> Result<Option<B
     let one = ScanLimit { entries: 1, bytes: 0 };
     let mut found = entries.scan(from, &Key::new(Table::Unemitted).end(), one)?;
     Ok(found.pop().map(|(entry, _)| entry))
+}
+
+/// The entry of the changed windows from `start` on. It sorts before the key's results, as a tombstone does.
+pub(super) fn changed_range(key: &[u8], start: i64) -> Key {
+    Key::new(Table::Unemitted)
+        .bytes(key)
+        .number(TOMBSTONE)
+        .number(start)
+        .number(0)
 }
 
 fn unemitted(key: &[u8], kind: i64, window: Window) -> Key {

@@ -1,7 +1,7 @@
-//! The final results of a key with many rows per window (docs/decisions/0028).
+//! The results of a key with many rows per window (docs/decisions/0028).
 //!
 //! A row of a busy key only creates its own windows, without an accumulator. Each window is merged from the stored rows
-//! when it closes or is queried. It shares most rows with the one before, so a [tree](super::merge_tree) repeats few merges.
+//! when its result is due or it is queried. It shares most rows with the one before, so a [tree](super::merge_tree) repeats few merges.
 //!
 //! ```text
 //! Busy | key   ──►   time: the greatest event time since the key became busy
@@ -17,8 +17,9 @@ use plugin::state::StatePage;
 
 use super::busy_keys::BusyKey;
 use super::merge_tree::NODE_BYTES;
-use super::{Event, Kept, layers_from};
+use super::{Event, Kept, changed, layers_from};
 use crate::definition::Sliding;
+use crate::emit::Emit;
 use crate::store::ScanLimit;
 use crate::task::entries::{Layers, PAGE_BYTES_MAX};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
@@ -71,13 +72,14 @@ impl Sliding {
             _ => {
                 call.entries().remove(entry);
                 drop(call.take_busy(&key));
+                changed::forget_all(&key, call)?;
             }
         }
         Ok(())
     }
 
-    /// The greatest event time and the accumulator of a window that closes. `None` if it is given up without them.
-    pub(super) fn merge_closed(&self, key: &[u8], start: i64, call: &mut Call<'_>) -> Result<Option<Stored>, Setback> {
+    /// The greatest event time and the accumulator of a window. `None` if it is given up without them.
+    pub(super) fn merge_window(&self, key: &[u8], start: i64, call: &mut Call<'_>) -> Result<Option<Stored>, Setback> {
         let mut busy = call.take_busy(key);
         let merged = match self.slide(key, start, &mut busy, call) {
             Err(Setback::Trap(_) | Setback::TooLarge(_)) if call.is_giving_up => return Ok(None),
@@ -100,7 +102,7 @@ impl Sliding {
                 break;
             }
             if is_new_key {
-                // The key's own tree is at the window that closed last, and cannot slide back.
+                // The key's own tree is at the window that closed last, and would have to be built again.
                 busy = busy_until(&entry.key, call)?.map(|_| BusyKey::default());
                 key = Some(entry.key.clone());
             }
@@ -133,12 +135,17 @@ impl Sliding {
                 .filter(|start| *start <= time),
             after.first().map(|_| time + 1),
         ];
+        let mut last_changed = time;
         for start in starts.into_iter().flatten().filter(|start| *start >= first_open) {
             let entry = Key::new(Table::Windows).bytes(key).number(start);
             if call.entries().get(&entry)?.is_none() {
                 call.entries().insert(&entry, &Stored::new(time.max(start), None));
                 call.set_timer(self.closes_at(start), &entry);
+                last_changed = last_changed.max(start);
             }
+        }
+        if self.emit == Emit::Interval {
+            changed::note(key, self.left_start(time)..=last_changed, call)?;
         }
         // A row that `merge` cannot handle must fail now. Later, it would fail each of its windows.
         if let Some((_, neighbour)) = before.or(after.pop()) {
@@ -176,13 +183,19 @@ impl Sliding {
         Ok(())
     }
 
-    /// Moves the tree forward to the window that begins at `start`, and returns what that window would store.
+    /// Moves the tree to the window that begins at `start`, and returns what that window would store.
     fn slide(&self, key: &[u8], start: i64, busy: &mut BusyKey, call: &mut Call<'_>) -> Result<Stored, Setback> {
+        let end = start + self.size_ms + 1;
+        if end < busy.merged_below {
+            *busy = BusyKey {
+                slices: std::mem::take(&mut busy.slices),
+                ..BusyKey::default()
+            };
+        }
         while let Some(&(_, offset)) = busy.times.first().filter(|(time, _)| *time < start) {
             busy.times.pop_first();
             busy.tree.remove(offset);
         }
-        let end = start + self.size_ms + 1;
         for Kept {
             offset,
             time,
