@@ -66,6 +66,13 @@ pub struct Fault {
     pub remedy: String,
 }
 
+impl Fault {
+    fn allowed_by(mut self, allowance: Allowance) -> Self {
+        self.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
+        self
+    }
+}
+
 /// The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Impact {
@@ -98,11 +105,8 @@ impl ProcessorStatus {
         let mut faults = Vec::from_iter(self.deleted_unread(now).into_iter().chain(self.unclear_time_unit()));
         for (allowance, fault) in split_keys.into_iter().chain(losses).chain(others) {
             let is_new = |fault: &Fault| faults.iter().all(|it| it.code != fault.code);
-            if let Some(mut fault) =
-                fault.filter(|it| is_new(it) && !self.deployed.deployment.allow.contains(&allowance))
-            {
-                fault.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
-                faults.push(fault);
+            if let Some(fault) = fault.filter(|it| is_new(it) && !self.deployed.deployment.allow.contains(&allowance)) {
+                faults.push(fault.allowed_by(allowance));
             }
         }
         faults

@@ -86,6 +86,16 @@ def a_quiet_key_whose_records_are_all_late_is_a_fault():
 
 
 @case
+def one_record_that_misses_one_of_its_windows_is_a_warning():
+    events, hopping = source(), {"type": "hopping", "size_ms": 400, "advance_ms": 100, "grace_ms": 0}
+    send(events, *[("a", 1, 1100)] * 99, ("b", 1, 1050))
+    with Processor(events, **counting(upload("window-aggregates"), hopping)) as windows:
+        assert (counts(windows), faults(windows)) == ({"used": 100}, {})
+        [warning] = windows.status()["warnings"]
+        assert warning["code"] == "late_records" and warning["detail"].startswith("1 of all 100 records"), warning
+
+
+@case
 def records_that_miss_some_windows_or_lack_the_counted_field_are_faults():
     events, hopping = source(), {"type": "hopping", "size_ms": 400, "advance_ms": 100, "grace_ms": 0}
     send(events, ("a", {"shop": 1}, 1000), *[("a", {"shop": 1}, 750)] * 12)

@@ -2680,6 +2680,8 @@ export interface components {
             tasks: components["schemas"]["ProcessorTask"][];
             /** Format: int64 */
             version: number;
+            /** @description Losses that are too few or too old for a fault. They do not affect health. */
+            warnings: components["schemas"]["ProcessorFault"][];
         };
         /** @description A page of one task's store. */
         ProcessorStore: {

@@ -77,6 +77,16 @@ export function ProcessorPage() {
           <p className="wrap">{remedy}</p>
         </Note>
       ))}
+      {status?.warnings.map(({ code, title, detail, remedy }) => (
+        <Note key={code}>
+          <details className="wrap">
+            <summary>
+              <b data-warning={code}>{title}:</b> {detail}
+            </summary>
+            <p>{remedy}</p>
+          </details>
+        </Note>
+      ))}
       <QueryState query={query} what="the processor">
         <Link className="button" to="/processors">
           All processors

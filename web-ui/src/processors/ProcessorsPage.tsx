@@ -148,7 +148,9 @@ function rejectedCell({ status, rejected_day: rejected }: ProcessorStats) {
 
 function explanationOf({ processor, status }: ProcessorStats) {
   const trouble = troubleOf(status);
-  if (trouble === null && status.faults.length === 0) return null;
+  if (trouble === null && status.faults.length === 0) {
+    return status.warnings.length === 0 ? null : <span className="quiet wrap">{status.warnings.map(({ title }) => `${title}.`).join(" ")}</span>;
+  }
   if (trouble === null) return <Marked tone="warn">{status.faults.map(({ title }) => `${title}.`).join(" ")}</Marked>;
   return (
     <span className="wrap">

@@ -290,9 +290,11 @@ pub(super) fn notes(status: &Value) -> Vec<String> {
             ));
         }
     }
-    for fault in status["faults"].as_array().into_iter().flatten() {
-        let [code, title, detail, remedy] = ["code", "title", "detail", "remedy"].map(|name| cell(fault, name));
-        lines.push(format!("\n{code}: {title}. {detail}\n  {remedy}"));
+    for (list, label) in [("faults", ""), ("warnings", " (warning)")] {
+        for fault in status[list].as_array().into_iter().flatten() {
+            let [code, title, detail, remedy] = ["code", "title", "detail", "remedy"].map(|name| cell(fault, name));
+            lines.push(format!("\n{code}{label}: {title}. {detail}\n  {remedy}"));
+        }
     }
     lines
 }

@@ -28,20 +28,24 @@ pub(crate) struct ProcessorStatus {
     records: ProcessorRecords,
     /// The reasons why the results lack records.
     faults: Vec<ProcessorFault>,
+    /// Losses that are too few or too old for a fault. They do not affect health.
+    warnings: Vec<ProcessorFault>,
     /// The tasks, sorted by input partition.
     tasks: Vec<ProcessorTask>,
 }
 
 impl ProcessorStatus {
     pub(super) fn show(status: &running::ProcessorStatus) -> Self {
-        let faults = status.record_faults(now());
+        let now = now();
+        let show = |faults: Vec<Fault>| faults.into_iter().map(ProcessorFault::show).collect();
         ProcessorStatus {
             state: ProcessorState::of(&status.deployed.deployment, &status.tasks),
             version: status.deployed.deployment.version,
             future_rows: future_rows(&status.tasks),
             last_rejection: last_rejection(&status.tasks),
             records: ProcessorRecords::show(status.records()),
-            faults: faults.into_iter().map(ProcessorFault::show).collect(),
+            faults: show(status.record_faults(now)),
+            warnings: show(status.warnings(now)),
             tasks: status.tasks.iter().map(ProcessorTask::show).collect(),
         }
     }

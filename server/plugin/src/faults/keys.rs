@@ -31,7 +31,7 @@ impl ProcessorStatus {
             "split_keys",
             "gets the records of one key in several partitions",
             format!(
-                "{detail} Each partition has its own state, so results are partial. The usual causes are added partitions, \
+                "{detail} Each partition has its own state, so a key that is in several has partial results. The usual causes are added partitions, \
                  a module that chooses the key, and different partitioners: librdkafka uses CRC32, and Java murmur2."
             ),
             &format!(

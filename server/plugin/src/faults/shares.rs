@@ -1,6 +1,7 @@
 //! The faults that a high share of the records raises, such as that of late ones.
 //!
-//! A share that is no longer recent has still left wrong results, so it stays a fault for a day, under another code.
+//! A share that is no longer recent has still left wrong results, so it stays a fault for a day, under another code. Any other
+//! loss is a warning.
 
 use model::Timestamp;
 
@@ -33,8 +34,33 @@ struct Rule {
 }
 
 impl ProcessorStatus {
-    pub(super) fn loss(&self, loss: Loss, now: Timestamp) -> (Allowance, Option<Fault>) {
-        let rule = match loss {
+    /// The losses since the processor's start or last replay that are too few or too old for a fault. One record is enough.
+    #[must_use]
+    pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
+        let counts = self.records();
+        let is_fault = |loss| self.loss(loss, now).1.is_some();
+        let losses = Loss::ALL.into_iter().filter(|loss| match loss {
+            Loss::LateKey => false,
+            Loss::Late => !is_fault(Loss::Late) && !is_fault(Loss::LateKey),
+            other => !is_fault(*other),
+        });
+        let rejected = Share {
+            count: counts.rejected,
+            total: counts.read(),
+        };
+        let rejected = self.rejected().is_none().then(|| (self.rejected_records(), rejected));
+        let all = losses.map(|loss| (self.rule(loss), loss.share(counts))).chain(rejected);
+        let allowed = &self.deployed.deployment.allow;
+        all.filter(|(rule, share)| share.count > 0 && !allowed.contains(&rule.allowance))
+            .map(|(rule, Share { count, total })| {
+                let detail = format!("{count} of all {} records {}", total.max(count), rule.what);
+                incomplete(rule.code, rule.condition, detail, rule.remedy).allowed_by(rule.allowance)
+            })
+            .collect()
+    }
+
+    fn rule(&self, loss: Loss) -> Rule {
+        match loss {
             Loss::Late => self.late(),
             Loss::LateKey => Rule {
                 threshold: Threshold::Any,
@@ -47,7 +73,11 @@ impl ProcessorStatus {
             Loss::Misordered => self.misordered(),
             Loss::WithoutKey => self.without_key(),
             Loss::RejectedResults => self.rejected_results(),
-        };
+        }
+    }
+
+    pub(super) fn loss(&self, loss: Loss, now: Timestamp) -> (Allowance, Option<Fault>) {
+        let rule = self.rule(loss);
         let recent = self.share(rule.threshold, "the last ", |task| loss.share(task.tally.recent()));
         let is_explained = matches!(loss, Loss::WithoutKey | Loss::RejectedResults) && self.is_rejecting();
         let fault = match recent {
@@ -83,23 +113,34 @@ impl ProcessorStatus {
 
     /// The dead letters stay in sight until they are redriven, so only a recent share counts.
     pub(super) fn rejected(&self) -> Option<Fault> {
-        let share = self.share(Threshold::High, "the last ", |task| {
+        let share = self.share(self.rejected_records().threshold, "the last ", |task| {
             let (count, total) = (task.tally.recent().rejected, task.tally.recent().read());
             Share { count, total }
         });
-        let share = share.filter(|_| !self.is_rejecting())?;
+        let (share, rule) = (share.filter(|_| !self.is_rejecting())?, self.rejected_records());
         Some(incomplete(
-            "rejected_records",
+            rule.code,
             "rejects many records",
-            format!("{share} went to {}.", self.deployed.name.dead_letter_topic()),
-            "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed.",
+            format!("{share} {}", rule.what),
+            rule.remedy,
         ))
+    }
+
+    fn rejected_records(&self) -> Rule {
+        Rule {
+            allowance: Allowance::Rejected,
+            threshold: Threshold::High,
+            code: "rejected_records",
+            condition: "has rejected records",
+            what: format!("went to {}.", self.deployed.name.dead_letter_topic()),
+            remedy: "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed.",
+        }
     }
 
     fn late(&self) -> Rule {
         let cause = match self.operation().time {
             TimeSource::Field(_) => "A rekey, a redrive, a slow producer or a wrong time field can cause this.",
-            _ => "A rekey, a redrive, a slow producer or a wrong clock can cause this.",
+            _ => "A rekey, a redrive, a slow producer, or a clock that is slow or fast can cause this.",
         };
         Rule {
             allowance: Allowance::Late,
@@ -134,7 +175,7 @@ impl ProcessorStatus {
             remedy: match join {
                 Some(JoinSpec::StreamTable { .. }) => {
                     "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
-                     records miss a table that was loaded after them. A table that is out of order needs `--history`."
+                     records miss a table that was loaded after them, unless it is written with older timestamps. A table that is out of order needs `--history`."
                 }
                 _ => {
                     "Check that both topics write their keys alike, and that `before` and `after` cover the time between partners."

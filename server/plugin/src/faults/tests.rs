@@ -127,6 +127,39 @@ fn a_loss_stays_a_fault_for_a_day_after_its_cause_is_gone() {
 }
 
 #[test]
+fn a_loss_that_is_no_fault_is_a_warning_unless_it_is_allowed() {
+    let warnings = |status: &ProcessorStatus, now_ms| status.warnings(Timestamp::from_millis(now_ms));
+    for (name, allow, code) in [
+        ("late", "late", "late_records"),
+        ("partly_late", "late", "late_records"),
+        ("unmatched", "unmatched", "unmatched_records"),
+        ("misordered", "misordered", "misordered_records"),
+        ("without_key", "without_key", "keyless_records"),
+        ("rejected", "rejected", "rejected_records"),
+    ] {
+        let [mut few, mut allowed, mut many] = [join(2, ""), join(2, &format!("{allow:?}")), join(2, "")];
+        for (status, count) in [(&mut few, 1), (&mut allowed, 1), (&mut many, 990)] {
+            read(status, 1, 1000, &format!(r#"{{"{name}":{count}}}"#));
+        }
+        let [warning] = &warnings(&few, 0)[..] else {
+            panic!("{name}")
+        };
+        assert!(
+            warning.code == code && warning.detail.starts_with("1 of all 1000 records"),
+            "{warning:?}"
+        );
+        assert!(codes(&few, 0).is_empty() && warnings(&allowed, 0).is_empty(), "{name}");
+        assert_eq!((codes(&many, 0), warnings(&many, 0)), (vec![code], vec![]));
+        (0..3).for_each(|_| read(&mut many, 1, 10_000, "{}"));
+        assert_eq!(
+            (codes(&many, DAY_MS), warnings(&many, DAY_MS).len()),
+            (vec![], 1),
+            "{name}"
+        );
+    }
+}
+
+#[test]
 fn a_few_keys_from_another_partitioner_are_found_among_many() {
     type Hash = fn(&[u8], u32) -> u32;
     let java = |key: &[u8], count| partition_for_key(key, count).unwrap().get().unsigned_abs();

@@ -112,6 +112,17 @@ journey("late_records_are_a_fault_until_they_are_allowed", async ({ open }) => {
   await remove(name);
 });
 
+journey("one_late_record_is_a_warning", async ({ open }) => {
+  const topic = await api.topic();
+  await api.write(topic, flight("JFK", 9 * HOUR_MS), flight("JFK", 0));
+  const { name } = await api.deploy(topic);
+  const page = await open(`processors?filter=${name}`);
+  await page.getByText("The processor gets records too late.").waitFor();
+  await follow(page, name);
+  await checkLayout(page, "processor-warning", page.getByRole("status").getByText("1 of all 2 records"));
+  await remove(name);
+});
+
 journey("a_processor_is_fixed_and_its_dead_letters_are_redriven", async ({ open }) => {
   const topic = await api.topic();
   await api.write(topic, flight("JFK", 0, 10), flight(LONG, 0, 20), flight("JFK", 0, 30));

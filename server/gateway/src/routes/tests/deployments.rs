@@ -607,7 +607,7 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
     };
     let expected = serde_json::json!({
         "state": "running", "version": 1, "tasks": [], "future_rows": 0, "last_rejection": null, "faults": [],
-        "records": records(0),
+        "warnings": [], "records": records(0),
     });
     assert_eq!(body, expected);
     let reason = "it broke at everything".to_owned();
