@@ -17,7 +17,8 @@ function listed(page, ...names) {
 }
 
 journey("topics_are_filtered_and_sorted_by_the_url", async ({ open }) => {
-  const prefix = unique("list");
+  // The other cases leave more than a page of topics behind. These must be on the first page of the unfiltered list.
+  const prefix = unique("0-list");
   const small = await api.topic(1, `${prefix}-${"a".repeat(200)}`);
   const large = await api.topic(3, `${prefix}-b`);
   await api.write(large, ...messages(1234));
