@@ -110,7 +110,7 @@ fn a_window_that_traps_in_merge_does_not_hold_back_the_others() {
 
 #[test]
 fn an_interval_update_that_traps_in_merge_does_not_hold_back_the_others() {
-    for last in [event("a", 2), event("end", HOUR_MS)] {
+    for last in [event("a", 6), event("end", HOUR_MS)] {
         let wishes: Arc<Mutex<PluginControls>> = Arc::default();
         wishes.lock().unwrap().trap_at_merging = Some("0,1");
         let options = always_busy(emitting(Emit::Interval, 1, 10));

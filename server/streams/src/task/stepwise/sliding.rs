@@ -140,6 +140,31 @@ impl Sliding {
         }
         Ok(())
     }
+
+    /// Gives the final result of a window, or the update that it still owes.
+    fn close_window(&self, entry: &[u8], (key, start): (&[u8], i64), call: &mut Call<'_>) -> Result<(), Setback> {
+        if self.emit == Emit::Interval {
+            if changed::contains(key, start, call)? {
+                let time = call.entries().get(entry)?.map_or(start, |window| window.time);
+                self.merge_update(key, start, time, call)?;
+            }
+            return Ok(());
+        }
+        let window = match busy_until(key, call)? {
+            None => call.entries().get(entry)?,
+            Some(_) => match self.merge_window(key, start, call)? {
+                None => call
+                    .entries()
+                    .get(entry)?
+                    .map(|given_up| Stored::new(given_up.time, None)),
+                merged => merged,
+            },
+        };
+        if let Some(Stored { time, value, .. }) = window {
+            call.fire(key, self.window(start), value.unwrap_or_default(), time, true);
+        }
+        Ok(())
+    }
 }
 
 impl Pattern for Sliding {
@@ -181,28 +206,8 @@ impl Pattern for Sliding {
         if parts.is_in(Table::Busy) {
             return self.on_busy_timer(entry, call);
         }
-        if self.emit == Emit::Final && parts.is_in(Table::Windows) {
-            let (key, start) = (parts.bytes()?, parts.number()?);
-            let window = match busy_until(&key, call)? {
-                None => call.entries().get(entry)?,
-                Some(_) => match self.merge_window(&key, start, call)? {
-                    None => call
-                        .entries()
-                        .get(entry)?
-                        .map(|given_up| Stored::new(given_up.time, None)),
-                    merged => merged,
-                },
-            };
-            if let Some(Stored { time, value, .. }) = window {
-                call.fire(&key, self.window(start), value.unwrap_or_default(), time, true);
-            }
-        }
-        if self.emit == Emit::Interval && parts.is_in(Table::Windows) {
-            let (key, start) = (parts.bytes()?, parts.number()?);
-            if changed::contains(&key, start, call)? {
-                let time = call.entries().get(entry)?.map_or(start, |window| window.time);
-                self.merge_update(&key, start, time, call)?;
-            }
+        if parts.is_in(Table::Windows) && self.emit != Emit::Update {
+            self.close_window(entry, (&parts.bytes()?, parts.number()?), call)?;
         }
         call.entries().remove(entry);
         Ok(())

@@ -8,21 +8,39 @@
 //! rows         1       3   4       7
 //! ```
 //!
-//! A change discards only the nodes above its row. The shape depends on the offsets alone, so a tree that is built
-//! again gives the same bytes, even if `merge` rounds.
+//! Most changes are at the two ends, where each would discard a node on every level. So the rows and nodes along each edge are
+//! merged from the highest node, the *middle*, outwards. The results are *flanks*. With the middle at 8:
+//!
+//! ```text
+//! rows         1       3   4       7 │ 8 …
+//! node 6                   └───────┘ │
+//! flank 2              └─────────────┤
+//! flank LOWER  └─────────────────────┤
+//! ```
+//!
+//! A change at an end then needs about three merges, and any other at most two for each level. The shape depends on the offsets
+//! alone, so a tree that is built again gives the same bytes, even if `merge` rounds.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
 /// The memory of a row or a node apart from its accumulator.
 pub(super) const NODE_BYTES: usize = 128;
 
+/// The names of the flanks that hold all rows below the middle, and all from it on.
+const LOWER: i64 = -1;
+const UPPER: i64 = i64::MAX;
+
 #[derive(Default)]
 pub(super) struct MergeTree {
     rows: BTreeMap<i64, Bytes>,
-    /// A node that is absent is merged when it is needed.
+    /// A node or flank that is absent is merged when it is needed.
     nodes: BTreeMap<i64, Bytes>,
+    /// A flank holds the rows between its name and `middle`.
+    flanks: BTreeMap<i64, Bytes>,
+    middle: i64,
     accumulator_bytes: usize,
 }
 
@@ -30,14 +48,18 @@ pub(super) struct MergeTree {
 enum Part {
     Row(i64),
     Node(i64),
+    Flank(i64),
 }
 
-/// The absent nodes with their halves, in rounds. A round needs only the results of earlier ones.
-type Rounds = Vec<Vec<(i64, [Part; 2])>>;
+/// A part, and the number of rounds until it is merged.
+type Planned = (Part, usize);
+
+/// The absent parts with their halves, in rounds. A round needs only the results of earlier ones.
+type Rounds = Vec<Vec<(Part, [Part; 2])>>;
 
 impl MergeTree {
     pub(super) fn size_bytes(&self) -> usize {
-        self.accumulator_bytes + (self.rows.len() + self.nodes.len()) * NODE_BYTES
+        self.accumulator_bytes + (self.rows.len() + self.nodes.len() + self.flanks.len()) * NODE_BYTES
     }
 
     /// Adds a row whose offset is absent.
@@ -53,7 +75,7 @@ impl MergeTree {
         self.accumulator_bytes -= self.rows.remove(&offset).map_or(0, |row| row.len());
     }
 
-    /// The accumulator of all rows. `merge` gives one accumulator for each list of two. Above `bytes_max`, a new node
+    /// The accumulator of all rows. `merge` gives one accumulator for each list of two. Above `bytes_max`, a new part
     /// replaces its halves.
     pub(super) fn merged<E>(
         &mut self,
@@ -63,43 +85,80 @@ impl MergeTree {
         let Some((first, last)) = self.span(0, i64::MAX) else {
             return Ok(Bytes::new());
         };
+        if first == last {
+            return Ok(self.get(Part::Row(first)));
+        }
+        if std::mem::replace(&mut self.middle, node_of(first, last)) != self.middle {
+            self.discard_flanks(LOWER..=UPPER);
+        }
         let mut rounds = Rounds::new();
-        let (root, _) = self.plan(first, last, &mut rounds);
+        let (lower, _) = self.plan_lower(LOWER, (first, first), &mut rounds);
+        let (upper, _) = self.plan_upper(UPPER, (last, last), &mut rounds);
         for round in rounds {
             let pairs = round.iter().map(|(_, halves)| halves.map(|it| self.get(it)).to_vec());
             let merged = merge(pairs.collect())?;
-            for ((node, halves), accumulator) in round.into_iter().zip(merged) {
+            for ((part, halves), accumulator) in round.into_iter().zip(merged) {
                 self.accumulator_bytes += accumulator.len();
-                self.nodes.insert(node, accumulator);
-                for half in halves {
-                    if let Part::Node(half) = half
-                        && self.size_bytes() > bytes_max
-                    {
-                        self.discard(half);
-                    }
+                match part {
+                    Part::Node(node) => self.nodes.insert(node, accumulator),
+                    Part::Flank(name) => self.flanks.insert(name, accumulator),
+                    Part::Row(_) => unreachable!("a row has no halves"),
+                };
+                if self.size_bytes() > bytes_max {
+                    halves.into_iter().for_each(|half| self.discard(half));
                 }
             }
         }
-        Ok(self.get(root))
+        Ok(merge(vec![vec![self.get(lower), self.get(upper)]])?
+            .pop()
+            .unwrap_or_default())
     }
 
-    /// The part that holds the rows from `first` to `last`, and the number of rounds until it is merged.
-    fn plan(&self, first: i64, last: i64, rounds: &mut Rounds) -> (Part, usize) {
-        let Some(bit) = (first ^ last).checked_ilog2() else {
-            return (Part::Row(first), 0);
+    /// The flank below the middle whose outermost row or node holds the rows from `first` to `last`.
+    fn plan_lower(&self, name: i64, (first, last): (i64, i64), rounds: &mut Rounds) -> Planned {
+        if self.flanks.contains_key(&name) {
+            return (Part::Flank(name), 0);
+        }
+        let outer = self.plan(first, last, rounds);
+        let Some((next, _)) = self.rows.range(last + 1..self.middle).next() else {
+            return outer;
         };
-        let node = last >> bit << bit;
+        let node = node_of(last, *next);
+        let inner = self.plan_lower(node, self.halves(node)[1], rounds);
+        add(Part::Flank(name), [outer, inner], rounds)
+    }
+
+    /// Like [`MergeTree::plan_lower`], from the middle on.
+    fn plan_upper(&self, name: i64, (first, last): (i64, i64), rounds: &mut Rounds) -> Planned {
+        if self.flanks.contains_key(&name) {
+            return (Part::Flank(name), 0);
+        }
+        let outer = self.plan(first, last, rounds);
+        let Some((previous, _)) = self.rows.range(self.middle..first).next_back() else {
+            return outer;
+        };
+        let node = node_of(*previous, first);
+        let inner = self.plan_upper(node, self.halves(node)[0], rounds);
+        add(Part::Flank(name), [inner, outer], rounds)
+    }
+
+    /// The row or node that holds the rows from `first` to `last`.
+    fn plan(&self, first: i64, last: i64, rounds: &mut Rounds) -> Planned {
+        if first == last {
+            return (Part::Row(first), 0);
+        }
+        let node = node_of(first, last);
         if self.nodes.contains_key(&node) {
             return (Part::Node(node), 0);
         }
-        let [(lower, lower_rounds), (upper, upper_rounds)] = [(first, node - 1), (node, last)].map(|(from, to)| {
-            let (first, last) = self.span(from, to).expect("both halves have rows");
-            self.plan(first, last, rounds)
-        });
-        let round = lower_rounds.max(upper_rounds);
-        rounds.resize_with(rounds.len().max(round + 1), Vec::new);
-        rounds[round].push((node, [lower, upper]));
-        (Part::Node(node), round + 1)
+        let halves = self.halves(node).map(|(first, last)| self.plan(first, last, rounds));
+        add(Part::Node(node), halves, rounds)
+    }
+
+    /// The first and the last row in each half of a node.
+    fn halves(&self, node: i64) -> [(i64, i64); 2] {
+        let half = 1 << node.trailing_zeros();
+        [node - half, node].map(|from| self.span(from, from + (half - 1)).expect("both halves have rows"))
     }
 
     /// The first and the last row in a range that includes both ends.
@@ -113,6 +172,7 @@ impl MergeTree {
         match part {
             Part::Row(offset) => self.rows[&offset].clone(),
             Part::Node(node) => self.nodes[&node].clone(),
+            Part::Flank(name) => self.flanks[&name].clone(),
         }
     }
 
@@ -122,13 +182,42 @@ impl MergeTree {
             .span(0, i64::MAX)
             .and_then(|(first, last)| (first ^ last).checked_ilog2());
         for bit in 0..root_bit.map_or(0, |bit| bit + 1) {
-            self.discard((offset >> bit | 1) << bit);
+            self.discard(Part::Node((offset >> bit | 1) << bit));
+        }
+        match offset < self.middle {
+            true => self.discard_flanks(LOWER..=offset),
+            false => self.discard_flanks(offset + 1..=UPPER),
         }
     }
 
-    fn discard(&mut self, node: i64) {
-        self.accumulator_bytes -= self.nodes.remove(&node).map_or(0, |node| node.len());
+    fn discard_flanks(&mut self, names: RangeInclusive<i64>) {
+        let discarded = self.flanks.extract_if(names, |_, _| true);
+        self.accumulator_bytes -= discarded.map(|(_, flank)| flank.len()).sum::<usize>();
     }
+
+    /// Rows stay.
+    fn discard(&mut self, part: Part) {
+        let discarded = match part {
+            Part::Row(_) => None,
+            Part::Node(node) => self.nodes.remove(&node),
+            Part::Flank(name) => self.flanks.remove(&name),
+        };
+        self.accumulator_bytes -= discarded.map_or(0, |it| it.len());
+    }
+}
+
+/// The node that has one of two different offsets in each half.
+fn node_of(lower: i64, upper: i64) -> i64 {
+    let bit = (lower ^ upper).ilog2();
+    upper >> bit << bit
+}
+
+/// Plans a merge for the first round in which both halves are there.
+fn add(part: Part, [(lower, lower_rounds), (upper, upper_rounds)]: [Planned; 2], rounds: &mut Rounds) -> Planned {
+    let round = lower_rounds.max(upper_rounds);
+    rounds.resize_with(rounds.len().max(round + 1), Vec::new);
+    rounds[round].push((part, [lower, upper]));
+    (part, round + 1)
 }
 
 #[cfg(test)]
@@ -152,7 +241,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_changed_tree_equals_a_new_one_and_keeps_the_order(
-            changes in prop::collection::vec((prop_oneof![9 => 0..20i64, 1 => 0..i64::MAX], any::<bool>()), 0..60),
+            changes in prop::collection::vec((prop_oneof![9 => 0..40i64, 1 => 0..i64::MAX], any::<bool>()), 0..120),
             bytes_max in 0..6_000usize,
         ) {
             let (mut tree, mut offsets) = (MergeTree::default(), BTreeSet::new());
@@ -177,10 +266,38 @@ mod tests {
     }
 
     #[test]
-    fn a_full_tree_keeps_only_its_rows_and_its_root() {
+    fn the_edges_are_merged_from_the_middle_outwards() {
+        let mut tree = MergeTree::default();
+        for offset in [1, 3, 4, 7, 8, 9, 10, 12] {
+            tree.insert(offset, text(offset).as_bytes());
+        }
+        assert_eq!(bracketed(&mut tree, usize::MAX), "((1,(3,(4,7,)))(((8,9,)10,)12,))");
+    }
+
+    #[test]
+    fn the_calls_for_a_step_of_a_window_do_not_grow_with_its_rows() {
+        for rows in [100, 3_000] {
+            let (mut tree, mut calls) = (MergeTree::default(), 0);
+            for offset in 0..4 * rows {
+                tree.insert(offset, b"");
+                if offset >= rows {
+                    tree.remove(offset - rows);
+                }
+                let merge = |pairs: Vec<Vec<Bytes>>| {
+                    calls += 1;
+                    Ok::<_, ()>(vec![Bytes::new(); pairs.len()])
+                };
+                tree.merged(usize::MAX, merge).unwrap();
+            }
+            assert!(calls <= 5 * 4 * rows, "{calls} calls for {rows} rows");
+        }
+    }
+
+    #[test]
+    fn a_full_tree_keeps_only_its_rows_and_its_two_halves() {
         let mut tree = MergeTree::default();
         (0..100).for_each(|offset| tree.insert(offset, b"row"));
         bracketed(&mut tree, 0);
-        assert_eq!(tree.nodes.len(), 1);
+        assert_eq!((tree.nodes.len(), tree.flanks.len()), (0, 2));
     }
 }
