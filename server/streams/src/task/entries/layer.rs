@@ -9,7 +9,7 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Bound::{Excluded, Unbounded};
 
 use smallvec::SmallVec;
 
@@ -21,7 +21,26 @@ const HAS_VALUE: u8 = 1;
 const IS_NEW: u8 = 2;
 const IS_STORED: u8 = 4;
 
-type Fence = SmallVec<[u8; 24]>;
+/// A key in the index. Its first bytes are also a number, which decides most comparisons without a call to `memcmp`.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Fence {
+    head: u128,
+    key: SmallVec<[u8; 36]>,
+}
+
+impl Fence {
+    fn of(key: &[u8]) -> Self {
+        let head = key.first_chunk().copied().unwrap_or_else(|| {
+            let mut padded = [0; size_of::<u128>()];
+            padded[..key.len()].copy_from_slice(key);
+            padded
+        });
+        Fence {
+            head: u128::from_be_bytes(head),
+            key: SmallVec::from_slice(key),
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Change<'a> {
@@ -89,26 +108,26 @@ impl Layer {
             .into_iter()
             .flat_map(|(leaf, skipped)| (skipped..leaf.len()).map(|at| leaf.item(at)));
         // Most scans end in their first leaf, and then need no second search of the index.
-        let later = std::iter::once_with(move || self.leaves.range::<[u8], _>((Excluded(from), Unbounded)));
+        let later = std::iter::once_with(move || self.leaves.range((Excluded(Fence::of(from)), Unbounded)));
         let items = first.chain(later.flatten().flat_map(|(_, leaf)| leaf.iter()));
         items.take_while(move |(key, _)| *key < to)
     }
 
     /// Like [`Layer::ascending`], from the last entry to the first.
     pub(super) fn descending<'a>(&'a self, from: &'a [u8], to: &'a [u8]) -> impl Iterator<Item = Item<'a>> {
-        let leaves = self.leaves.range::<[u8], _>((Unbounded, Excluded(to))).rev();
+        let leaves = self.leaves.range(..Fence::of(to)).rev();
         let items = leaves.flat_map(move |(_, leaf)| (0..leaf.count_below(to)).rev().map(|at| leaf.item(at)));
         items.take_while(move |(key, _)| *key >= from)
     }
 
     /// Replaces the change of a key, which may be [absent](Change::ABSENT) before and after.
     pub(super) fn update<'a>(&mut self, key: &[u8], replace: impl FnOnce(Change<'_>) -> Change<'a>) {
-        let Some((fence, leaf)) = self.leaves.range_mut::<[u8], _>((Unbounded, Included(key))).next_back() else {
+        let Some((fence, leaf)) = self.leaves.range_mut(..=Fence::of(key)).next_back() else {
             let (change, mut leaf) = (replace(Change::ABSENT), Leaf::default());
             if !change.is_absent() {
                 leaf.push(key, change);
             }
-            return self.attach(Fence::new(), leaf);
+            return self.attach(Fence::default(), leaf);
         };
         let found = leaf.search(key);
         let change = replace(found.map_or(Change::ABSENT, |at| leaf.item(at).1));
@@ -147,7 +166,7 @@ impl Layer {
     /// Drops the keys from `from` on.
     pub(super) fn truncate(&mut self, from: &[u8]) {
         while let Some((fence, mut leaf)) = self.pop() {
-            if *fence < *from {
+            if *fence.key < *from {
                 leaf.split_off(leaf.count_below(from));
                 return self.attach(fence, leaf);
             }
@@ -157,11 +176,11 @@ impl Layer {
     /// Drops the highest keys until at most `bytes_max` remain. Returns the key from which it has dropped, if it has.
     pub(super) fn shrink_to(&mut self, bytes_max: usize) -> Option<Vec<u8>> {
         let dropped = std::iter::from_fn(|| (self.size_bytes > bytes_max).then(|| self.pop())?);
-        dropped.last().map(|(fence, _)| fence.into_vec())
+        dropped.last().map(|(fence, _)| fence.key.into_vec())
     }
 
     fn leaf_of(&self, key: &[u8]) -> Option<(&Fence, &Leaf)> {
-        self.leaves.range::<[u8], _>((Unbounded, Included(key))).next_back()
+        self.leaves.range(..=Fence::of(key)).next_back()
     }
 
     /// Adds a leaf, unless it is empty, and splits it as far as necessary.
@@ -170,18 +189,18 @@ impl Layer {
             let upper = leaf.split_off(leaf.len() / 2);
             let (below, above) = (leaf.item(leaf.len() - 1).0, upper.item(0).0);
             let shared = below.iter().zip(above).take_while(|(one, other)| one == other).count();
-            self.attach(Fence::from_slice(&above[..=shared]), upper);
+            self.attach(Fence::of(&above[..=shared]), upper);
             return self.attach(fence, leaf);
         }
         if leaf.len() > 0 {
-            self.size_bytes += fence.len() + leaf.size_bytes();
+            self.size_bytes += fence.key.len() + leaf.size_bytes();
             self.leaves.insert(fence, leaf);
         }
     }
 
-    fn detach(&mut self, fence: &[u8]) -> Leaf {
+    fn detach(&mut self, fence: &Fence) -> Leaf {
         let leaf = self.leaves.remove(fence).expect("the fence is from the index");
-        self.size_bytes -= fence.len() + leaf.size_bytes();
+        self.size_bytes -= fence.key.len() + leaf.size_bytes();
         leaf
     }
 
@@ -336,8 +355,10 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
+    /// Some keys end around the last byte of a fence's head.
     fn key() -> impl Strategy<Value = Vec<u8>> {
-        prop::collection::vec(0..3u8, 0..4)
+        let parts = (prop_oneof![Just(0), Just(15)], prop::collection::vec(0..3u8, 0..4));
+        parts.prop_map(|(zeros, rest)| [vec![0; zeros], rest].concat())
     }
 
     proptest! {
