@@ -3,6 +3,8 @@
 //! A commit is one batch, so it also comes early when the next change would not fit. The store is written far less
 //! often, because a write to it costs several times as much as one to the changelog.
 
+use std::time::Duration;
+
 use model::{Monotonic, Offset, Timestamp};
 
 use super::operator::Core;
@@ -11,6 +13,12 @@ use super::step::Step;
 use super::{Commit, Effect};
 use crate::changelog::{ChangelogKey, ChangelogRecord, Progress};
 use crate::store::StoreError;
+
+/// A checkpoint writes up to all state in memory. The interval grows with each step of this size, so that its share of the
+/// task's time stays the same.
+const CHECKPOINT_STEP_BYTES: usize = 8 << 20;
+/// This bounds the changelog that is read after a crash.
+const CHECKPOINT_STEPS_MAX: u32 = 8;
 
 /// Changes since the last commit, apart from the panes in the cache.
 #[derive(Default)]
@@ -64,7 +72,7 @@ impl Core {
             (
                 self.is_committed() && schedule.is_store_behind,
                 Action::Checkpoint,
-                options.checkpoint_interval,
+                self.checkpoint_interval(),
             ),
         ];
         let outstanding = actions.into_iter().filter(|(is_outstanding, ..)| *is_outstanding);
@@ -84,10 +92,8 @@ impl Core {
             self.commit(step);
             self.schedule.done(Action::Commit);
         }
-        let is_store_due = step.wants_checkpoint
-            || self
-                .schedule
-                .is_due(Action::Checkpoint, self.options.checkpoint_interval);
+        let is_store_due =
+            step.wants_checkpoint || self.schedule.is_due(Action::Checkpoint, self.checkpoint_interval());
         if self.is_committed() && (needs_checkpoint || (is_store_due && self.schedule.is_store_behind)) {
             step.push(Effect::Checkpoint);
         }
@@ -110,6 +116,12 @@ impl Core {
     /// Whether the tombstones of closed panes call for a checkpoint on their own.
     pub(super) fn has_many_tombstones(&self) -> bool {
         self.buffered_tombstone_bytes > self.options.cache_bytes / 4
+    }
+
+    fn checkpoint_interval(&self) -> Duration {
+        let steps = (self.cache.size_bytes() + self.entries.memory_bytes()) / CHECKPOINT_STEP_BYTES;
+        let steps = u32::try_from(steps).unwrap_or(u32::MAX).clamp(1, CHECKPOINT_STEPS_MAX);
+        self.options.checkpoint_interval.saturating_mul(steps)
     }
 
     fn is_committed(&self) -> bool {

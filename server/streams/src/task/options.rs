@@ -111,7 +111,7 @@ pub struct TaskOptions {
     pub commit_interval: Duration,
     /// A step ends with a commit if this many bytes of state have changed.
     pub commit_after_bytes: usize,
-    /// The longest time for which the local store lags behind the changelog.
+    /// The longest time for which the local store lags behind the changelog. Much state in memory multiplies it by up to 8.
     pub checkpoint_interval: Duration,
     /// The memory for state. A plugin call can exceed it, and is then followed by a checkpoint.
     pub cache_bytes: usize,

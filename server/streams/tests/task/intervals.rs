@@ -215,3 +215,16 @@ fn a_full_cache_evicts_the_least_recently_touched_panes() {
         (13, &["a=0,26".to_owned(), "b=2".to_owned()][..])
     );
 }
+
+#[test]
+fn much_state_in_memory_is_written_to_the_store_less_often() {
+    let mut run = Run::new(options(Emit::Final));
+    let keys = (0..420).map(|key| &*format!("{key}{}", "k".repeat(60_000)).leak());
+    for key in keys {
+        run.at(1, &[(key, 1)]);
+    }
+    run.at(29_999, &[]);
+    assert_eq!((run.store.end(), run.deadline_ms()), (0, Some(30_000)));
+    run.at(30_000, &[]);
+    assert_eq!((run.shell.checkpoints, run.deadline_ms()), (1, None));
+}
