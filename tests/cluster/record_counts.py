@@ -134,3 +134,21 @@ def every_kind_counts_each_record_once_wherever_and_whenever_it_runs(cluster, ad
     accounts.send()
     accounts.for_all("resume")
     accounts.expect(3)
+
+    # A record that waits for its partner keeps that count on another broker, until the partner comes.
+    def write(topic):
+        at = FIRST_MS + 2 * DAY_MS * accounts.rounds
+        accounts.node.api("POST", f"topics/{topic}/records", {"records": [{"key": "w", "value": {"at": at}, "timestamp": at}]})
+
+    def found():
+        (task,) = accounts.node.api("GET", "processors/stream-stream/status")["tasks"]
+        return task.get("broker"), task["records"]["waiting"], task["records"]["used"]
+
+    *_, used = found()
+    write("left")
+    until_equal((3, 1, used), found, "the waiting record is counted")
+    accounts.node.kill()
+    accounts.node = cluster.brokers[1]
+    until_equal((2, 1, used), found, "the record still waits")
+    write("right")
+    until_equal((2, 0, used + 2), found, "both records are used")
