@@ -21,6 +21,9 @@ const RECENT_SECONDS: Range<i64> = 1_000_000_000..4_000_000_000;
 const DATES_AS_DIGITS: Range<i64> = 200_001_010_000..210_000_000_000;
 /// Results that wait for more input are a fault once they are overdue by this much.
 const OVERDUE_MS_MIN: i64 = 30 * 60_000;
+/// Before that, they are a warning once their partition has been quiet for this long.
+const QUIET_MS_MIN: i64 = 10_000;
+const UNCORRECTED: &str = "uncorrected_results";
 
 /// Something that a deployment intends, although it is usually a mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -85,15 +88,9 @@ pub enum Impact {
 }
 
 impl ProcessorStatus {
-    /// The worst fault of a task, then the faults of the records.
+    /// The worst fault of a task, then the faults of the records. Each code occurs once.
     #[must_use]
     pub fn faults(&self, now: Timestamp) -> Vec<Fault> {
-        self.task_fault().into_iter().chain(self.record_faults(now)).collect()
-    }
-
-    /// The reasons why the results lack records.
-    #[must_use]
-    pub fn record_faults(&self, now: Timestamp) -> Vec<Fault> {
         let split_keys = [(Allowance::SplitKeys, self.split_keys())];
         let losses = Loss::ALL.map(|loss| self.loss(loss, now));
         let others = [
@@ -102,12 +99,25 @@ impl ProcessorStatus {
             (Allowance::Idle, self.overdue(now)),
             (Allowance::MixedState, self.mixed_state()),
         ];
-        let mut faults = Vec::from_iter(self.deleted_unread(now).into_iter().chain(self.unclear_time_unit()));
+        let always = [self.task_fault(), self.deleted_unread(now), self.unclear_time_unit()];
+        let mut faults = Vec::from_iter(always.into_iter().flatten());
         for (allowance, fault) in split_keys.into_iter().chain(losses).chain(others) {
-            let is_new = |fault: &Fault| faults.iter().all(|it| it.code != fault.code);
-            if let Some(fault) = fault.filter(|it| is_new(it) && !self.deployed.deployment.allow.contains(&allowance)) {
-                faults.push(fault.allowed_by(allowance));
+            let Some(fault) = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance)) else {
+                continue;
+            };
+            let fault = fault.allowed_by(allowance);
+            match faults.iter_mut().find(|it| it.code == fault.code) {
+                None => faults.push(fault),
+                // Both rules for late records have the same remedy.
+                Some(known) if known.remedy.contains(&fault.remedy) => {}
+                Some(known) => {
+                    known.detail += &format!(" {}", fault.detail);
+                    known.remedy += &format!(" {}", fault.remedy);
+                }
             }
+        }
+        if let Some(fault) = faults.iter_mut().find(|it| it.code == UNCORRECTED) {
+            fault.remedy += " This fault ends with a replay, or 24 hours after those records.";
         }
         faults
     }
@@ -205,23 +215,42 @@ impl ProcessorStatus {
     }
 
     fn overdue(&self, now: Timestamp) -> Option<Fault> {
-        let held_ms = held_ms(self.operation())?;
+        let held_ms = held_ms(self.operation()).filter(|_| self.operation().idle_after_ms.is_none())?;
+        self.quiet_for(held_ms.saturating_add(OVERDUE_MS_MIN).saturating_add(1)..i64::MAX, now)
+    }
+
+    /// Results that wait, and are not overdue.
+    fn held_back(&self, now: Timestamp) -> Option<Fault> {
+        let held_ms = held_ms(self.operation()).filter(|_| self.overdue(now).is_none())?;
+        if self.operation().idle_after_ms.is_none() {
+            return self.quiet_for(QUIET_MS_MIN..i64::MAX, now);
+        }
+        let remedy = format!(
+            "The clock closes what is open after up to {} without a record, which includes the grace period.",
+            rounded_up(held_ms.unsigned_abs())
+        );
+        let fault = self.quiet_for(QUIET_MS_MIN..held_ms, now)?;
+        Some(Fault { remedy, ..fault })
+    }
+
+    /// Finds the tasks with waiting results that have had nothing to read for so many milliseconds.
+    fn quiet_for(&self, range_ms: Range<i64>, now: Timestamp) -> Option<Fault> {
         let quiet_ms = |task: &TaskStatus| Some(now.millis().saturating_sub(task.tally.read_at_ms?));
-        let mut overdue = self.tasks.iter().filter(|task| {
+        let mut quiet = self.tasks.iter().filter(|task| {
             let counts = task.tally.counts;
             let holds_results = counts.waiting > 0 || (self.operation().window.is_some() && counts.used > 0);
-            let is_quiet = quiet_ms(task) > Some(held_ms.saturating_add(OVERDUE_MS_MIN));
+            let is_quiet = quiet_ms(task).is_some_and(|it| range_ms.contains(&it));
             holds_results && is_quiet && task.phase == TaskPhase::Running && task.position == task.end_offset
         });
-        let first = overdue.next()?;
-        let others = match overdue.count() {
+        let first = quiet.next()?;
+        let others = match quiet.count() {
             0 => String::new(),
             count => format!(" The same holds for {count} more."),
         };
         let detail = format!(
-            "Partition {} has had no record for {} minutes, so its event time stands still.{others}",
+            "Partition {} has had no record for {}, and its last results wait for a later event time.{others}",
             first.partition,
-            quiet_ms(first)? / 60_000
+            rounded_up(quiet_ms(first)?.unsigned_abs())
         );
         let remedy = "Deploy it with `--idle-after`, so that the clock closes what is open.";
         Some(incomplete("overdue_results", "holds back results", detail, remedy))
@@ -265,10 +294,17 @@ fn incomplete(code: &'static str, condition: &'static str, detail: String, remed
     }
 }
 
-/// The longest event time for which a result waits. `None` if none waits, or if the clock ends the wait.
+/// A duration as the command line takes it.
+fn rounded_up(millis: u64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    let (unit_ms, unit) = units.into_iter().find(|(it, _)| millis >= 3 * it).unwrap_or((1, "ms"));
+    format!("{}{unit}", millis.div_ceil(unit_ms))
+}
+
+/// The longest event time for which a result waits. `None` if none waits, or if event time is the clock.
 fn held_ms(operation: &Operation) -> Option<i64> {
     let length_ms = match (&operation.window, &operation.join) {
-        _ if operation.idle_after_ms.is_some() || operation.time == TimeSource::Processing => return None,
+        _ if operation.time == TimeSource::Processing => return None,
         (Some(window), _) if operation.emit == Some(EmitSpec::Final) => open_ms(window),
         (_, Some(JoinSpec::StreamTable { .. })) => 0,
         (

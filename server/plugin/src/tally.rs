@@ -8,7 +8,7 @@
 //! | partly late and rejected results, for the same three times | read at + 1, or 0 |
 //! | joined at + 1, or 0 | settings | settings changed at + 1, or 0 | misordered, for the three times |
 //! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
-//! | count, the worst shares: loss, count, total, time … |
+//! | count, the worst shares: loss, count, total, time … | behind |
 //! ```
 
 mod keys;
@@ -75,6 +75,8 @@ pub struct Tally {
     settings: u64,
     /// The stream time at which the settings last changed.
     pub changed_at_ms: Option<i64>,
+    /// The most by which a record was behind stream time. With this grace period, no record would have missed a window.
+    pub behind_ms: u64,
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -250,6 +252,7 @@ impl Tally {
         numbers.push(worst.clone().count() as u64);
         numbers
             .extend(worst.flat_map(|(loss, (share, at_ms))| [loss, share.count, share.total, at_ms.cast_unsigned()]));
+        numbers.push(self.behind_ms);
         numbers
     }
 
@@ -311,6 +314,7 @@ impl Tally {
                 *worst = (Share { count, total }, at_ms.cast_signed());
             }
         }
+        tally.behind_ms = numbers.next().unwrap_or(0);
         Some(tally)
     }
 
@@ -436,7 +440,7 @@ mod tests {
     #[test]
     fn the_stored_form_stays() {
         let first = (1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=66);
-        let stored = Vec::from_iter(first.chain([8, 9, 0, 0, 0]).chain([1, 2, 70, 80, 90]));
+        let stored = Vec::from_iter(first.chain([8, 9, 0, 0, 0]).chain([1, 2, 70, 80, 90, 95]));
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
             (tally.counts.late, tally.deleted_at_ms, tally.is_flushed),
@@ -450,7 +454,7 @@ mod tests {
             (&[40, 41][..], 64)
         );
         assert_eq!(tally.worst(Loss::Unmatched, Timestamp::from_millis(90)).total, 80);
-        assert_eq!(tally.numbers(), stored);
+        assert_eq!((tally.behind_ms, &tally.numbers()), (95, &stored));
         assert!(Tally::from_numbers(stored.iter().copied().take(37)).is_some());
         assert_eq!(Tally::from_numbers(stored.into_iter().take(36)), None);
     }

@@ -48,6 +48,7 @@ def many_late_or_keyless_records_are_faults_until_they_are_allowed():
         assert counts(minutes) == {"used": 4, "late": 12, "without_key": 11}
         found = faults(minutes)
         assert list(found) == ["late_records", "keyless_records"] and "12 of the last 27" in found["late_records"]["detail"]
+        assert "up to 10m behind" in found["late_records"]["detail"]
 
         def overview():
             shown = call("GET", "/api/v1/stats/overview", ok=200).json["faults"]
@@ -78,6 +79,14 @@ def results_that_lack_records_stay_a_fault_until_a_replay():
 
 
 @case
+def a_processor_that_rejects_all_records_has_that_fault_in_its_status():
+    events = source()
+    send(events, *[("a", {"at": "never"}, 1)] * 6)
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES), time="field:at") as minutes:
+        assert list(faults(minutes)) == ["processor_rejecting"]
+
+
+@case
 def a_quiet_key_whose_records_are_all_late_is_a_fault():
     events = source()
     send(events, *[("quiet", 1, 5) if number % 100 == 99 else ("busy", 1, 600_000) for number in range(1000)])
@@ -93,6 +102,16 @@ def one_record_that_misses_one_of_its_windows_is_a_warning():
         assert (counts(windows), faults(windows)) == ({"used": 100}, {})
         [warning] = windows.status()["warnings"]
         assert warning["code"] == "late_records" and warning["detail"].startswith("1 of all 100 records"), warning
+
+
+@case
+def a_session_that_has_closed_too_early_is_a_warning():
+    events, sessions = source(), {"type": "session", "gap_ms": 100, "grace_ms": 0}
+    send(events, ("a", 1, 1000), ("b", 1, 1101), ("a", 1, 1099))
+    with Processor(events, **counting(upload("window-aggregates"), sessions)) as visits:
+        assert (counts(visits), faults(visits)) == ({"used": 3}, {})
+        [warning] = visits.status()["warnings"]
+        assert "split sessions" in warning["title"] and "up to 2ms behind" in warning["detail"], warning
 
 
 @case

@@ -2665,7 +2665,7 @@ export interface components {
         };
         /** @description The status of a processor. */
         ProcessorStatus: {
-            /** @description The reasons why the results lack records. */
+            /** @description The reasons why results are missing or wrong. */
             faults: components["schemas"]["ProcessorFault"][];
             /**
              * Format: int64
@@ -2680,7 +2680,7 @@ export interface components {
             tasks: components["schemas"]["ProcessorTask"][];
             /** Format: int64 */
             version: number;
-            /** @description Losses that are too few or too old for a fault. They do not affect health. */
+            /** @description Losses that are too few or too old for a fault, and results that wait for more input. They do not affect health. */
             warnings: components["schemas"]["ProcessorFault"][];
         };
         /** @description A page of one task's store. */

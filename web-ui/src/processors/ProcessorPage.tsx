@@ -7,7 +7,7 @@ import { PageHead } from "../parts/Head";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { CurrentProcessor } from "./current";
 import { DeployForm } from "./DeployForm";
-import { troubleOf } from "./describe";
+import { isAboutRecords, troubleOf } from "./describe";
 import { lagOf, processorQuery, type Status, statusQuery, useModule } from "./queries";
 import { Reason } from "./Reason";
 import { StateBadge } from "./StateBadge";
@@ -71,7 +71,7 @@ export function ProcessorPage() {
       {primary !== undefined && <ShadowNote primary={primary} />}
       {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the processor`} />}
       {status !== undefined && <TroubleNote status={status} />}
-      {status?.faults.map(({ code, title, detail, remedy }) => (
+      {status?.faults.filter(isAboutRecords).map(({ code, title, detail, remedy }) => (
         <Note key={code} tone="warn" role="alert">
           <b data-fault={code}>{title}:</b> <span className="wrap">{detail}</span>
           <p className="wrap">{remedy}</p>

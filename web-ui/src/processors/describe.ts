@@ -77,3 +77,8 @@ export function troubleOf({ state, tasks, last_rejection: rejection }: Status): 
   const title = `The task of partition ${retrying.partition} is backing off`;
   return { tone: "warn", title, reason: briefReason(retrying.reason), remedy: "It retries by itself." };
 }
+
+/** The other faults are about a task, and `troubleOf` describes them. */
+export function isAboutRecords({ code }: Status["faults"][number]): boolean {
+  return !code.startsWith("processor_");
+}

@@ -169,6 +169,7 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     if let Some(module) = &args.module {
         wanted["module"] = find_or_upload(api, module).await?.into();
     }
+    let hints = window_hints(&wanted);
     let wanted = Payload::Json(wanted);
     let (status, processor) = api.send(Method::PUT, &args.name.path(), wanted).await?;
     let done = if status == StatusCode::CREATED {
@@ -177,7 +178,9 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
         "changed"
     };
     tell(&format!("{} {done}", args.name.0));
-    if status != StatusCode::CREATED {
+    if status == StatusCode::CREATED {
+        hints.into_iter().for_each(tell);
+    } else {
         tell(&format!(
             "note: an existing processor continues from its current position. To reprocess the input, run \
              `millstream wasm replay {}`. Earlier results stay in the output topic.",
@@ -190,6 +193,24 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
         processors(std::slice::from_ref(&processor)).print()?;
     }
     Ok(())
+}
+
+/// The two defaults of windows that new users most often take for wrong results.
+fn window_hints(request: &Value) -> Vec<&'static str> {
+    let has_windows = request["window"]["type"].as_str().is_some_and(|it| it != "global");
+    let hints = [
+        (
+            request["time"].is_null(),
+            "note: windows follow the records' timestamps, unless the module sets a time. To take it from a JSON field, \
+             use `--time field:NAME`.",
+        ),
+        (
+            request["emit"] == "final" && request["time"] != "processing",
+            "note: a window gives its result only when event time has passed its end and the grace period.",
+        ),
+    ];
+    let hints = hints.into_iter().filter(|(applies, _)| has_windows && *applies);
+    hints.map(|(_, hint)| hint).collect()
 }
 
 /// The digest of a module that is given as a file, an example's name, a digest or a prefix of one.
@@ -295,6 +316,19 @@ mod tests {
             "config": {"a": "b=c", "d": ""},
         });
         assert_eq!(request(&args).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_hint_is_given_for_the_default_time_and_for_final_results() {
+        for (flags, count) in [
+            ("--window tumbling --size 1m", 1),
+            ("--window tumbling --size 1m --emit final", 2),
+            ("--window tumbling --size 1m --time field:at", 0),
+            ("--window global", 0),
+        ] {
+            let args = parse(&format!("d --module x --input a --output b {flags}")).unwrap();
+            assert_eq!(window_hints(&request(&args).unwrap()).len(), count, "{flags}");
+        }
     }
 
     #[test]

@@ -334,6 +334,17 @@ mod tests {
     }
 
     #[test]
+    fn a_warning_follows_the_faults_and_is_marked() {
+        let fault = |code| json!([{"code": code, "title": "Title", "detail": "Detail.", "remedy": "Remedy."}]);
+        let lines = notes(&json!({"warnings": fault("few"), "faults": fault("many")}));
+        let expected = [
+            "\nmany: Title. Detail.\n  Remedy.",
+            "\nfew (warning): Title. Detail.\n  Remedy.",
+        ];
+        assert_eq!(lines, expected);
+    }
+
+    #[test]
     fn a_rejection_is_shown_on_one_line() {
         let status = json!({"tasks": [{"partition": 0}, {"partition": 1, "last_rejection": "no\nfield"}]});
         assert_eq!(rejections(&status), ["last rejection in partition 1: no field"]);

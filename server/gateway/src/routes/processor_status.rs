@@ -26,9 +26,9 @@ pub(crate) struct ProcessorStatus {
     #[schema(required)]
     last_rejection: Option<String>,
     records: ProcessorRecords,
-    /// The reasons why the results lack records.
+    /// The reasons why results are missing or wrong.
     faults: Vec<ProcessorFault>,
-    /// Losses that are too few or too old for a fault. They do not affect health.
+    /// Losses that are too few or too old for a fault, and results that wait for more input. They do not affect health.
     warnings: Vec<ProcessorFault>,
     /// The tasks, sorted by input partition.
     tasks: Vec<ProcessorTask>,
@@ -44,7 +44,7 @@ impl ProcessorStatus {
             future_rows: future_rows(&status.tasks),
             last_rejection: last_rejection(&status.tasks),
             records: ProcessorRecords::show(status.records()),
-            faults: show(status.record_faults(now)),
+            faults: show(status.faults(now)),
             warnings: show(status.warnings(now)),
             tasks: status.tasks.iter().map(ProcessorTask::show).collect(),
         }

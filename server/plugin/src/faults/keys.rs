@@ -35,7 +35,7 @@ impl ProcessorStatus {
                  a module that chooses the key, and different partitioners: librdkafka uses CRC32, and Java murmur2."
             ),
             &format!(
-                "Copy {to_copy} with a `--repartition` processor, or with `--rekey FIELD` if the module chooses the key. \
+                "Copy {to_copy} with another processor: `--rekey FIELD` if the module chooses the key, otherwise `--repartition`. \
                  Then deploy a new processor that reads the copy."
             ),
         ))

@@ -5,8 +5,8 @@
 
 use model::Timestamp;
 
-use super::{Allowance, Fault, incomplete};
-use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
+use super::{Allowance, Fault, UNCORRECTED, incomplete, rounded_up};
+use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource, WindowSpec};
 use crate::running::{ProcessorStatus, TaskStatus};
 use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, Share};
 
@@ -35,6 +35,7 @@ struct Rule {
 
 impl ProcessorStatus {
     /// The losses since the processor's start or last replay that are too few or too old for a fault. One record is enough.
+    /// Then what cannot be counted: split sessions, and results that wait for a quiet partition.
     #[must_use]
     pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
         let counts = self.records();
@@ -51,12 +52,33 @@ impl ProcessorStatus {
         let rejected = self.rejected().is_none().then(|| (self.rejected_records(), rejected));
         let all = losses.map(|loss| (self.rule(loss), loss.share(counts))).chain(rejected);
         let allowed = &self.deployed.deployment.allow;
+        let others = [
+            (Allowance::Late, self.split_sessions()),
+            (Allowance::Idle, self.held_back(now)),
+        ];
+        let others = others.into_iter().filter(|(it, _)| !allowed.contains(it));
         all.filter(|(rule, share)| share.count > 0 && !allowed.contains(&rule.allowance))
             .map(|(rule, Share { count, total })| {
                 let detail = format!("{count} of all {} records {}", total.max(count), rule.what);
                 incomplete(rule.code, rule.condition, detail, rule.remedy).allowed_by(rule.allowance)
             })
+            .chain(others.filter_map(|(allowance, warning)| Some(warning?.allowed_by(allowance))))
             .collect()
+    }
+
+    /// A record that should have extended a closed session begins a new one. The task has forgotten the closed one, so it cannot
+    /// count that record as late.
+    fn split_sessions(&self) -> Option<Fault> {
+        let grace_ms = self.operation().grace_ms().unsigned_abs();
+        let is_possible = matches!(self.operation().window, Some(WindowSpec::Session { .. }))
+            && self.tasks.iter().any(|task| task.tally.behind_ms > grace_ms);
+        (is_possible && self.records().late == 0).then(|| {
+            let detail = format!(
+                "A record that comes after the grace period begins a new session if the previous one has closed.{}",
+                self.disorder()
+            );
+            incomplete("late_records", "may have split sessions", detail, self.late().remedy)
+        })
     }
 
     fn rule(&self, loss: Loss) -> Rule {
@@ -64,9 +86,10 @@ impl ProcessorStatus {
             Loss::Late => self.late(),
             Loss::LateKey => Rule {
                 threshold: Threshold::Any,
-                what:
-                    "came too late, ten or more in a row for one key. Its producer may be slow, or have a slow clock."
-                        .to_owned(),
+                what: format!(
+                    "came too late, ten or more in a row for one key.{} Its producer may be slow, or have a slow clock.",
+                    self.disorder()
+                ),
                 ..self.late()
             },
             Loss::Unmatched => self.unmatched(),
@@ -82,15 +105,22 @@ impl ProcessorStatus {
         let is_explained = matches!(loss, Loss::WithoutKey | Loss::RejectedResults) && self.is_rejecting();
         let fault = match recent {
             _ if is_explained => None,
-            Some(share) => Some(incomplete(rule.code, rule.condition, format!("{share} {}", rule.what), rule.remedy)),
-            None => self.share(rule.threshold, "an earlier ", |task| task.tally.worst(loss, now)).map(|share| {
-                incomplete(
-                    "uncorrected_results",
-                    "has earlier results that are still wrong",
-                    format!("{share} {}", rule.what),
-                    "Replay the processor once the cause is gone. Otherwise this fault ends 24 hours after those records.",
-                )
-            }),
+            Some(share) => Some(incomplete(
+                rule.code,
+                rule.condition,
+                format!("{share} {}", rule.what),
+                rule.remedy,
+            )),
+            None => self
+                .share(rule.threshold, "an earlier ", |task| task.tally.worst(loss, now))
+                .map(|share| {
+                    incomplete(
+                        UNCORRECTED,
+                        "has earlier results that are still wrong",
+                        format!("{share} {}", rule.what),
+                        rule.remedy,
+                    )
+                }),
         };
         (rule.allowance, fault)
     }
@@ -147,7 +177,10 @@ impl ProcessorStatus {
             threshold: Threshold::High,
             code: "late_records",
             condition: "gets records too late",
-            what: format!("arrived after a grace period or the history had passed. {cause}"),
+            what: format!(
+                "arrived after a grace period or the history had passed.{} {cause}",
+                self.disorder()
+            ),
             remedy: match self.operation().window {
                 Some(_) => {
                     "Deploy it again with a longer grace period, and then replay it to correct the earlier results. For a backlog that \
@@ -155,6 +188,14 @@ impl ProcessorStatus {
                 }
                 None => "Deploy a new processor with a longer grace period or history.",
             },
+        }
+    }
+
+    /// A sentence from which the grace period can be chosen. Empty if the tasks have not measured it.
+    fn disorder(&self) -> String {
+        match self.tasks.iter().map(|task| task.tally.behind_ms).max() {
+            None | Some(0) => String::new(),
+            Some(behind_ms) => format!(" Records were up to {} behind stream time.", rounded_up(behind_ms)),
         }
     }
 
@@ -206,7 +247,7 @@ impl ProcessorStatus {
             threshold: Threshold::OnePercent,
             code: "misordered_records",
             condition: "gets records out of order",
-            what: what.to_owned(),
+            what: format!("{what}{}", self.disorder()),
             remedy,
         }
     }

@@ -127,6 +127,72 @@ fn a_loss_stays_a_fault_for_a_day_after_its_cause_is_gone() {
 }
 
 #[test]
+fn each_kind_of_earlier_loss_is_named_with_its_remedy() {
+    let mut status = join(1, "");
+    read(
+        &mut status,
+        0,
+        1000,
+        r#"{"late":90,"late_in_a_row":90,"without_key":80}"#,
+    );
+    status.tasks[0].tally.set_revision(7);
+    let [Fault { detail, remedy, .. }] = &status.faults(Timestamp::from_millis(0))[..] else {
+        panic!()
+    };
+    assert_eq!(detail.matches(" of an earlier ").count(), 2, "{detail}");
+    assert!(
+        remedy.contains("grace period") && remedy.contains("with a key"),
+        "{remedy}"
+    );
+}
+
+#[test]
+fn a_fault_for_late_records_says_how_late_they_were() {
+    for (behind_ms, shown) in [
+        (2_999, "2999ms"),
+        (90_001, "91s"),
+        (600_000, "10m"),
+        (3 * 86_400_000 + 1, "4d"),
+    ] {
+        let mut status = join(2, "");
+        read(&mut status, 0, 100, r#"{"late":90}"#);
+        status.tasks[1].tally.behind_ms = behind_ms;
+        let detail = &status.faults(Timestamp::from_millis(0))[0].detail;
+        assert!(detail.contains(&format!(" up to {shown} behind")), "{detail}");
+    }
+}
+
+#[test]
+fn disorder_beyond_the_grace_period_is_a_warning_for_sessions() {
+    for (behind_ms, counts, expected) in [
+        (40, "{}", &[][..]),
+        (41, "{}", &["may have split sessions"]),
+        (900, r#"{"late":1}"#, &["gets records too late"]),
+    ] {
+        let mut status = processor(
+            1,
+            r#""window":{"type":"session","gap_ms":60,"grace_ms":40},"emit":"update""#,
+        );
+        read(&mut status, 0, 100, counts);
+        status.tasks[0].tally.behind_ms = behind_ms;
+        let warnings = status.warnings(Timestamp::from_millis(0));
+        assert_eq!(Vec::from_iter(warnings.iter().map(|it| it.condition)), expected);
+    }
+}
+
+#[test]
+fn waiting_results_are_a_warning_until_they_are_overdue_or_the_clock_has_closed_them() {
+    let window = r#""window":{"type":"tumbling","size_ms":60000,"grace_ms":40000},"emit":"final""#;
+    for (more, end_ms) in [("", OVERDUE_MS_MIN + 100_001), (r#","idle_after_ms":5"#, 100_000)] {
+        let mut status = processor(2, &format!("{window}{more}"));
+        read(&mut status, 1, 2, "{}");
+        let warned = [QUIET_MS_MIN - 1, QUIET_MS_MIN, end_ms - 1, end_ms];
+        let warned = warned.map(|now_ms| status.warnings(Timestamp::from_millis(now_ms)).len());
+        assert_eq!(warned, [0, 1, 1, 0], "{more}");
+    }
+}
+
+#[test]
 fn a_loss_that_is_no_fault_is_a_warning_unless_it_is_allowed() {
     let warnings = |status: &ProcessorStatus, now_ms| status.warnings(Timestamp::from_millis(now_ms));
     for (name, allow, code) in [

@@ -25,6 +25,8 @@ pub(super) struct Outcome {
     pub stream_time: Option<Timestamp>,
     /// The task's very first stream time, if this call has set it.
     first_time: Option<Timestamp>,
+    /// See [`plugin::tally::Tally::behind_ms`].
+    behind_ms: u64,
     pub results: Vec<ResultRow>,
     /// Set by [`Outcome::check_results`].
     result_bytes: usize,
@@ -80,6 +82,8 @@ impl Outcome {
                 self.first_time = Some(event_time);
             }
             self.stream_time = Some(event_time);
+        } else if let Some(now) = self.stream_time {
+            self.behind_ms = self.behind_ms.max(now.millis().abs_diff(event_time.millis()));
         }
         moves
     }
@@ -205,8 +209,8 @@ impl Core {
     /// A rekey keeps no state by key, so its input may have a key in any partition.
     #[inline]
     fn sample(&self, row: &Row<'_>, key: Option<&[u8]>, outcome: &mut Outcome) {
-        if let Some(key) = key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key, self.place))
-            && !matches!(self.options.definition, Definition::Rekey { .. })
+        if !matches!(self.options.definition, Definition::Rekey { .. })
+            && let Some(key) = key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key, self.place))
         {
             outcome.sampled_keys.push(key);
         }
@@ -343,6 +347,7 @@ impl Core {
     fn settle_counted(&mut self, mut outcome: Outcome, rows: u64, step: &mut Step<'_>) {
         self.mark_partial(&mut outcome.results);
         self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
+        self.tally.behind_ms = self.tally.behind_ms.max(outcome.behind_ms);
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;
