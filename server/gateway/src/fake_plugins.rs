@@ -254,6 +254,7 @@ impl RunningPlugins for FakePlugins {
         Some(ProcessorStatus {
             deployed: self.processor(name)?,
             tasks: tasks.unwrap_or_default(),
+            repeating_source: None,
         })
     }
 

@@ -187,6 +187,9 @@ pub struct Deployment {
     /// predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub first_partitions: Option<u32>,
+    /// `output` had records when the processor was last replayed, so it holds the results of two runs.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub is_output_repeated: bool,
     /// What is intended, and therefore neither refused nor a fault.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub allow: Vec<Allowance>,
@@ -214,6 +217,12 @@ impl Deployment {
     /// The input, then the right side of a join.
     pub fn inputs(&self) -> impl Iterator<Item = &TopicName> {
         self.read_topics().map(|(_, topic)| topic)
+    }
+
+    /// Whether this processor reads an output into which `other` was replayed, and may not have started after that.
+    #[must_use]
+    pub fn reads_repeats_of(&self, other: &Deployment) -> bool {
+        other.is_output_repeated && self.from != From::Latest && self.inputs().any(|input| *input == other.output)
     }
 
     /// The input with this index.
@@ -424,6 +433,7 @@ mod tests {
             previous: None,
             is_shadow: false,
             first_partitions: None,
+            is_output_repeated: false,
             allow: Vec::new(),
         }
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::json_field::split_unit;
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
-use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
+use crate::running::{Deployed, ProcessorStatus, TaskPhase, TaskStatus};
 use crate::tally::{DAY_MS, Loss, RecordCounts};
 
 /// Seconds that are read as milliseconds are below this.
@@ -38,6 +38,7 @@ pub enum Allowance {
     Idle,
     MixedState,
     Misordered,
+    Repeated,
     Loop,
 }
 
@@ -54,6 +55,7 @@ impl Allowance {
             Allowance::Idle => "idle",
             Allowance::MixedState => "mixed_state",
             Allowance::Misordered => "misordered",
+            Allowance::Repeated => "repeated",
             Allowance::Loop => "loop",
         }
     }
@@ -272,6 +274,40 @@ impl ProcessorStatus {
                 "Replay the processor. Otherwise this fault ends when those windows have closed.",
             )
         })
+    }
+
+    /// Retention may have removed the earlier results since, so this is only a warning.
+    fn repeated_input(&self) -> Option<Fault> {
+        let Deployed { name, deployment, .. } = self.repeating_source.as_ref()?;
+        Some(incomplete(
+            "repeated_input",
+            "may read records twice",
+            format!(
+                "Processor {name} was replayed into {}, which already held its earlier results.",
+                deployment.output
+            ),
+            &format!("Replay {name} with a new `--output-topic`. Then deploy a new processor that reads that topic."),
+        ))
+    }
+
+    /// Other results have the same key and window in a replay, and replace the earlier ones.
+    fn stale_sessions(&self) -> Option<Fault> {
+        let deployment = &self.deployed.deployment;
+        (deployment.is_output_repeated && self.has_sessions()).then(|| {
+            incomplete(
+                "stale_sessions",
+                "has sessions from before a replay in its output",
+                format!(
+                    "The replay has not withdrawn the sessions in {} that now have other bounds.",
+                    deployment.output
+                ),
+                "Replay the processor with a new `--output-topic`.",
+            )
+        })
+    }
+
+    fn has_sessions(&self) -> bool {
+        matches!(self.operation().window, Some(WindowSpec::Session { .. }))
     }
 
     fn operation(&self) -> &Operation {

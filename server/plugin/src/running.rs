@@ -126,6 +126,8 @@ pub struct ProcessorStatus {
     pub deployed: Deployed,
     /// The tasks, sorted by input partition.
     pub tasks: Vec<TaskStatus>,
+    /// A processor whose [repeated results](Deployment::reads_repeats_of) this one reads.
+    pub repeating_source: Option<Deployed>,
 }
 
 /// The offsets below which the modules and deployments topics have been applied.

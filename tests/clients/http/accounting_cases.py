@@ -87,6 +87,28 @@ def a_processor_that_rejects_all_records_has_that_fault_in_its_status():
 
 
 @case
+def a_replay_into_an_output_with_results_is_a_warning_for_sessions_and_later_readers():
+    def warnings(processor):
+        return [it["code"] for it in processor.wait().status()["warnings"]]
+
+    events, output, other = source(), source(), source()
+    sessions = counting(upload("window-aggregates"), {"type": "session", "gap_ms": 100, "grace_ms": 0})
+    with Processor(events, output=output, **sessions) as visits:
+        call("POST", f"{visits.path}/replay", {"from": "earliest"}, ok=200)
+        send(events, ("a", 1, 1000))
+        assert warnings(visits) == []
+        call("POST", f"{visits.path}/replay", {"from": "earliest"}, ok=200)
+        redeploy(visits, commit_interval_ms=100)
+        assert warnings(visits) == ["stale_sessions"]
+        with Processor(output, table={}) as reader:
+            assert warnings(reader) == ["repeated_input"]
+            redeploy(reader, allow=["repeated"])
+            assert warnings(reader) == []
+        call("POST", f"{visits.path}/replay", {"from": "earliest", "output": other}, ok=200)
+        assert warnings(visits) == []
+
+
+@case
 def a_quiet_key_whose_records_are_all_late_is_a_fault():
     events = source()
     send(events, *[("quiet", 1, 5) if number % 100 == 99 else ("busy", 1, 600_000) for number in range(1000)])
@@ -286,7 +308,7 @@ def sides_with_different_partitioners_are_a_fault_whose_remedy_works():
     write(customers, [{"key": key, "value": {}, "partition": as_librdkafka(key, 6), "timestamp": 1} for key in keys])
     send(orders, *[(key, {}, 2) for key in keys])
     with Processor(orders, **join(customers)) as joined:
-        assert f"Copy {customers} with a `--repartition`" in faults(joined)["split_keys"]["remedy"]
+        assert f"Copy {customers} with another processor" in faults(joined)["split_keys"]["remedy"]
     with Processor(customers, rekey={"field": ""}) as copy, Processor(orders, **join(copy.wait().output)) as joined:
         assert (len(joined.results()), faults(joined), faults(copy)) == (120, {}, {})
 

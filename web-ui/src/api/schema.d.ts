@@ -2418,10 +2418,10 @@ export interface components {
         };
         /**
          * @description A high share of `late`, `unmatched`, `without_key`, `without_value`, `misordered` or `rejected` records, one key in several partitions,
-         *     results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), or a `loop` of processors.
+         *     results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), results that a replay has `repeated`, or a `loop` of processors.
          * @enum {string}
          */
-        ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "mixed_state" | "misordered" | "loop";
+        ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "mixed_state" | "misordered" | "repeated" | "loop";
         /** @description A reason why the results of a processor lack records. */
         ProcessorFault: {
             /** @description The kind of fault, such as `late_records` or `split_keys`. The manual's page on processors lists all. */

@@ -5,6 +5,7 @@ import { api, responseBody } from "../api/client";
 import { formatCount } from "../format";
 import { PageHead } from "../parts/Head";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { withCode } from "../parts/Todo";
 import { CurrentProcessor } from "./current";
 import { DeployForm } from "./DeployForm";
 import { isAboutRecords, troubleOf } from "./describe";
@@ -74,7 +75,7 @@ export function ProcessorPage() {
       {status?.faults.filter(isAboutRecords).map(({ code, title, detail, remedy }) => (
         <Note key={code} tone="warn" role="alert">
           <b data-fault={code}>{title}:</b> <span className="wrap">{detail}</span>
-          <p className="wrap">{remedy}</p>
+          <p className="wrap">{withCode(remedy)}</p>
         </Note>
       ))}
       {status?.warnings.map(({ code, title, detail, remedy }) => (
@@ -83,7 +84,7 @@ export function ProcessorPage() {
             <summary>
               <b data-warning={code}>{title}:</b> {detail}
             </summary>
-            <p>{remedy}</p>
+            <p>{withCode(remedy)}</p>
           </details>
         </Note>
       ))}

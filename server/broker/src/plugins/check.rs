@@ -293,6 +293,7 @@ mod tests {
             previous: None,
             is_shadow: false,
             first_partitions: None,
+            is_output_repeated: false,
             allow: Vec::new(),
         }
     }

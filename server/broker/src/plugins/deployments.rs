@@ -104,6 +104,13 @@ impl Deployments {
         state.processors.get(name).cloned()
     }
 
+    /// A processor whose repeated results `reader` reads.
+    pub(super) fn repeating_source(&self, reader: &Deployment) -> Option<Deployed> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let mut all = state.processors.values().map(|it| &it.deployed);
+        all.find(|it| reader.reads_repeats_of(&it.deployment)).cloned()
+    }
+
     pub(super) fn topic(&self, topic: &TopicName) -> Option<Arc<TopicPlugins>> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         state.topics.get(topic).cloned()

@@ -169,7 +169,12 @@ impl NodePlugins {
         let tasks = self
             .reports
             .all_tasks(&self.broker.view(), &deployed, self.broker.id(), local);
-        ProcessorStatus { deployed, tasks }
+        let repeating_source = self.deployments.repeating_source(&deployed.deployment);
+        ProcessorStatus {
+            deployed,
+            tasks,
+            repeating_source,
+        }
     }
 
     /// Whether the topic is the one that the plugins were bound to.

@@ -36,7 +36,7 @@ Examples:
   millstream wasm deploy enrich --input orders --join stream-table --with customers \\
       --output-topic enriched-orders";
 
-const ALLOWANCES: [&str; 11] = [
+const ALLOWANCES: [&str; 12] = [
     "late",
     "unmatched",
     "without_key",
@@ -46,6 +46,7 @@ const ALLOWANCES: [&str; 11] = [
     "idle",
     "mixed_state",
     "misordered",
+    "repeated",
     "loop",
     "none",
 ];
@@ -105,8 +106,8 @@ pub(crate) struct DeployArgs {
     /// What is intended, and therefore neither refused nor a fault. Separate several with commas.
     ///
     /// A high share of late, unmatched, without_key, without_value, misordered or rejected records, one key in several partitions
-    /// (split_keys), results that wait for an idle partition, windows that began with other settings (mixed_state), or a loop
-    /// of processors. An existing processor keeps its list unless you give one, or `none`.
+    /// (split_keys), results that wait for an idle partition, windows that began with other settings (mixed_state), results
+    /// that a replay has repeated, or a loop of processors. An existing processor keeps its list unless you give one, or `none`.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = ALLOWANCES)]
     allow: Vec<String>,
     /// Module setting (repeatable).
@@ -169,7 +170,7 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     if let Some(module) = &args.module {
         wanted["module"] = find_or_upload(api, module).await?.into();
     }
-    let hints = window_hints(&wanted);
+    let hints = hints(&wanted);
     let wanted = Payload::Json(wanted);
     let (status, processor) = api.send(Method::PUT, &args.name.path(), wanted).await?;
     let done = if status == StatusCode::CREATED {
@@ -195,13 +196,14 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     Ok(())
 }
 
-/// The two defaults of windows that new users most often take for wrong results.
-fn window_hints(request: &Value) -> Vec<&'static str> {
+/// The two settings that new users most often take for wrong results.
+fn hints(request: &Value) -> Vec<&'static str> {
     let has_windows = request["window"]["type"].as_str().is_some_and(|it| it != "global");
+    let joins_a_stream = request["join"]["type"].as_str().is_some_and(|it| it != "table-table");
     let hints = [
         (
-            request["time"].is_null(),
-            "note: windows follow the records' timestamps, unless the module sets a time. To take it from a JSON field, \
+            (has_windows || joins_a_stream) && request["time"].is_null(),
+            "note: event time is each record's timestamp, unless a module sets it. To take it from a JSON field, \
              use `--time field:NAME`.",
         ),
         (
@@ -209,7 +211,7 @@ fn window_hints(request: &Value) -> Vec<&'static str> {
             "note: a window gives its result only when event time has passed its end and the grace period.",
         ),
     ];
-    let hints = hints.into_iter().filter(|(applies, _)| has_windows && *applies);
+    let hints = hints.into_iter().filter(|(applies, _)| *applies);
     hints.map(|(_, hint)| hint).collect()
 }
 
@@ -325,9 +327,10 @@ mod tests {
             ("--window tumbling --size 1m --emit final", 2),
             ("--window tumbling --size 1m --time field:at", 0),
             ("--window global", 0),
+            ("--join stream-table --with t", 1),
         ] {
             let args = parse(&format!("d --module x --input a --output b {flags}")).unwrap();
-            assert_eq!(window_hints(&request(&args).unwrap()).len(), count, "{flags}");
+            assert_eq!(hints(&request(&args).unwrap()).len(), count, "{flags}");
         }
     }
 

@@ -60,6 +60,7 @@ impl Shadow {
             late_topic: deployment.late_topic.as_ref().map(|_| topic("late")),
             previous: None,
             is_shadow: true,
+            is_output_repeated: false,
             paused: false,
             ..deployment
         });

@@ -283,6 +283,7 @@ pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
         version: current.version,
         paused: current.paused,
         first_partitions: current.first_partitions,
+        is_output_repeated: current.is_output_repeated && wanted.output == current.output,
         ..wanted
     };
     if next != *current {

@@ -6,7 +6,7 @@
 use model::Timestamp;
 
 use super::{Allowance, Fault, UNCORRECTED, incomplete, rounded_up};
-use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource, WindowSpec};
+use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
 use crate::running::{ProcessorStatus, TaskStatus};
 use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, Share};
 
@@ -35,7 +35,7 @@ struct Rule {
 
 impl ProcessorStatus {
     /// The losses since the processor's start or last replay that are too few or too old for a fault. One record is enough.
-    /// Then what cannot be counted: split sessions, and results that wait for a quiet partition.
+    /// Then what cannot be counted: split sessions, the leftovers of a replay, and results that wait for a quiet partition.
     #[must_use]
     pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
         let counts = self.records();
@@ -54,6 +54,8 @@ impl ProcessorStatus {
         let allowed = &self.deployed.deployment.allow;
         let others = [
             (Allowance::Late, self.split_sessions()),
+            (Allowance::Repeated, self.repeated_input()),
+            (Allowance::Repeated, self.stale_sessions()),
             (Allowance::Idle, self.held_back(now)),
         ];
         let others = others.into_iter().filter(|(it, _)| !allowed.contains(it));
@@ -70,8 +72,7 @@ impl ProcessorStatus {
     /// count that record as late.
     fn split_sessions(&self) -> Option<Fault> {
         let grace_ms = self.operation().grace_ms().unsigned_abs();
-        let is_possible = matches!(self.operation().window, Some(WindowSpec::Session { .. }))
-            && self.tasks.iter().any(|task| task.tally.behind_ms > grace_ms);
+        let is_possible = self.has_sessions() && self.tasks.iter().any(|task| task.tally.behind_ms > grace_ms);
         (is_possible && self.records().late == 0).then(|| {
             let detail = format!(
                 "A record that comes after the grace period begins a new session if the previous one has closed.{}",
@@ -118,7 +119,7 @@ impl ProcessorStatus {
                         UNCORRECTED,
                         "has earlier results that are still wrong",
                         format!("{share} {}", rule.what),
-                        rule.remedy,
+                        &format!("If that is not done yet: {}", rule.remedy),
                     )
                 }),
         };
@@ -181,12 +182,15 @@ impl ProcessorStatus {
                 "arrived after a grace period or the history had passed.{} {cause}",
                 self.disorder()
             ),
-            remedy: match self.operation().window {
-                Some(_) => {
-                    "Deploy it again with a longer grace period, and then replay it to correct the earlier results. For a backlog that \
-                     a rekey has copied, the grace period must cover its time span."
+            remedy: match (&self.operation().window, &self.operation().join) {
+                (Some(_), _) => {
+                    "Deploy it again with a longer `--grace`, and then replay it with a new `--output-topic`. For a backlog that a \
+                     rekey has copied, the grace period must cover its time span. Against a fast clock, lower `--max-future` instead."
                 }
-                None => "Deploy a new processor with a longer grace period or history.",
+                (_, Some(JoinSpec::StreamStream { .. })) => {
+                    "Deploy a new processor with a longer `--grace` and a new output topic."
+                }
+                _ => "Deploy a new processor with a longer `--history` and a new output topic.",
             },
         }
     }
@@ -205,7 +209,7 @@ impl ProcessorStatus {
             Some(JoinSpec::StreamTable {
                 kind: JoinKind::Inner, ..
             }) => (Threshold::High, "drops records that have no partner"),
-            _ => (Threshold::NearlyAll, "finds few partners"),
+            _ => (Threshold::NearlyAll, "has records without a partner"),
         };
         Rule {
             allowance: Allowance::Unmatched,
@@ -216,7 +220,8 @@ impl ProcessorStatus {
             remedy: match join {
                 Some(JoinSpec::StreamTable { .. }) => {
                     "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
-                     records miss a table that was loaded after them, unless it is written with older timestamps. A table that is out of order needs `--history`."
+                     records miss a table that was loaded after them, unless it is written with older timestamps. If either topic is out \
+                     of order, the join needs a `--history` that is twice as long as the disorder."
                 }
                 _ => {
                     "Check that both topics write their keys alike, and that `before` and `after` cover the time between partners."

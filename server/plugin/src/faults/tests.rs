@@ -24,6 +24,7 @@ fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
             since: Timestamp::from_millis(0),
         },
         tasks: (0..partitions).map(task).collect(),
+        repeating_source: None,
     }
 }
 
@@ -141,7 +142,7 @@ fn each_kind_of_earlier_loss_is_named_with_its_remedy() {
     };
     assert_eq!(detail.matches(" of an earlier ").count(), 2, "{detail}");
     assert!(
-        remedy.contains("grace period") && remedy.contains("with a key"),
+        remedy.contains("`--history`") && remedy.contains("with a key"),
         "{remedy}"
     );
 }

@@ -329,6 +329,16 @@ test("a_processor_without_results_offers_a_command_that_works", async (browser) 
   await remove(name);
 });
 
+test("a_processor_with_input_offers_no_example_record", async (browser) => {
+  const topic = await api.topic();
+  await api.write(topic, flight("JFK", 0));
+  const { name } = await api.deploy(topic, { emit: "final" });
+  const page = await browser.page(`processors/${name}`);
+  await page.getByText("No results yet. A result appears when a later record closes its window.").waitFor();
+  assert.equal(await page.locator(".starts pre").count(), 0);
+  await remove(name);
+});
+
 test("processor_results_are_exact_paged_and_can_be_frozen", async (browser) => {
   const topic = await api.topic();
   const { sha256: module } = await api.upload("window-aggregates");
