@@ -187,7 +187,7 @@ pub struct Deployment {
     /// predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub first_partitions: Option<u32>,
-    /// `output` had records when the processor was last replayed, so it holds the results of two runs.
+    /// `output` had records when the processor last started without a state, so it may hold the results of two runs.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub is_output_repeated: bool,
     /// What is intended, and therefore neither refused nor a fault.
@@ -219,7 +219,7 @@ impl Deployment {
         self.read_topics().map(|(_, topic)| topic)
     }
 
-    /// Whether this processor reads an output into which `other` was replayed, and may not have started after that.
+    /// Whether this processor reads a [repeated](Deployment::is_output_repeated) output of `other`, and may meet both runs.
     #[must_use]
     pub fn reads_repeats_of(&self, other: &Deployment) -> bool {
         other.is_output_repeated && self.from != From::Latest && self.inputs().any(|input| *input == other.output)

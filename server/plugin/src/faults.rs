@@ -283,7 +283,7 @@ impl ProcessorStatus {
             "repeated_input",
             "may read records twice",
             format!(
-                "Processor {name} was replayed into {}, which already held its earlier results.",
+                "Processor {name} was replayed or deployed when {} already held records, which may be its earlier results.",
                 deployment.output
             ),
             &format!("Replay {name} with a new `--output-topic`. Then deploy a new processor that reads that topic."),
@@ -296,9 +296,9 @@ impl ProcessorStatus {
         (deployment.is_output_repeated && self.has_sessions()).then(|| {
             incomplete(
                 "stale_sessions",
-                "has sessions from before a replay in its output",
+                "may have sessions of an earlier run in its output",
                 format!(
-                    "The replay has not withdrawn the sessions in {} that now have other bounds.",
+                    "It was replayed or deployed when {} already held records. Earlier sessions with other bounds stay there.",
                     deployment.output
                 ),
                 "Replay the processor with a new `--output-topic`.",

@@ -109,6 +109,15 @@ def a_replay_into_an_output_with_results_is_a_warning_for_sessions_and_later_rea
 
 
 @case
+def a_processor_that_starts_over_in_the_output_of_a_deleted_one_is_a_warning_for_its_readers():
+    events, output = source(), source()
+    send(events, ("a", {"shop": 1}, 1000))
+    for expected in ([], ["repeated_input"]):
+        with Processor(events, output=output, rekey={"field": "shop"}) as copy, Processor(copy.wait().output, table={}) as reader:
+            assert [it["code"] for it in reader.wait().status()["warnings"]] == expected
+
+
+@case
 def a_quiet_key_whose_records_are_all_late_is_a_fault():
     events = source()
     send(events, *[("quiet", 1, 5) if number % 100 == 99 else ("busy", 1, 600_000) for number in range(1000)])

@@ -6,7 +6,6 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use client::CallContext;
 use model::TopicName;
 use plugin::deployment::From;
 use plugin::{Deployment, ProcessorName};
@@ -19,7 +18,7 @@ use crate::dead_letters::redrive::dismiss_inherited;
 use crate::deployments::{Writer, await_start, delete_changelog, prepare_topics};
 use crate::fields::{optional, parsed, required};
 use crate::gateway::Gateway;
-use crate::log_bounds::{bounds, partitions_of};
+use crate::log_bounds::has_records;
 use crate::problem::{Document, Problem};
 use crate::routes::parameters::{Caller, NamedProcessor};
 use crate::routes::processors::{Processor, check, find_primary};
@@ -88,7 +87,9 @@ pub(crate) async fn replay(
     next.is_output_repeated = next.output == current.output
         && match from {
             From::Latest => current.is_output_repeated,
-            _ => has_records(&gateway, &context, &next.output).await.unwrap_or(true),
+            _ => has_records(&gateway.client, &context, &next.output)
+                .await
+                .unwrap_or(true),
         };
 
     writer.write_processor(&name, Some(&paused)).await?;
@@ -101,12 +102,6 @@ pub(crate) async fn replay(
     writer.write_processor(&name, Some(&next)).await?;
     await_start(&writer, &name).await;
     Ok(Json(Processor::show(&gateway, &name, &next)))
-}
-
-async fn has_records(gateway: &Gateway, context: &CallContext, topic: &TopicName) -> Result<bool, Problem> {
-    let partitions = partitions_of(&gateway.client.describe_topic(context, topic).await?);
-    let bounds = bounds(&gateway.client, context, &partitions).await?;
-    Ok(bounds.values().any(|offsets| !offsets.is_empty()))
 }
 
 /// A processor that reads the output would get each result a second time.
