@@ -11,6 +11,7 @@ mod catalog;
 mod consumer;
 mod definition;
 mod driver;
+mod last_page;
 mod peers;
 mod progress;
 mod reading;

@@ -42,6 +42,7 @@ mod monitor;
 mod openapi;
 mod problem;
 mod read;
+mod receipt;
 mod rest_proxy_errors;
 mod routes;
 mod search;

@@ -3,9 +3,11 @@
 mod probes;
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::io;
-use std::sync::Arc;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::Router;
@@ -17,6 +19,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -24,6 +27,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionAddresses;
+use crate::receipt::Receipt;
 use crate::routes::{self, ManagementRoutes};
 pub use probes::ProbeParts;
 use probes::Probes;
@@ -191,23 +195,31 @@ async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Recei
     let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
     let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
     let (front, requests) = (&*front, &AtomicU64::new(0));
+    let receipt = &Mutex::new(None::<Receipt>);
+    let replace_receipt =
+        move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);
     let service = service_fn(move |request: Request<Incoming>| {
         requests.fetch_add(1, Ordering::Relaxed);
-        front.answer(request.map(Body::new), ConnectionAddresses { remote, local })
+        replace_receipt(None);
+        Box::pin(async move {
+            let answer = front
+                .answer(request.map(Body::new), ConnectionAddresses { remote, local })
+                .await;
+            answer.inspect(|response| drop(replace_receipt(response.extensions().get().cloned())))
+        })
     });
-    let serving = http1::Builder::new()
+    let mut serving = http1::Builder::new()
         .timer(TokioTimer::new())
         // hyper starts this timer when the previous response ends, so it is the idle timeout.
         .header_read_timeout(front.limits().idle_max)
         .max_headers(HEADERS_MAX)
         .max_buf_size(BUFFER_BYTES_MAX.max(front.limits().header_bytes_max))
         .serve_connection(TokioIo::new(stream), service);
-    let mut serving = std::pin::pin!(serving);
     let mut requests_before = 0;
     let ended = loop {
         tokio::select! {
             biased;
-            ended = serving.as_mut() => break ended,
+            ended = poll_fn(|context| serving.poll_without_shutdown(context)) => break ended,
             () = stopped(&mut stop) => {}
             () = sleep(front.limits().header_wait_max) => {
                 let count = requests.load(Ordering::Relaxed);
@@ -222,9 +234,17 @@ async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Recei
                 }
             }
         }
-        serving.as_mut().graceful_shutdown();
-        break serving.await;
+        Pin::new(&mut serving).graceful_shutdown();
+        break poll_fn(|context| serving.poll_without_shutdown(context)).await;
     };
+    let mut stream = serving.into_parts().io.into_inner();
+    // A client that closes its socket with unread data resets the connection, and a socket that was reset has no peer.
+    if let Some(receipt) = replace_receipt(None)
+        && (stream.peer_addr().is_err() || ended.as_ref().is_err_and(hyper::Error::is_incomplete_message))
+    {
+        receipt.mark_broken();
+    }
+    let _ = stream.shutdown().await;
     if let Err(error) = ended {
         tracing::debug!(%error, %remote, "HTTP connection failed");
     }

@@ -166,6 +166,38 @@ def reads_that_nobody_receives_consume_nothing():
 
 
 @case
+def a_response_that_the_client_abandons_is_sent_again():
+    def hang_up(instance, read_bytes):
+        broken = connection()
+        broken.request("GET", f"{instance.path}/records?timeout=30000")
+        assert broken.sock.recv(read_bytes) if read_bytes else broken.getresponse().read()
+        broken.close()
+        server.wait_for(lambda: "millstream_http_connections 1\n" in call("GET", "/metrics").text, "the node has noticed")
+
+    with own_node():
+        name = topic()
+        with Instance(name) as instance:
+            for value, commits in (("small", False), ("x" * 900_000, True)):
+                produce(name, [value])
+                hang_up(instance, 10)
+                if commits:
+                    instance.post("offsets", 200)
+                assert instance.values("timeout=5000") == [value]
+            produce(name, ["received"])
+            hang_up(instance, 0)
+            assert instance.values("timeout=100") == []
+
+
+@case
+def a_read_with_the_same_idempotency_key_returns_its_records_again():
+    name = topic()
+    produce(name, [1, 2, 3])
+    with Instance(name) as instance:
+        pages = [v2("GET", f"{instance.path}/records?timeout=5000&max_bytes=1", idempotency_key=key).json for key in "aabbbc"]
+        assert [row["value"] for page in pages for row in page] == [1, 1, 2, 2, 2, 3]
+
+
+@case
 def idle_instances_follow_new_members_partitions_and_topics():
     shared, growing, matched = topic(2), topic(), topic()
     produce(growing, ["before"])

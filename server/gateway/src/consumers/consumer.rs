@@ -16,9 +16,11 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::definition::{ConsumerId, Delivery, Reset, Settings};
+use super::last_page::{Fate, LastPage};
 use super::progress::{Offsets, Progress};
 use super::source::Source;
 use crate::problem::Problem;
+use crate::receipt::Receipt;
 
 /// How long a request other than a read waits for a rebalance.
 const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -55,6 +57,7 @@ pub(super) struct State {
     pub(super) reads: u64,
     /// The next read starts after this partition, so that a busy one cannot starve the others.
     pub(super) last_read: Option<TopicPartition>,
+    pub(super) last_page: LastPage,
     pub(super) sent_at: Option<Instant>,
     pub(super) requests: usize,
     pub(super) used_at: Option<Instant>,
@@ -114,7 +117,7 @@ impl Consumer {
                 return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
             }
             if state.source != source {
-                self.confirm_last_page(state);
+                self.settle_last_page(state, None);
                 state.source = source;
                 state.revision += 1;
                 state.matched.clear();
@@ -163,6 +166,9 @@ impl Consumer {
     pub(crate) async fn commit(&self, wanted: Option<Commit>) -> Result<Offsets, Problem> {
         let deadline = Instant::now() + REBALANCE_WAIT_MAX;
         let is_implicit = wanted.is_none();
+        if is_implicit && self.view(|state| state.last_page.receipt.as_ref().is_some_and(Receipt::is_broken)) {
+            self.update(|state| self.settle_last_page(state, None));
+        }
         let mut commit = wanted.unwrap_or_else(|| Commit {
             offsets: self.view(|state| state.progress.uncommitted()),
             ..Commit::default()
@@ -196,7 +202,7 @@ impl Consumer {
     /// Leaves the group and releases the name.
     pub(crate) async fn close(&self) {
         self.update(|state| {
-            self.confirm_last_page(state);
+            self.settle_last_page(state, None);
             state.is_closed = true;
         });
         self.until(|state| state.is_removed).await;
@@ -249,10 +255,21 @@ impl Consumer {
         Err(Problem::new(StatusCode::CONFLICT, "not_assigned", detail))
     }
 
-    pub(super) fn confirm_last_page(&self, state: &mut State) {
-        match self.settings.delivery {
-            Delivery::UntilCommitted => state.progress.rewind(),
-            Delivery::ManualCommit | Delivery::AutoCommit => state.progress.confirm(),
+    /// `key` is the `Idempotency-Key` of a read.
+    pub(super) fn settle_last_page(&self, state: &mut State, key: Option<String>) {
+        let fate = state.last_page.settle(key);
+        if fate == Fate::BrokenTooOften {
+            tracing::warn!(
+                group_id = %self.id.group,
+                instance = %self.id.name,
+                "every read of a REST Proxy instance ends with a connection reset, so lost responses are no longer sent again; \
+                 send an Idempotency-Key with each read"
+            );
+        }
+        if fate == Fate::Lost || self.settings.delivery == Delivery::UntilCommitted {
+            state.progress.rewind();
+        } else {
+            state.progress.confirm();
         }
     }
 

@@ -18,6 +18,7 @@ use super::definition::{Delivery, Reset};
 use super::progress::{Epochs, Offsets};
 use super::source::Source;
 use crate::problem::Problem;
+use crate::receipt::Receipt;
 
 pub(crate) const PAGE_RECORDS_MAX: usize = 10_000;
 pub(crate) const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -47,6 +48,7 @@ pub(crate) struct Page {
     pub(crate) next: Offsets,
     /// The offsets that were deleted before the consumer read them.
     pub(crate) deleted_unread: Vec<(TopicPartition, Range<Offset>)>,
+    pub(crate) receipt: Receipt,
     leader_epochs: Epochs,
     count: usize,
     bytes: usize,
@@ -103,14 +105,15 @@ fn payload_bytes(record: &Record) -> usize {
 }
 
 impl Consumer {
-    /// Returns as soon as there are records, or with none after the wait.
-    pub(crate) async fn read(&self, limits: &ReadLimits) -> Result<Page, Problem> {
+    /// Returns as soon as there are records, or with none after the wait. A read with the same `key` as the last one starts where
+    /// that one did.
+    pub(crate) async fn read(&self, limits: &ReadLimits, key: Option<String>) -> Result<Page, Problem> {
         let read = self.update(|state| {
             if state.source == Source::Nothing {
                 let detail = "the consumer has no subscription and no assigned partitions";
                 return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
             }
-            self.confirm_last_page(state);
+            self.settle_last_page(state, key);
             state.reads += 1;
             Ok(state.reads)
         })?;
@@ -153,6 +156,7 @@ impl Consumer {
             state.progress.note_epochs(&page.leader_epochs);
             if let Some((partition, _)) = page.records.last() {
                 state.last_read = Some(partition.clone());
+                state.last_page.receipt = Some(page.receipt.clone());
                 state.sent_at = Some(Instant::now());
             }
             true

@@ -174,7 +174,7 @@ pub(crate) async fn poll(
     }
     let consumer = gateway.consumers.get_or_create(&id, context, settings).await?;
     consumer.set_source(Source::Topics(topics))?;
-    let page = match consumer.read(&limits).await {
+    let page = match consumer.read(&limits, None).await {
         // The node is stopping or the consumer was replaced. The next poll finds or creates its successor.
         Err(problem) if problem == id.unknown() => return Err(consumer.rebalancing()),
         page => page?,

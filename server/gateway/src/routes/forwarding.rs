@@ -68,6 +68,7 @@ pub(super) async fn to_owner(
             CONTENT_TYPE,
             REQUEST_ID,
             USER_AGENT,
+            HeaderName::from_static(crate::idempotency::HEADER),
             HeaderName::from_static("sec-fetch-mode"),
         ],
     );

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, USER_AGENT};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 use client::{FetchLimits, Start};
 use model::Offset;
 use model::record_batch::RecordHeader;
@@ -20,6 +20,7 @@ use crate::decoded::show_part;
 use crate::format::{Format, Rendered};
 use crate::gateway::{Gateway, Shared};
 use crate::guard::has_own_content_type;
+use crate::idempotency::key_of;
 use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
 use crate::routes::rest_proxy::call::Call;
@@ -93,12 +94,14 @@ pub(super) async fn of_instance(
         );
         return Err(Problem::new(StatusCode::NOT_ACCEPTABLE, "format_mismatch", detail));
     }
-    let page = consumer.read(&wanted.limits(consumer.settings.wait)).await?;
+    let page = consumer
+        .read(&wanted.limits(consumer.settings.wait), key_of(&headers)?)
+        .await?;
     let mut records = show(&gateway, &page, format, &wanted).await;
     if !consumer.hand_over(&page) {
         records.clear();
     }
-    Ok(respond(format, &records))
+    Ok((Extension(page.receipt.clone()), respond(format, &records)).into_response())
 }
 
 /// Whether any web page could have made a browser send this request, for example as an image.

@@ -1,0 +1,75 @@
+//! Decides whether the client of a REST Proxy instance has the last response. That API has no acknowledgement but the next request.
+
+use crate::receipt::Receipt;
+
+/// Some proxies end every connection with a reset. Their clients must not get the same page for ever.
+const BREAKS_IN_A_ROW_MAX: u32 = 2;
+
+#[derive(Default)]
+pub(super) struct LastPage {
+    /// The `Idempotency-Key` of the last read.
+    key: Option<String>,
+    /// Present from a response with records until the next request.
+    pub(super) receipt: Option<Receipt>,
+    breaks_in_a_row: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Fate {
+    Received,
+    Lost,
+    /// From this page on, a broken connection no longer counts as a loss.
+    BrokenTooOften,
+}
+
+impl LastPage {
+    /// `key` belongs to the client's next request. A client that sends keys says by them what it has.
+    pub(super) fn settle(&mut self, key: Option<String>) -> Fate {
+        let (last_key, receipt) = (std::mem::replace(&mut self.key, key), self.receipt.take());
+        if last_key.is_some() && last_key == self.key {
+            return Fate::Lost;
+        }
+        let Some(receipt) = receipt.filter(|_| last_key.is_none() || self.key.is_none()) else {
+            return Fate::Received;
+        };
+        self.breaks_in_a_row = if receipt.is_broken() {
+            self.breaks_in_a_row.saturating_add(1)
+        } else {
+            0
+        };
+        match self.breaks_in_a_row {
+            1..=BREAKS_IN_A_ROW_MAX => Fate::Lost,
+            count if count == BREAKS_IN_A_ROW_MAX + 1 => Fate::BrokenTooOften,
+            _ => Fate::Received,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Fate::{BrokenTooOften, Lost, Received};
+    use super::*;
+
+    fn settle(page: &mut LastPage, is_broken: bool, key: Option<&str>) -> Fate {
+        let receipt = page.receipt.insert(Receipt::default());
+        if is_broken {
+            receipt.mark_broken();
+        }
+        page.settle(key.map(str::to_owned))
+    }
+
+    #[test]
+    fn a_page_is_repeated_after_a_broken_connection_unless_all_connections_break() {
+        let page = &mut LastPage::default();
+        let fates = [true, true, true, true, false, true].map(|is_broken| settle(page, is_broken, None));
+        assert_eq!(fates, [Lost, Lost, BrokenTooOften, Received, Received, Lost]);
+    }
+
+    #[test]
+    fn keys_decide_whatever_happens_to_the_connection() {
+        let page = &mut LastPage::default();
+        let fates =
+            [(false, "a"), (false, "a"), (true, "b")].map(|(is_broken, key)| settle(page, is_broken, Some(key)));
+        assert_eq!(fates, [Received, Lost, Received]);
+    }
+}
