@@ -103,12 +103,31 @@ impl HttpClient {
 
     /// Uses `url`, or else a broker of `--bootstrap` if that option is given.
     pub(crate) async fn find(url: Option<Uri>, cluster: &ClusterArgs) -> anyhow::Result<Self> {
+        let is_inherited =
+            url.is_some() && url == std::env::var("MILLSTREAM_URL").ok().and_then(|it| base_url(&it).ok());
+        let usual_bootstrap = std::env::var("MILLSTREAM_BOOTSTRAP").unwrap_or_else(|_| BOOTSTRAP_DEFAULT.to_owned());
         let url = match url {
             Some(url) => url,
             None if cluster.bootstrap == [BOOTSTRAP_DEFAULT] => Uri::from_static(URL_DEFAULT),
             None => url_of(&cluster.connect().await?, &cluster.bootstrap).await?,
         };
-        Ok(HttpClient::new(url, Duration::from_secs(cluster.timeout)))
+        let api = HttpClient::new(url, Duration::from_secs(cluster.timeout));
+        if is_inherited && cluster.bootstrap.join(",") != usual_bootstrap {
+            api.check_cluster(cluster).await?;
+        }
+        Ok(api)
+    }
+
+    /// A forgotten variable must not turn a command against another cluster than the one that it names.
+    async fn check_cluster(&self, cluster: &ClusterArgs) -> anyhow::Result<()> {
+        let described = self.get("/api/v1/cluster").await?;
+        let Session { client, context } = cluster.connect().await?;
+        anyhow::ensure!(
+            described["id"] == client.describe_cluster(&context).await?.id,
+            "MILLSTREAM_URL ({}) belongs to another cluster than --bootstrap; unset the variable or omit the option",
+            self.url
+        );
+        Ok(())
     }
 
     pub(crate) fn url(&self) -> &Uri {

@@ -29,3 +29,13 @@ def the_first_examples_of_the_manual_need_no_files():
             )  # fmt: skip
             # `wasm deploy` prints a table before the records.
             assert ended.returncode == 0 and ended.stdout.endswith(shown), f"{page}: {ended.stdout}{ended.stderr}"
+
+
+@case
+def a_command_refuses_a_url_in_the_environment_that_belongs_to_another_cluster():
+    with own_node() as first, own_node() as second:
+        environment = os.environ | {"MILLSTREAM_URL": second.http}
+        for node, code in ((second, 0), (first, 1)):
+            command = [server.binary(), "wasm", "list", "--bootstrap", node.bootstrap]
+            ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=300)
+            assert (ended.returncode, "another cluster" in ended.stderr) == (code, bool(code)), ended.stderr
