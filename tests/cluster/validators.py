@@ -2,7 +2,7 @@
 
 from cluster import until_equal
 from processors import upload
-from steps.scenario import equal, scenario
+from steps.scenario import NO_TIMEOUTS, equal, scenario
 from steps.topic import Topic, batch, new_producer_id
 
 LEADER_NOT_AVAILABLE, INVALID_RECORD = 5, 87
@@ -43,3 +43,19 @@ def restarted_broker_accepts_no_write_until_it_knows_the_validators(cluster, adm
     orders.append(refused)
     orders.append(later)
     equal([BAD, GOOD, LATER], orders.read(), "the records")
+
+
+@scenario
+def http_writes_do_not_each_wait_for_a_frozen_leader_of_the_modules(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1, settings=NO_TIMEOUTS | {"offsets.topic.replication.factor": 1})
+    orders, modules = admin.create("orders", [1]), Topic(cluster, "__millstream_plugins")
+    upload(cluster, "required-fields")
+    admin.reassign(modules, [2])
+    admin.finish_reassignment(modules, [2])
+    first.api("GET", "modules")
+    second.freeze()
+    # A wait of two seconds for each write would exceed the scenario's time limit.
+    for _ in range(150):
+        first.api("POST", "topics/orders/records", {"records": [{"value": 1}]})
+    second.thaw()
+    equal(["1"] * 150, orders.read(), "the records")

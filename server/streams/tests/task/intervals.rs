@@ -217,14 +217,17 @@ fn a_full_cache_evicts_the_least_recently_touched_panes() {
 }
 
 #[test]
-fn much_state_in_memory_is_written_to_the_store_less_often() {
-    let mut run = Run::new(options(Emit::Final));
-    let keys = (0..420).map(|key| &*format!("{key}{}", "k".repeat(60_000)).leak());
-    for key in keys {
-        run.at(1, &[(key, 1)]);
+fn much_state_in_memory_is_written_to_the_store_less_often_but_at_least_every_80_seconds() {
+    for (count, due_ms) in [(420, 30_000), (1_300, 80_000)] {
+        let mut options = options(Emit::Final);
+        options.cache_bytes = 128 << 20;
+        let mut run = Run::new(options);
+        for key in (0..count).map(|key| &*format!("{key}{}", "k".repeat(60_000)).leak()) {
+            run.at(1, &[(key, 1)]);
+        }
+        run.at(due_ms - 1, &[]);
+        assert_eq!((run.store.end(), run.deadline_ms()), (0, Some(due_ms.into())));
+        run.at(due_ms, &[]);
+        assert_eq!((run.shell.checkpoints, run.deadline_ms()), (1, None));
     }
-    run.at(29_999, &[]);
-    assert_eq!((run.store.end(), run.deadline_ms()), (0, Some(30_000)));
-    run.at(30_000, &[]);
-    assert_eq!((run.shell.checkpoints, run.deadline_ms()), (1, None));
 }
