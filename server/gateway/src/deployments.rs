@@ -3,6 +3,7 @@
 //! The cluster makes one change at a time. A [`Writer`] takes its turn, catches up with both topics, writes, and returns
 //! once this node has applied the new records. A change therefore sees all earlier changes, whichever node made them.
 
+mod histories;
 mod lock;
 mod log;
 mod recent;
@@ -89,13 +90,14 @@ impl<'a> Writer<'a> {
             .await
     }
 
+    /// For a change that keeps the state and the topics. Any other goes through [`Writer::change_processor`].
     pub(crate) async fn write_processor(
         &mut self,
         name: &ProcessorName,
         deployment: Option<&Deployment>,
     ) -> Result<(), Problem> {
         let key = DeploymentsKey::Processor(name.clone()).encode();
-        self.write_deployment((key, deployment.map(encode_value))).await
+        self.write_deployments(vec![(key, deployment.map(encode_value))]).await
     }
 
     pub(crate) async fn write_topic_plugins(
@@ -108,7 +110,7 @@ impl<'a> Writer<'a> {
             topics::ensure_internal_topic(self, &marker).await?;
         }
         let key = DeploymentsKey::Topic(topic.clone()).encode();
-        self.write_deployment((key, plugins.map(encode_value))).await?;
+        self.write_deployments(vec![(key, plugins.map(encode_value))]).await?;
         if self.holder.is_some() {
             tokio::time::sleep(recent::LOOKUP_VALID_FOR).await;
         }
@@ -121,7 +123,7 @@ impl<'a> Writer<'a> {
         progress: &RedriveProgress,
     ) -> Result<(), Problem> {
         let key = DeploymentsKey::Redrive(name.clone()).encode();
-        self.write_deployment((key, Some(encode_value(progress)))).await
+        self.write_deployments(vec![(key, Some(encode_value(progress)))]).await
     }
 
     /// Fails if another broker has taken the lock. Call it before a step outside the deployments topic.
@@ -147,8 +149,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    async fn write_deployment(&mut self, entry: Entry) -> Result<(), Problem> {
-        let mut entries = vec![entry];
+    async fn write_deployments(&mut self, mut entries: Vec<Entry>) -> Result<(), Problem> {
         entries.extend(self.holder.map(|broker| lock::entry(Some(broker))));
         self.append(InternalTopic::Deployments, &entries).await?;
         InternalTopic::Deployments

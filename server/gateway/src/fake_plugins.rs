@@ -110,6 +110,7 @@ impl FakePlugins {
                 (DeploymentsKey::Redrive(name), Some(value)) => {
                     state.redrives.insert(name, decode_value(&value).unwrap());
                 }
+                (DeploymentsKey::Output(_), _) => {}
                 (DeploymentsKey::Redrive(name), None) => drop(state.redrives.remove(&name)),
                 (DeploymentsKey::Topic(name), Some(value)) => {
                     state.topics.insert(name, decode_value(&value).unwrap());
@@ -254,7 +255,7 @@ impl RunningPlugins for FakePlugins {
         Some(ProcessorStatus {
             deployed: self.processor(name)?,
             tasks: tasks.unwrap_or_default(),
-            repeating_source: None,
+            repeats: Vec::new(),
         })
     }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::{CallContext, Client, Isolation, Topic};
-use model::{Gather, TopicName, TopicPartition};
+use model::{Gather, TopicPartition};
 
 use crate::problem::Problem;
 
@@ -40,13 +40,6 @@ pub(crate) async fn bounds(
             }
         });
     bounds.collect()
-}
-
-/// Fails if the topic does not exist.
-pub(crate) async fn has_records(client: &Client, context: &CallContext, topic: &TopicName) -> Result<bool, Problem> {
-    let partitions = partitions_of(&client.describe_topic(context, topic).await?);
-    let bounds = bounds(client, context, &partitions).await?;
-    Ok(bounds.values().any(|offsets| !offsets.is_empty()))
 }
 
 /// Leaves out the partitions in which no record matches.

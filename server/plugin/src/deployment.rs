@@ -11,6 +11,7 @@
 //!   a processor             processor/NAME                                       JSON: Deployment
 //!   plugins of a topic      topic/NAME                                           JSON: TopicPlugins
 //!   redriven dead letters   redrive/NAME                                         JSON: RedriveProgress
+//!   history of an output    output/NAME                                          JSON: StoredHistory
 //!   a change in progress    lock                                                 the id of the broker that makes it
 //! ```
 //!
@@ -187,9 +188,6 @@ pub struct Deployment {
     /// predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub first_partitions: Option<u32>,
-    /// `output` had records when the processor last started without a state, so it may hold the results of two runs.
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub is_output_repeated: bool,
     /// What is intended, and therefore neither refused nor a fault.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub allow: Vec<Allowance>,
@@ -219,10 +217,19 @@ impl Deployment {
         self.read_topics().map(|(_, topic)| topic)
     }
 
-    /// Whether this processor reads a [repeated](Deployment::is_output_repeated) output of `other`, and may meet both runs.
+    /// The inputs with their start positions. A joined table is always read from its beginning.
+    pub fn input_starts(&self) -> impl Iterator<Item = (&TopicName, From)> {
+        let right = if self.operation.joins_table() {
+            From::Earliest
+        } else {
+            self.from
+        };
+        self.inputs().zip([self.from, right])
+    }
+
     #[must_use]
-    pub fn reads_repeats_of(&self, other: &Deployment) -> bool {
-        other.is_output_repeated && self.from != From::Latest && self.inputs().any(|input| *input == other.output)
+    pub fn writes_to(&self, topic: &TopicName) -> bool {
+        self.written_topics().any(|(_, it)| it == topic)
     }
 
     /// The input with this index.
@@ -290,6 +297,7 @@ pub enum DeploymentsKey {
     Processor(ProcessorName),
     Topic(TopicName),
     Redrive(ProcessorName),
+    Output(TopicName),
 }
 
 /// A record of one of the two topics that this version cannot read.
@@ -331,6 +339,7 @@ impl DeploymentsKey {
         Bytes::from(match self {
             DeploymentsKey::Processor(name) => format!("processor/{name}"),
             DeploymentsKey::Redrive(name) => format!("redrive/{name}"),
+            DeploymentsKey::Output(name) => format!("output/{name}"),
             DeploymentsKey::Topic(name) => format!("topic/{name}"),
         })
     }
@@ -339,21 +348,14 @@ impl DeploymentsKey {
     /// If the key is not valid for this topic.
     pub fn decode(key: &[u8]) -> Result<Self, RecordError> {
         let key = std::str::from_utf8(key).map_err(|_| RecordError::Key)?;
-        match key.split_once('/') {
-            Some(("processor", name)) => {
-                let name = ProcessorName::new(name).map_err(|_| RecordError::Key)?;
-                Ok(DeploymentsKey::Processor(name))
-            }
-            Some(("redrive", name)) => {
-                let name = ProcessorName::new(name).map_err(|_| RecordError::Key)?;
-                Ok(DeploymentsKey::Redrive(name))
-            }
-            Some(("topic", name)) => {
-                let name = TopicName::new(name).map_err(|_| RecordError::Key)?;
-                Ok(DeploymentsKey::Topic(name))
-            }
-            _ => Err(RecordError::Key),
-        }
+        let decoded = match key.split_once('/') {
+            Some(("processor", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Processor),
+            Some(("redrive", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Redrive),
+            Some(("topic", name)) => TopicName::new(name).ok().map(DeploymentsKey::Topic),
+            Some(("output", name)) => TopicName::new(name).ok().map(DeploymentsKey::Output),
+            _ => None,
+        };
+        decoded.ok_or(RecordError::Key)
     }
 }
 
@@ -433,7 +435,6 @@ mod tests {
             previous: None,
             is_shadow: false,
             first_partitions: None,
-            is_output_repeated: false,
             allow: Vec::new(),
         }
     }
@@ -474,6 +475,7 @@ mod tests {
         let name = ProcessorName::new("delays.by-origin_1").unwrap();
         for key in [
             DeploymentsKey::Processor(name.clone()),
+            DeploymentsKey::Output(name.dead_letter_topic()),
             DeploymentsKey::Topic(name.changelog_topic()),
         ] {
             assert_eq!(DeploymentsKey::decode(&key.encode()).unwrap(), key);

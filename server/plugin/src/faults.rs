@@ -1,29 +1,23 @@
 //! The rules that find a processor's faults in the status of its tasks. Each fault says what is wrong and what to do.
 
 mod keys;
+mod repeats;
 mod shares;
+mod times;
 
 use std::ops::Range;
 
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::json_field::split_unit;
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
-use crate::running::{Deployed, ProcessorStatus, TaskPhase, TaskStatus};
-use crate::tally::{DAY_MS, Loss, RecordCounts};
+use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
+use crate::tally::{DAY_MS, RecordCounts};
 
-/// Seconds that are read as milliseconds are below this.
-const FIRST_YEAR_MS: i64 = 365 * DAY_MS;
-/// The Unix seconds of the years 2001 to 2096.
-const RECENT_SECONDS: Range<i64> = 1_000_000_000..4_000_000_000;
-/// Times of this century that are written as year, month, day, hour and minute.
-const DATES_AS_DIGITS: Range<i64> = 200_001_010_000..210_000_000_000;
 /// Results that wait for more input are a fault once they are overdue by this much.
 const OVERDUE_MS_MIN: i64 = 30 * 60_000;
 /// Before that, they are a warning once their partition has been quiet for this long.
 const QUIET_MS_MIN: i64 = 10_000;
-const UNCORRECTED: &str = "uncorrected_results";
 
 /// Something that a deployment intends, although it is usually a mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,6 +33,7 @@ pub enum Allowance {
     MixedState,
     Misordered,
     Repeated,
+    EventTime,
     Loop,
 }
 
@@ -56,6 +51,7 @@ impl Allowance {
             Allowance::MixedState => "mixed_state",
             Allowance::Misordered => "misordered",
             Allowance::Repeated => "repeated",
+            Allowance::EventTime => "event_time",
             Allowance::Loop => "loop",
         }
     }
@@ -69,13 +65,6 @@ pub struct Fault {
     pub condition: &'static str,
     pub detail: String,
     pub remedy: String,
-}
-
-impl Fault {
-    fn allowed_by(mut self, allowance: Allowance) -> Self {
-        self.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
-        self
-    }
 }
 
 /// The worst comes first.
@@ -93,35 +82,34 @@ impl ProcessorStatus {
     /// The worst fault of a task, then the faults of the records. Each code occurs once.
     #[must_use]
     pub fn faults(&self, now: Timestamp) -> Vec<Fault> {
-        let split_keys = [(Allowance::SplitKeys, self.split_keys())];
-        let losses = Loss::ALL.map(|loss| self.loss(loss, now));
         let others = [
             (Allowance::WithoutValue, self.without_value()),
             (Allowance::Rejected, self.rejected()),
             (Allowance::Idle, self.overdue(now)),
             (Allowance::MixedState, self.mixed_state()),
+            (Allowance::Repeated, self.repeated_input()),
         ];
         let always = [self.task_fault(), self.deleted_unread(now), self.unclear_time_unit()];
         let mut faults = Vec::from_iter(always.into_iter().flatten());
-        for (allowance, fault) in split_keys.into_iter().chain(losses).chain(others) {
-            let Some(fault) = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance)) else {
-                continue;
-            };
-            let fault = fault.allowed_by(allowance);
-            match faults.iter_mut().find(|it| it.code == fault.code) {
-                None => faults.push(fault),
-                // Both rules for late records have the same remedy.
-                Some(known) if known.remedy.contains(&fault.remedy) => {}
-                Some(known) => {
-                    known.detail += &format!(" {}", fault.detail);
-                    known.remedy += &format!(" {}", fault.remedy);
-                }
-            }
-        }
-        if let Some(fault) = faults.iter_mut().find(|it| it.code == UNCORRECTED) {
-            fault.remedy += " This fault ends with a replay, or 24 hours after those records.";
-        }
+        faults.extend(self.unless_allowed((Allowance::SplitKeys, self.split_keys())));
+        faults.extend(self.losses(now));
+        faults.extend(others.into_iter().filter_map(|it| self.unless_allowed(it)));
         faults
+    }
+
+    /// The losses that are too few or too old for a fault, and the signs of a mistake that the processor cannot be sure of.
+    #[must_use]
+    pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
+        let signs = [
+            (Allowance::Late, self.split_sessions()),
+            (Allowance::EventTime, self.unused_time_field()),
+            (Allowance::EventTime, self.clock_skew()),
+            (Allowance::Repeated, self.possibly_repeated_input()),
+            (Allowance::Repeated, self.repeated_output()),
+            (Allowance::Idle, self.held_back(now)),
+        ];
+        let all = self.small_losses(now).into_iter().chain(signs);
+        all.filter_map(|it| self.unless_allowed(it)).collect()
     }
 
     /// The counts of all tasks.
@@ -129,6 +117,12 @@ impl ProcessorStatus {
     pub fn records(&self) -> RecordCounts {
         let counts = self.tasks.iter().map(|task| task.tally.counts);
         counts.fold(RecordCounts::default(), RecordCounts::plus)
+    }
+
+    fn unless_allowed(&self, (allowance, fault): (Allowance, Option<Fault>)) -> Option<Fault> {
+        let mut fault = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance))?;
+        fault.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
+        Some(fault)
     }
 
     fn task_fault(&self) -> Option<Fault> {
@@ -152,10 +146,10 @@ impl ProcessorStatus {
                 TaskPhase::Running if task.is_rejecting => (
                     "processor_rejecting",
                     Impact::Stalled,
-                    "rejects its rows",
+                    "rejects its records",
                     task.last_rejection
                         .as_deref()
-                        .unwrap_or("all recent rows were rejected"),
+                        .unwrap_or("all recent records were rejected"),
                     "Correct its configuration or its input, then replay the processor. A redrive is not enough for records that \
                      had no key, or whose windows have closed.",
                 ),
@@ -183,37 +177,6 @@ impl ProcessorStatus {
                 "Raise the input's retention, or keep the processor's lag lower. This fault ends 24 hours after the last loss.",
             )
         })
-    }
-
-    fn unclear_time_unit(&self) -> Option<Fault> {
-        let is_in = |range: Range<i64>| {
-            let mut times = self.tasks.iter().filter_map(|task| task.stream_time);
-            times.any(|time| range.contains(&time.millis()))
-        };
-        let (detail, remedy) = match &self.operation().time {
-            TimeSource::Record if self.operation().window.is_some() && is_in(RECENT_SECONDS) => (
-                "The records' timestamps are in early 1970. They are probably seconds, and must be milliseconds.".to_owned(),
-                "Correct the producer, or take the time from a field with `--time field:NAME`. Then replay the processor.".to_owned(),
-            ),
-            TimeSource::Field(name) if split_unit(name).is_none() && is_in(0..FIRST_YEAR_MS) => (
-                format!("The numbers in field {name:?} are read as milliseconds, so the event times are in 1970."),
-                format!(
-                    "If they are seconds, deploy with `--time field:{name}:s` and replay the processor. Otherwise deploy with \
-                     `--time field:{name}:ms`."
-                ),
-            ),
-            TimeSource::Field(name) if split_unit(name).is_none() && is_in(DATES_AS_DIGITS) => (
-                format!("The numbers in field {name:?} look like dates, such as 202612280700, and are read as milliseconds."),
-                format!("Write Unix times or RFC 3339 times. If the year 1976 is right, deploy with `--time field:{name}:ms`."),
-            ),
-            _ => return None,
-        };
-        Some(incomplete(
-            "unclear_time_unit",
-            "may misread its event times",
-            detail,
-            &remedy,
-        ))
     }
 
     fn overdue(&self, now: Timestamp) -> Option<Fault> {
@@ -274,40 +237,6 @@ impl ProcessorStatus {
                 "Replay the processor. Otherwise this fault ends when those windows have closed.",
             )
         })
-    }
-
-    /// Retention may have removed the earlier results since, so this is only a warning.
-    fn repeated_input(&self) -> Option<Fault> {
-        let Deployed { name, deployment, .. } = self.repeating_source.as_ref()?;
-        Some(incomplete(
-            "repeated_input",
-            "may read records twice",
-            format!(
-                "Processor {name} was replayed or deployed when {} already held records, which may be its earlier results.",
-                deployment.output
-            ),
-            &format!("Replay {name} with a new `--output-topic`. Then deploy a new processor that reads that topic."),
-        ))
-    }
-
-    /// Other results have the same key and window in a replay, and replace the earlier ones.
-    fn stale_sessions(&self) -> Option<Fault> {
-        let deployment = &self.deployed.deployment;
-        (deployment.is_output_repeated && self.has_sessions()).then(|| {
-            incomplete(
-                "stale_sessions",
-                "may have sessions of an earlier run in its output",
-                format!(
-                    "It was replayed or deployed when {} already held records. Earlier sessions with other bounds stay there.",
-                    deployment.output
-                ),
-                "Replay the processor with a new `--output-topic`.",
-            )
-        })
-    }
-
-    fn has_sessions(&self) -> bool {
-        matches!(self.operation().window, Some(WindowSpec::Session { .. }))
     }
 
     fn operation(&self) -> &Operation {

@@ -18,6 +18,7 @@ use crate::host::{Digest, Module, ModuleError, ModuleInfo};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
 use crate::operation::FieldError;
+use crate::repeats::{OutputHistory, Repeats};
 use crate::state::{QueryError, StatePage, StateQuery};
 use crate::tally::Tally;
 use crate::trial::TrialReport;
@@ -126,8 +127,8 @@ pub struct ProcessorStatus {
     pub deployed: Deployed,
     /// The tasks, sorted by input partition.
     pub tasks: Vec<TaskStatus>,
-    /// A processor whose [repeated results](Deployment::reads_repeats_of) this one reads.
-    pub repeating_source: Option<Deployed>,
+    /// The repeats that affect the processor in the topics that it reads or writes.
+    pub repeats: Vec<(TopicName, Repeats)>,
 }
 
 /// The offsets below which the modules and deployments topics have been applied.
@@ -237,6 +238,11 @@ pub trait RunningPlugins: Send + Sync {
     fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus>;
 
     fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress>;
+
+    /// The stored histories by topic. `None` for a topic that has been deleted since.
+    fn output_histories(&self) -> Vec<(TopicName, Option<OutputHistory>)> {
+        Vec::new()
+    }
 
     fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>>;
 

@@ -3,7 +3,7 @@
 use model::{TopicId, TopicName};
 use serde::{Deserialize, Deserializer, Serializer};
 
-use crate::deployment::{From, FromError};
+use crate::deployment::{From, FromError, ProcessorName};
 use crate::host::Digest;
 use crate::operation::{TimeSource, TimeSourceError};
 
@@ -21,6 +21,16 @@ impl StringEncoded for Digest {
     fn read(text: &str) -> Result<Self, String> {
         text.parse()
             .map_err(|error: crate::host::DigestError| error.to_string())
+    }
+}
+
+impl StringEncoded for ProcessorName {
+    fn word(&self) -> String {
+        self.to_string()
+    }
+
+    fn read(text: &str) -> Result<Self, String> {
+        ProcessorName::new(text).map_err(|error| error.to_string())
     }
 }
 

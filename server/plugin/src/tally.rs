@@ -8,7 +8,8 @@
 //! | partly late and rejected results, for the same three times | read at + 1, or 0 |
 //! | joined at + 1, or 0 | settings | settings changed at + 1, or 0 | misordered, for the three times |
 //! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
-//! | count, the worst shares: loss, count, total, time … | behind |
+//! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
+//! | the unused time field: distance, length of its path or 0, each byte … |
 //! ```
 
 mod keys;
@@ -16,6 +17,8 @@ mod keys;
 pub use keys::{KeySample, PartitionPlace, Partitioner, SampledKey, rank};
 
 use model::Timestamp;
+
+use crate::time_fields::TimeField;
 
 /// A period of recent records ends after this many, or after this long.
 const PERIOD_RECORDS: u64 = 10_000;
@@ -77,6 +80,12 @@ pub struct Tally {
     pub changed_at_ms: Option<i64>,
     /// The most by which a record was behind stream time. With this grace period, no record would have missed a window.
     pub behind_ms: u64,
+    /// A record came after the grace period, so a session that it belongs to may have closed.
+    pub may_have_split_sessions: bool,
+    /// The most by which the clock of a join's right side was steadily behind that of its left side. Negative if it was ahead.
+    pub skew_ms: i64,
+    /// A time that a record had in its value while the task went by timestamps.
+    pub unused_time: Option<TimeField>,
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -252,7 +261,17 @@ impl Tally {
         numbers.push(worst.clone().count() as u64);
         numbers
             .extend(worst.flat_map(|(loss, (share, at_ms))| [loss, share.count, share.total, at_ms.cast_unsigned()]));
-        numbers.push(self.behind_ms);
+        numbers.extend([
+            self.behind_ms,
+            self.may_have_split_sessions.into(),
+            self.skew_ms.cast_unsigned(),
+        ]);
+        let (distance_ms, path) = self
+            .unused_time
+            .as_ref()
+            .map_or((0, ""), |it| (it.distance_ms, &it.path));
+        numbers.extend([distance_ms, path.len() as u64]);
+        numbers.extend(path.bytes().map(u64::from));
         numbers
     }
 
@@ -314,7 +333,11 @@ impl Tally {
                 *worst = (Share { count, total }, at_ms.cast_signed());
             }
         }
-        tally.behind_ms = numbers.next().unwrap_or(0);
+        let [behind_ms, has_split, skew_ms, distance_ms, length] = [(); 5].map(|()| numbers.next().unwrap_or(0));
+        (tally.behind_ms, tally.skew_ms) = (behind_ms, skew_ms.cast_signed());
+        tally.may_have_split_sessions = has_split != 0;
+        let path = String::from_utf8(numbers.take(length as usize).map(|it| it as u8).collect()).ok()?;
+        tally.unused_time = (length > 0).then_some(TimeField { path, distance_ms });
         Some(tally)
     }
 
@@ -440,7 +463,11 @@ mod tests {
     #[test]
     fn the_stored_form_stays() {
         let first = (1..=30).chain([1, 1, 7, 0, 2, 40, 41]).chain(51..=66);
-        let stored = Vec::from_iter(first.chain([8, 9, 0, 0, 0]).chain([1, 2, 70, 80, 90, 95]));
+        let stored = Vec::from_iter(
+            first
+                .chain([8, 9, 0, 0, 0])
+                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116]),
+        );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
             (tally.counts.late, tally.deleted_at_ms, tally.is_flushed),
@@ -454,6 +481,7 @@ mod tests {
             (&[40, 41][..], 64)
         );
         assert_eq!(tally.worst(Loss::Unmatched, Timestamp::from_millis(90)).total, 80);
+        assert_eq!((tally.skew_ms, &*tally.unused_time.as_ref().unwrap().path), (6, "at"));
         assert_eq!((tally.behind_ms, &tally.numbers()), (95, &stored));
         assert!(Tally::from_numbers(stored.iter().copied().take(37)).is_some());
         assert_eq!(Tally::from_numbers(stored.into_iter().take(36)), None);

@@ -28,6 +28,15 @@ def faults(processor):
     return found
 
 
+def warnings(processor):
+    return {it["code"]: it for it in processor.wait().status()["warnings"]}
+
+
+def replay(processor, **fields):
+    call("POST", f"{processor.wait().path}/replay", {"from": "earliest", **fields}, ok=200)
+    return processor.wait()
+
+
 def redeploy(processor, ok=200, **fields):
     return call("PUT", processor.path, processor.specification | fields, ok=ok).json
 
@@ -87,34 +96,69 @@ def a_processor_that_rejects_all_records_has_that_fault_in_its_status():
 
 
 @case
-def a_replay_into_an_output_with_results_is_a_warning_for_sessions_and_later_readers():
-    def warnings(processor):
-        return [it["code"] for it in processor.wait().status()["warnings"]]
-
-    events, output, other = source(), source(), source()
-    sessions = counting(upload("window-aggregates"), {"type": "session", "gap_ms": 100, "grace_ms": 0})
-    with Processor(events, output=output, **sessions) as visits:
-        call("POST", f"{visits.path}/replay", {"from": "earliest"}, ok=200)
+def a_replay_into_an_output_with_results_is_a_warning_until_the_output_is_new_or_empty():
+    events, output = source(), source()
+    with Processor(events, output=output, **counting(upload("window-aggregates"), MINUTES)) as minutes:
+        assert warnings(replay(minutes)) == {}
         send(events, ("a", 1, 1000))
-        assert warnings(visits) == []
-        call("POST", f"{visits.path}/replay", {"from": "earliest"}, ok=200)
-        redeploy(visits, commit_interval_ms=100)
-        assert warnings(visits) == ["stale_sessions"]
+        redeploy(replay(minutes), commit_interval_ms=100)
+        assert list(warnings(minutes)) == ["repeated_output"]
         with Processor(output, table={}) as reader:
-            assert warnings(reader) == ["repeated_input"]
+            assert (list(warnings(reader)), faults(reader)) == (["repeated_input"], {})
             redeploy(reader, allow=["repeated"])
-            assert warnings(reader) == []
-        call("POST", f"{visits.path}/replay", {"from": "earliest", "output": other}, ok=200)
-        assert warnings(visits) == []
+            assert warnings(reader) == {}
+        assert warnings(replay(minutes, output=source())) == {}
+        assert list(warnings(replay(minutes, output=output))) == ["repeated_output"]
+        call("DELETE", f"/api/v1/topics/{output}/records", {"partitions": [{"partition": 0}]}, ok=200)
+        assert warnings(replay(minutes)) == {}
+        with Processor(output, table={}) as reader:
+            assert warnings(reader) == {}
 
 
 @case
-def a_processor_that_starts_over_in_the_output_of_a_deleted_one_is_a_warning_for_its_readers():
-    events, output = source(), source()
-    send(events, ("a", {"shop": 1}, 1000))
-    for expected in ([], ["repeated_input"]):
-        with Processor(events, output=output, rekey={"field": "shop"}) as copy, Processor(copy.wait().output, table={}) as reader:
-            assert [it["code"] for it in reader.wait().status()["warnings"]] == expected
+def doubled_results_are_a_fault_downstream_also_after_their_source_is_deleted_and_the_node_restarts():
+    with own_node() as node:
+        events, first, second = source(), source(), source()
+        send(events, ("a", {"shop": "x"}, 1000))
+        total = counting(upload("window-aggregates"), TOTAL)
+        with Processor(second, **total) as totals:
+            with Processor(first, output=second, rekey={"field": ""}) as between:
+                for expected in ([], ["repeated_input"]):
+                    with Processor(events, output=first, rekey={"field": "shop"}) as copy:
+                        copy.wait()
+                        assert list(faults(between)) == expected
+            node.stop()
+            node.start()
+            wait_ready()
+            assert totals.results()[-1] == ("x", 2) and copy.name in faults(totals)["repeated_input"]["detail"]
+        call("DELETE", f"/api/v1/topics/{second}", ok=204)
+        call("POST", "/api/v1/topics", {"name": second}, ok=201)
+        with Processor(second, **total) as totals:
+            assert (faults(totals), warnings(totals)) == ({}, {})
+
+
+@case
+def a_processor_that_continues_from_its_kept_state_repeats_nothing():
+    events = source()
+    send(events, ("a", 1, 1000))
+    with Processor(events, table={}) as table:
+        call("DELETE", f"{table.wait().path}?keep_state=true", ok=204)
+        redeploy(table, 201)
+        assert warnings(table) == {}
+
+
+@case
+def a_time_field_that_windows_do_not_use_is_a_warning_until_a_replay():
+    events, module = source(), upload("window-aggregates")
+    write(events, [{"key": "a", "value": {"order": {"placed": "2024-05-01T10:00:00Z"}}}])
+    with Processor(events, **counting(module, TOTAL)) as totals, Processor(events, **counting(module, MINUTES)) as minutes:
+        assert warnings(totals) == {}
+        assert "`--time field:order.placed`" in warnings(minutes)["unused_time_field"]["remedy"]
+        redeploy(minutes, allow=["event_time"])
+        assert warnings(minutes) == {}
+        redeploy(minutes, allow=[], time="field:order.placed")
+        assert "has changed since" in warnings(minutes)["unused_time_field"]["remedy"]
+        assert warnings(replay(minutes, output=source())) == {}
 
 
 @case
@@ -143,6 +187,8 @@ def a_session_that_has_closed_too_early_is_a_warning():
         assert (counts(visits), faults(visits)) == ({"used": 3}, {})
         [warning] = visits.status()["warnings"]
         assert "split sessions" in warning["title"] and "up to 2ms behind" in warning["detail"], warning
+        redeploy(visits, window=sessions | {"grace_ms": 50})
+        assert list(warnings(visits)) == ["late_records"]
 
 
 @case

@@ -2418,11 +2418,12 @@ export interface components {
         };
         /**
          * @description A high share of `late`, `unmatched`, `without_key`, `without_value`, `misordered` or `rejected` records, one key in several partitions,
-         *     results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), results that a replay has `repeated`, or a `loop` of processors.
+         *     results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), results that a replay has `repeated`,
+         *     a time field that is unused or clocks that differ (`event_time`), or a `loop` of processors.
          * @enum {string}
          */
-        ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "mixed_state" | "misordered" | "repeated" | "loop";
-        /** @description A reason why the results of a processor lack records. */
+        ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "mixed_state" | "misordered" | "repeated" | "event_time" | "loop";
+        /** @description A reason why the results of a processor are missing or wrong. */
         ProcessorFault: {
             /** @description The kind of fault, such as `late_records` or `split_keys`. The manual's page on processors lists all. */
             code: string;
@@ -2680,7 +2681,10 @@ export interface components {
             tasks: components["schemas"]["ProcessorTask"][];
             /** Format: int64 */
             version: number;
-            /** @description Losses that are too few or too old for a fault, and results that wait for more input. They do not affect health. */
+            /**
+             * @description Losses that are too few or too old for a fault, results that wait for more input, and signs of a mistake that may be
+             *     intended. They do not affect health.
+             */
             warnings: components["schemas"]["ProcessorFault"][];
         };
         /** @description A page of one task's store. */

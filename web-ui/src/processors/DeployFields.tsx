@@ -248,7 +248,7 @@ function TimeFields({ form }: FormProps) {
         field="allow"
         label="Allow"
         placeholder="nothing"
-        hint="What is intended and therefore no fault: late, unmatched, without_key, without_value, rejected, split_keys, idle, mixed_state, misordered, repeated, loop"
+        hint="What is intended and therefore no fault: late, unmatched, without_key, without_value, rejected, split_keys, idle, mixed_state, misordered, repeated, event_time, loop"
       />
     </div>
   );

@@ -8,7 +8,7 @@ import { Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { withCode } from "../parts/Todo";
 import { CurrentProcessor } from "./current";
 import { DeployForm } from "./DeployForm";
-import { isAboutRecords, troubleOf } from "./describe";
+import { isStalling } from "./describe";
 import { lagOf, processorQuery, type Status, statusQuery, useModule } from "./queries";
 import { Reason } from "./Reason";
 import { StateBadge } from "./StateBadge";
@@ -71,11 +71,13 @@ export function ProcessorPage() {
       </PageHead>
       {primary !== undefined && <ShadowNote primary={primary} />}
       {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the processor`} />}
-      {status !== undefined && <TroubleNote status={status} />}
-      {status?.faults.filter(isAboutRecords).map(({ code, title, detail, remedy }) => (
-        <Note key={code} tone="warn" role="alert">
-          <b data-fault={code}>{title}:</b> <span className="wrap">{detail}</span>
-          <p className="wrap">{withCode(remedy)}</p>
+      {status?.faults.map((fault) => (
+        <Note key={fault.code} tone={isStalling(fault) ? "bad" : "warn"} role="alert">
+          <b data-fault={fault.code}>{fault.title}:</b>{" "}
+          <span className="wrap">
+            <Reason text={fault.detail} />
+          </span>
+          <p className="wrap">{withCode(fault.remedy)}</p>
         </Note>
       ))}
       {status?.warnings.map(({ code, title, detail, remedy }) => (
@@ -130,20 +132,6 @@ function ShadowNote({ primary }: { primary: string }) {
         settings of {primary}
       </Link>
       .
-    </Note>
-  );
-}
-
-function TroubleNote({ status }: { status: Status }) {
-  const trouble = troubleOf(status);
-  if (trouble === null) return null;
-  return (
-    <Note tone={trouble.tone} role="alert">
-      <b>{trouble.title}:</b>{" "}
-      <span className="wrap">
-        <Reason text={trouble.reason} />
-      </span>
-      <p>{trouble.remedy}</p>
     </Note>
   );
 }

@@ -12,7 +12,6 @@ import { Empty, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
 import { DeployForm } from "./DeployForm";
-import { troubleOf } from "./describe";
 import { isDeployable } from "./kinds";
 import { ModuleDialog } from "./ModuleDialog";
 import { Modules } from "./Modules";
@@ -147,14 +146,14 @@ function rejectedCell({ status, rejected_day: rejected }: ProcessorStats) {
 }
 
 function explanationOf({ processor, status }: ProcessorStats) {
-  const trouble = troubleOf(status);
-  if (trouble === null && status.faults.length === 0) {
+  const [worst] = status.faults;
+  if (worst === undefined) {
     return status.warnings.length === 0 ? null : <span className="quiet wrap">{status.warnings.map(({ title }) => `${title}.`).join(" ")}</span>;
   }
-  if (trouble === null) return <Marked tone="warn">{status.faults.map(({ title }) => `${title}.`).join(" ")}</Marked>;
+  if (status.state === "running" || status.state === "paused") return <Marked tone="warn">{status.faults.map(({ title }) => `${title}.`).join(" ")}</Marked>;
   return (
     <span className="wrap">
-      {trouble.title}: <Reason text={trouble.reason} />. {trouble.remedy}{" "}
+      {worst.title}. <Reason text={worst.detail} /> {worst.remedy}{" "}
       {status.state === "rejecting" && processor.shadow_of === undefined && (
         <Link to="/processors/$processor" params={{ processor: processor.name }} search={{ edit: "yes" }}>
           Edit the processor

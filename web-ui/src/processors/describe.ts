@@ -54,31 +54,7 @@ export function withDates(reason: string, zone: Zone): string {
   );
 }
 
-export interface Trouble {
-  tone: "bad" | "warn";
-  title: string;
-  reason: string;
-  remedy: string;
-}
-
-/** The worst fault of a processor, or null if it has none. */
-export function troubleOf({ state, tasks, last_rejection: rejection }: Status): Trouble | null {
-  const stopped = tasks.find((task) => task.state === "stopped");
-  if (stopped !== undefined) {
-    const title = `The task of partition ${stopped.partition} has stopped`;
-    return { tone: "bad", title, reason: briefReason(stopped.reason), remedy: "Fix the cause, then resume the processor." };
-  }
-  if (state === "rejecting") {
-    const remedy = "Fix the processor or its input, then replay it or redrive the dead letters.";
-    return { tone: "bad", title: "A task rejected all of its recent records", reason: briefReason(rejection), remedy };
-  }
-  const retrying = tasks.find((task) => task.state === "backing_off");
-  if (retrying === undefined) return null;
-  const title = `The task of partition ${retrying.partition} is backing off`;
-  return { tone: "warn", title, reason: briefReason(retrying.reason), remedy: "It retries by itself." };
-}
-
-/** The other faults are about a task, and `troubleOf` describes them. */
-export function isAboutRecords({ code }: Status["faults"][number]): boolean {
-  return !code.startsWith("processor_");
+/** Whether a task gives no results until somebody acts. */
+export function isStalling({ code }: Status["faults"][number]): boolean {
+  return code === "processor_failed" || code === "processor_rejecting";
 }

@@ -293,7 +293,6 @@ mod tests {
             previous: None,
             is_shadow: false,
             first_partitions: None,
-            is_output_repeated: false,
             allow: Vec::new(),
         }
     }

@@ -14,6 +14,7 @@ use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{
     DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins, decode_value,
 };
+use plugin::repeats::StoredHistory;
 use plugin::running::{Deployed, ModuleUser};
 use plugin::{Digest, Logs, Measurements};
 use tokio::sync::watch;
@@ -47,6 +48,7 @@ struct State {
     topics: BTreeMap<TopicName, Arc<TopicPlugins>>,
     validators: BTreeMap<TopicName, Arc<ValidatorPool>>,
     redrives: BTreeMap<ProcessorName, RedriveProgress>,
+    outputs: BTreeMap<TopicName, StoredHistory>,
     /// The topic has been read to its end, so the state is complete.
     complete: bool,
 }
@@ -104,11 +106,14 @@ impl Deployments {
         state.processors.get(name).cloned()
     }
 
-    /// A processor whose repeated results `reader` reads.
-    pub(super) fn repeating_source(&self, reader: &Deployment) -> Option<Deployed> {
+    pub(super) fn output_history(&self, topic: &TopicName) -> Option<StoredHistory> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-        let mut all = state.processors.values().map(|it| &it.deployed);
-        all.find(|it| reader.reads_repeats_of(&it.deployment)).cloned()
+        state.outputs.get(topic).cloned()
+    }
+
+    pub(super) fn topics_with_history(&self) -> Vec<TopicName> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.outputs.keys().cloned().collect()
     }
 
     pub(super) fn topic(&self, topic: &TopicName) -> Option<Arc<TopicPlugins>> {
@@ -205,6 +210,12 @@ impl State {
             }
             (DeploymentsKey::Redrive(name), Some(value)) => {
                 self.redrives.insert(name, decode_value(value)?);
+            }
+            (DeploymentsKey::Output(topic), None) => {
+                self.outputs.remove(&topic);
+            }
+            (DeploymentsKey::Output(topic), Some(value)) => {
+                self.outputs.insert(topic, decode_value(value)?);
             }
             (DeploymentsKey::Topic(topic), None) => {
                 self.topics.remove(&topic);

@@ -13,6 +13,7 @@ use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::descriptor::Task;
 use plugin::faults::{Fault, Impact};
 use plugin::logs::Level;
+use plugin::repeats::OutputHistory;
 use plugin::running::{Deployed, DeploymentError, Followed, ModuleUser, NextChange, ProcessorStatus, Queried};
 use plugin::state::StateQuery;
 use plugin::trial::TrialReport;
@@ -169,12 +170,26 @@ impl NodePlugins {
         let tasks = self
             .reports
             .all_tasks(&self.broker.view(), &deployed, self.broker.id(), local);
-        let repeating_source = self.deployments.repeating_source(&deployed.deployment);
+        let topics = deployed
+            .deployment
+            .read_topics()
+            .chain(deployed.deployment.written_topics());
+        let repeats = topics.filter_map(|(_, topic)| {
+            Some((
+                topic.clone(),
+                self.output_history(topic)?.repeats_for(&deployed.name)?.clone(),
+            ))
+        });
         ProcessorStatus {
+            repeats: repeats.collect(),
             deployed,
             tasks,
-            repeating_source,
         }
+    }
+
+    fn output_history(&self, topic: &TopicName) -> Option<OutputHistory> {
+        let (stored, view) = (self.deployments.output_history(topic)?, self.broker.view());
+        (view.image.topics.by_name(topic.as_str())?.id == stored.topic_id).then_some(stored.history)
     }
 
     /// Whether the topic is the one that the plugins were bound to.
@@ -270,6 +285,13 @@ impl RunningPlugins for NodePlugins {
 
     fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
         self.deployments.redrive_progress(name)
+    }
+
+    fn output_histories(&self) -> Vec<(TopicName, Option<OutputHistory>)> {
+        let topics = self.deployments.topics_with_history().into_iter();
+        topics
+            .map(|topic| (topic.clone(), self.output_history(&topic)))
+            .collect()
     }
 
     fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>> {

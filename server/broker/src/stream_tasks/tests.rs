@@ -52,7 +52,6 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         previous: None,
         is_shadow: false,
         first_partitions: None,
-        is_output_repeated: false,
         allow: Vec::new(),
     }
 }

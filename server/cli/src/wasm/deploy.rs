@@ -36,7 +36,7 @@ Examples:
   millstream wasm deploy enrich --input orders --join stream-table --with customers \\
       --output-topic enriched-orders";
 
-const ALLOWANCES: [&str; 12] = [
+const ALLOWANCES: [&str; 13] = [
     "late",
     "unmatched",
     "without_key",
@@ -47,6 +47,7 @@ const ALLOWANCES: [&str; 12] = [
     "mixed_state",
     "misordered",
     "repeated",
+    "event_time",
     "loop",
     "none",
 ];
@@ -107,7 +108,8 @@ pub(crate) struct DeployArgs {
     ///
     /// A high share of late, unmatched, without_key, without_value, misordered or rejected records, one key in several partitions
     /// (split_keys), results that wait for an idle partition, windows that began with other settings (mixed_state), results
-    /// that a replay has repeated, or a loop of processors. An existing processor keeps its list unless you give one, or `none`.
+    /// that a replay has repeated, a time field that is unused or clocks that differ (event_time), or a loop of processors.
+    /// An existing processor keeps its list unless you give one, or `none`.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = ALLOWANCES)]
     allow: Vec<String>,
     /// Module setting (repeatable).

@@ -60,7 +60,6 @@ impl Shadow {
             late_topic: deployment.late_topic.as_ref().map(|_| topic("late")),
             previous: None,
             is_shadow: true,
-            is_output_repeated: false,
             paused: false,
             ..deployment
         });
@@ -101,7 +100,7 @@ impl Shadow {
             first_partitions: prepare_topics(writer, &self.name, &self.deployment, true).await?,
             ..Deployment::clone(&self.deployment)
         };
-        writer.write_processor(&self.name, Some(&deployment)).await?;
+        writer.change_processor(&self.name, Some(&deployment), true).await?;
         await_start(writer, &self.name).await;
         Ok(())
     }
@@ -112,8 +111,7 @@ impl Shadow {
         let mut others = writer.gateway.plugins.processors();
         others.retain(|other| other.name != self.name);
         for topic in self.topics() {
-            let mut written = others.iter().flat_map(|other| other.deployment.written_topics());
-            if written.any(|(_, written)| *written == topic) {
+            if others.iter().any(|other| other.deployment.writes_to(&topic)) {
                 continue;
             }
             writer.confirm_turn().await?;

@@ -118,7 +118,8 @@ pub(crate) enum Emit {
 }
 
 /// A high share of `late`, `unmatched`, `without_key`, `without_value`, `misordered` or `rejected` records, one key in several partitions,
-/// results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), results that a replay has `repeated`, or a `loop` of processors.
+/// results that wait for an `idle` partition, windows that began with other settings (`mixed_state`), results that a replay has `repeated`,
+/// a time field that is unused or clocks that differ (`event_time`), or a `loop` of processors.
 #[derive(ToSchema)]
 #[schema(rename_all = "snake_case")]
 #[allow(dead_code, reason = "it only describes `Allowance` in the OpenAPI document")]
@@ -133,6 +134,7 @@ pub(crate) enum ProcessorAllowance {
     MixedState,
     Misordered,
     Repeated,
+    EventTime,
     Loop,
 }
 
@@ -168,7 +170,6 @@ impl ProcessorSpec<'_> {
             previous: None,
             is_shadow: false,
             first_partitions: None,
-            is_output_repeated: false,
             allow: self.allow()?.unwrap_or_default(),
         };
         check_outputs(&deployment)?;

@@ -28,7 +28,8 @@ pub(crate) struct ProcessorStatus {
     records: ProcessorRecords,
     /// The reasons why results are missing or wrong.
     faults: Vec<ProcessorFault>,
-    /// Losses that are too few or too old for a fault, and results that wait for more input. They do not affect health.
+    /// Losses that are too few or too old for a fault, results that wait for more input, and signs of a mistake that may be
+    /// intended. They do not affect health.
     warnings: Vec<ProcessorFault>,
     /// The tasks, sorted by input partition.
     tasks: Vec<ProcessorTask>,
@@ -87,7 +88,7 @@ impl ProcessorRecords {
     }
 }
 
-/// A reason why the results of a processor lack records.
+/// A reason why the results of a processor are missing or wrong.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorFault {
     /// The kind of fault, such as `late_records` or `split_keys`. The manual's page on processors lists all.

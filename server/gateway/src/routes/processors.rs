@@ -10,7 +10,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use client::CallContext;
-use plugin::deployment::{From, PreviousVersion};
+use plugin::deployment::PreviousVersion;
 use plugin::faults::Allowance;
 use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec};
 use plugin::running::Deployed;
@@ -27,7 +27,6 @@ use crate::dead_letters::redrive::dismiss_inherited;
 use crate::deployments::{Shadow, Writer, blocking, check_changelog_exists, delete_changelog, prepare_topics};
 use crate::fields::{check_parameters, shown_config};
 use crate::gateway::Gateway;
-use crate::log_bounds::has_records;
 use crate::problem::{Document, Problem};
 
 /// Maximum number of processors.
@@ -260,31 +259,16 @@ pub(crate) async fn deploy(
     }
     if is_first {
         dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
-        deployment.is_output_repeated = may_repeat_output(&gateway, &context, &name, &deployment).await;
     }
+    let is_fresh = is_first && !writer.has_kept_state(&name).await;
     let partitions = prepare_topics(&writer, &name, &deployment, is_first).await?;
     if is_first {
         deployment.first_partitions = partitions;
     }
     if is_new {
-        writer.write_processor(&name, Some(&deployment)).await?;
+        writer.change_processor(&name, Some(&deployment), is_fresh).await?;
     }
     Ok((status, Json(Processor::show(&gateway, &name, &deployment))))
-}
-
-/// Whether a new processor may write the results of a deleted one again: it starts without a state, and its output has records
-/// that no other processor explains.
-async fn may_repeat_output(gateway: &Gateway, context: &CallContext, name: &ProcessorName, new: &Deployment) -> bool {
-    let is_shared = gateway
-        .plugins
-        .processors()
-        .iter()
-        .any(|it| it.deployment.outputs().any(|topic| *topic == new.output));
-    let (client, changelog) = (&gateway.client, name.changelog_topic());
-    new.from != From::Latest
-        && !is_shared
-        && has_records(client, context, &new.output).await.unwrap_or(false)
-        && !has_records(client, context, &changelog).await.unwrap_or(false)
 }
 
 /// The successor of `current`. The version increases only if something changed.
@@ -300,7 +284,6 @@ pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
         version: current.version,
         paused: current.paused,
         first_partitions: current.first_partitions,
-        is_output_repeated: current.is_output_repeated && wanted.output == current.output,
         ..wanted
     };
     if next != *current {
@@ -434,7 +417,7 @@ pub(crate) async fn delete(
     if let Some(shadow) = Shadow::of(&gateway, &name) {
         shadow.remove(&mut writer).await?;
     }
-    writer.write_processor(&name, None).await?;
+    writer.change_processor(&name, None, false).await?;
     if !how.keep_state {
         writer.confirm_turn().await?;
         delete_changelog(&writer, &name).await?;

@@ -5,13 +5,22 @@
 
 use model::Timestamp;
 
-use super::{Allowance, Fault, UNCORRECTED, incomplete, rounded_up};
+use super::{Allowance, Fault, incomplete, rounded_up};
 use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
 use crate::running::{ProcessorStatus, TaskStatus};
 use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, Share};
 
 /// Fewer records than [`RECORDS_MIN`] are enough if they are the majority.
 const MAJORITY_RECORDS_MIN: u64 = 3;
+
+/// The losses that share a fault. The first one that applies describes it.
+const KINDS: [&[Loss]; 5] = [
+    &[Loss::Late, Loss::LateKey],
+    &[Loss::Unmatched],
+    &[Loss::Misordered],
+    &[Loss::WithoutKey],
+    &[Loss::RejectedResults],
+];
 
 /// The least share that is a fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,46 +42,78 @@ struct Rule {
     remedy: &'static str,
 }
 
+impl Rule {
+    fn fault(&self, share: &str) -> Fault {
+        incomplete(self.code, self.condition, format!("{share} {}", self.what), self.remedy)
+    }
+}
+
 impl ProcessorStatus {
-    /// The losses since the processor's start or last replay that are too few or too old for a fault. One record is enough.
-    /// Then what cannot be counted: split sessions, the leftovers of a replay, and results that wait for a quiet partition.
-    #[must_use]
-    pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
+    /// A fault for each kind of recent loss, and one for all earlier ones.
+    pub(super) fn losses(&self, now: Timestamp) -> Vec<Fault> {
+        let (mut faults, mut details, mut remedies) = (Vec::new(), Vec::new(), Vec::new());
+        for kind in KINDS {
+            let allowance = self.rule(kind[0]).allowance;
+            if matches!(kind, [Loss::WithoutKey | Loss::RejectedResults]) && self.is_rejecting() {
+                continue;
+            }
+            if let Some(recent) = self.unless_allowed((allowance, self.recent_loss(kind))) {
+                faults.push(recent);
+            } else if let Some(earlier) = self.unless_allowed((allowance, self.earlier_loss(kind, now))) {
+                details.push(earlier.detail);
+                remedies.push(earlier.remedy);
+            }
+        }
+        if !details.is_empty() {
+            let remedy = format!(
+                "If that is not done yet: {} This fault ends with a replay, or 24 hours after those records.",
+                remedies.join(" ")
+            );
+            let condition = "has earlier results that are still wrong";
+            faults.push(incomplete("uncorrected_results", condition, details.join(" "), &remedy));
+        }
+        faults
+    }
+
+    /// The losses since the processor's start or last replay that are no fault. One record is enough.
+    pub(super) fn small_losses(&self, now: Timestamp) -> Vec<(Allowance, Option<Fault>)> {
         let counts = self.records();
-        let is_fault = |loss| self.loss(loss, now).1.is_some();
-        let losses = Loss::ALL.into_iter().filter(|loss| match loss {
-            Loss::LateKey => false,
-            Loss::Late => !is_fault(Loss::Late) && !is_fault(Loss::LateKey),
-            other => !is_fault(*other),
-        });
-        let rejected = Share {
-            count: counts.rejected,
-            total: counts.read(),
+        let is_small = |kind: &&[Loss]| self.recent_loss(kind).is_none() && self.earlier_loss(kind, now).is_none();
+        let losses = KINDS
+            .into_iter()
+            .filter(is_small)
+            .map(|kind| (self.rule(kind[0]), kind[0].share(counts)));
+        let (count, total) = (counts.rejected, counts.read());
+        let rejected = self
+            .rejected()
+            .is_none()
+            .then(|| (self.rejected_records(), Share { count, total }));
+        let describe = |(rule, Share { count, total }): (Rule, Share)| {
+            let warning = (count > 0).then(|| rule.fault(&format!("{count} of all {} records", total.max(count))));
+            (rule.allowance, warning)
         };
-        let rejected = self.rejected().is_none().then(|| (self.rejected_records(), rejected));
-        let all = losses.map(|loss| (self.rule(loss), loss.share(counts))).chain(rejected);
-        let allowed = &self.deployed.deployment.allow;
-        let others = [
-            (Allowance::Late, self.split_sessions()),
-            (Allowance::Repeated, self.repeated_input()),
-            (Allowance::Repeated, self.stale_sessions()),
-            (Allowance::Idle, self.held_back(now)),
-        ];
-        let others = others.into_iter().filter(|(it, _)| !allowed.contains(it));
-        all.filter(|(rule, share)| share.count > 0 && !allowed.contains(&rule.allowance))
-            .map(|(rule, Share { count, total })| {
-                let detail = format!("{count} of all {} records {}", total.max(count), rule.what);
-                incomplete(rule.code, rule.condition, detail, rule.remedy).allowed_by(rule.allowance)
-            })
-            .chain(others.filter_map(|(allowance, warning)| Some(warning?.allowed_by(allowance))))
-            .collect()
+        losses.chain(rejected).map(describe).collect()
+    }
+
+    fn recent_loss(&self, kind: &[Loss]) -> Option<Fault> {
+        self.loss(kind, "the last ", |loss, task| loss.share(task.tally.recent()))
+    }
+
+    fn earlier_loss(&self, kind: &[Loss], now: Timestamp) -> Option<Fault> {
+        self.loss(kind, "an earlier ", |loss, task| task.tally.worst(loss, now))
+    }
+
+    fn loss(&self, kind: &[Loss], which: &str, of: impl Fn(Loss, &TaskStatus) -> Share) -> Option<Fault> {
+        kind.iter().find_map(|loss| {
+            let rule = self.rule(*loss);
+            Some(rule.fault(&self.share(rule.threshold, which, |task| of(*loss, task))?))
+        })
     }
 
     /// A record that should have extended a closed session begins a new one. The task has forgotten the closed one, so it cannot
     /// count that record as late.
-    fn split_sessions(&self) -> Option<Fault> {
-        let grace_ms = self.operation().grace_ms().unsigned_abs();
-        let is_possible = self.has_sessions() && self.tasks.iter().any(|task| task.tally.behind_ms > grace_ms);
+    pub(super) fn split_sessions(&self) -> Option<Fault> {
+        let is_possible = self.tasks.iter().any(|task| task.tally.may_have_split_sessions);
         (is_possible && self.records().late == 0).then(|| {
             let detail = format!(
                 "A record that comes after the grace period begins a new session if the previous one has closed.{}",
@@ -98,32 +139,6 @@ impl ProcessorStatus {
             Loss::WithoutKey => self.without_key(),
             Loss::RejectedResults => self.rejected_results(),
         }
-    }
-
-    pub(super) fn loss(&self, loss: Loss, now: Timestamp) -> (Allowance, Option<Fault>) {
-        let rule = self.rule(loss);
-        let recent = self.share(rule.threshold, "the last ", |task| loss.share(task.tally.recent()));
-        let is_explained = matches!(loss, Loss::WithoutKey | Loss::RejectedResults) && self.is_rejecting();
-        let fault = match recent {
-            _ if is_explained => None,
-            Some(share) => Some(incomplete(
-                rule.code,
-                rule.condition,
-                format!("{share} {}", rule.what),
-                rule.remedy,
-            )),
-            None => self
-                .share(rule.threshold, "an earlier ", |task| task.tally.worst(loss, now))
-                .map(|share| {
-                    incomplete(
-                        UNCORRECTED,
-                        "has earlier results that are still wrong",
-                        format!("{share} {}", rule.what),
-                        &format!("If that is not done yet: {}", rule.remedy),
-                    )
-                }),
-        };
-        (rule.allowance, fault)
     }
 
     /// Only a transform filters on purpose.

@@ -24,7 +24,7 @@ fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
             since: Timestamp::from_millis(0),
         },
         tasks: (0..partitions).map(task).collect(),
-        repeating_source: None,
+        repeats: Vec::new(),
     }
 }
 
@@ -165,17 +165,17 @@ fn a_fault_for_late_records_says_how_late_they_were() {
 
 #[test]
 fn disorder_beyond_the_grace_period_is_a_warning_for_sessions() {
-    for (behind_ms, counts, expected) in [
-        (40, "{}", &[][..]),
-        (41, "{}", &["may have split sessions"]),
-        (900, r#"{"late":1}"#, &["gets records too late"]),
+    for (may_have_split, counts, expected) in [
+        (false, "{}", &[][..]),
+        (true, "{}", &["may have split sessions"]),
+        (true, r#"{"late":1}"#, &["gets records too late"]),
     ] {
         let mut status = processor(
             1,
             r#""window":{"type":"session","gap_ms":60,"grace_ms":40},"emit":"update""#,
         );
         read(&mut status, 0, 100, counts);
-        status.tasks[0].tally.behind_ms = behind_ms;
+        status.tasks[0].tally.may_have_split_sessions = may_have_split;
         let warnings = status.warnings(Timestamp::from_millis(0));
         assert_eq!(Vec::from_iter(warnings.iter().map(|it| it.condition)), expected);
     }
@@ -339,4 +339,32 @@ fn a_deletion_is_shown_for_a_day() {
     status.tasks[0].tally.deleted_at_ms = Some(5);
     assert_eq!(codes(&status, DAY_MS + 4), ["deleted_unread"]);
     assert!(codes(&status, DAY_MS + 5).is_empty());
+}
+
+#[test]
+fn a_field_name_from_a_record_is_part_of_a_command_only_if_it_is_plain() {
+    for (path, shown) in [
+        ("order.at", "`--time field:order.at`"),
+        ("$(reboot) at", "`--time field:NAME`"),
+    ] {
+        let (mut status, path) = (join(2, ""), path.to_owned());
+        status.tasks[1].tally.unused_time = Some(crate::time_fields::TimeField {
+            path,
+            distance_ms: 5000,
+        });
+        assert!(status.warnings(Timestamp::from_millis(0))[0].remedy.contains(shown));
+    }
+}
+
+#[test]
+fn a_warning_about_clocks_names_the_topic_that_is_behind() {
+    for (skew_ms, behind) in [(9000, "customers"), (-9000, "orders")] {
+        let mut status = join(2, "");
+        status.tasks[1].tally.skew_ms = skew_ms;
+        let detail = &status.warnings(Timestamp::from_millis(0))[0].detail;
+        assert!(
+            detail.starts_with(&format!("Records of {behind} had event times about 9s")),
+            "{detail}"
+        );
+    }
 }

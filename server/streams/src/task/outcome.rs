@@ -10,6 +10,7 @@ use plugin::dead_letter::REKEY_ARRIVAL;
 use plugin::json_field::{JsonFields, split_unit};
 use plugin::operation::TimeSource;
 use plugin::tally::{RecordCounts, SampledKey};
+use plugin::time_fields::TimeField;
 use plugin::{Batch, Header, Keys, Rejection, Row};
 
 use super::operator::Core;
@@ -20,6 +21,12 @@ use crate::definition::Definition;
 use crate::emit::{WINDOW_PARTIAL, window_header_bytes};
 use crate::window::TIME_MS_MAX;
 
+/// A task looks for a time field in its first rows, and then in one row of each interval.
+const FIRST_INSPECTED_ROWS: u64 = 128;
+const INSPECTION_INTERVAL_ROWS: u64 = 4_096;
+/// A row that is further behind has a time that was never set or has the wrong unit. It says nothing about the grace period.
+const DISORDER_MS_MAX: u64 = 30 * 365 * 86_400_000;
+
 #[derive(Clone, Default)]
 pub(super) struct Outcome {
     pub stream_time: Option<Timestamp>,
@@ -27,6 +34,8 @@ pub(super) struct Outcome {
     first_time: Option<Timestamp>,
     /// See [`plugin::tally::Tally::behind_ms`].
     behind_ms: u64,
+    pub may_have_split_sessions: bool,
+    unused_time: Option<TimeField>,
     pub results: Vec<ResultRow>,
     /// Set by [`Outcome::check_results`].
     result_bytes: usize,
@@ -82,8 +91,10 @@ impl Outcome {
                 self.first_time = Some(event_time);
             }
             self.stream_time = Some(event_time);
-        } else if let Some(now) = self.stream_time {
-            self.behind_ms = self.behind_ms.max(now.millis().abs_diff(event_time.millis()));
+        } else if let Some(now) = self.stream_time
+            && let behind_ms @ ..DISORDER_MS_MAX = now.millis().abs_diff(event_time.millis())
+        {
+            self.behind_ms = self.behind_ms.max(behind_ms);
         }
         moves
     }
@@ -175,6 +186,13 @@ impl Core {
         };
         if let Ok(time) = time {
             self.check_time_unit(row, time, outcome.stream_time)?;
+            let number = self.counters.processed + row.index() as u64;
+            if number < FIRST_INSPECTED_ROWS
+                || number.is_multiple_of(INSPECTION_INTERVAL_ROWS)
+                || row.offset() == Offset::ZERO
+            {
+                self.look_for_time_field(row, time, outcome);
+            }
         }
         let reason = match time {
             Err(reason) => reason,
@@ -204,6 +222,16 @@ impl Core {
         };
         outcome.give_up(row, reason);
         Ok(None)
+    }
+
+    #[cold]
+    fn look_for_time_field(&self, row: &Row<'_>, time: Timestamp, outcome: &mut Outcome) {
+        let definition = &self.options.definition;
+        let needs_time = definition.closes_by_time() && !matches!(definition, Definition::Transform);
+        let uses_timestamp = self.options.time == TimeSource::Record && time == row.timestamp();
+        if needs_time && uses_timestamp && self.tally.unused_time.is_none() && outcome.unused_time.is_none() {
+            outcome.unused_time = row.value().and_then(|value| TimeField::find(value, time.millis()));
+        }
     }
 
     /// A rekey keeps no state by key, so its input may have a key in any partition.
@@ -348,6 +376,8 @@ impl Core {
         self.mark_partial(&mut outcome.results);
         self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
         self.tally.behind_ms = self.tally.behind_ms.max(outcome.behind_ms);
+        self.tally.may_have_split_sessions |= outcome.may_have_split_sessions;
+        self.tally.unused_time = self.tally.unused_time.take().or(outcome.unused_time);
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;

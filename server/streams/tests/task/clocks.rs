@@ -220,3 +220,20 @@ fn a_timer_that_stays_due_does_not_keep_the_task_to_itself() {
         "the test takes too long"
     );
 }
+
+#[test]
+fn a_time_that_was_never_set_does_not_count_as_disorder() {
+    let operation = r#"{"window":{"type":"tumbling","size_ms":100,"grace_ms":0},"emit":"final"}"#;
+    let (options, now) = (
+        TaskOptions::of(&serde_json::from_str(operation).unwrap()).unwrap(),
+        1_700_000_000_000,
+    );
+    let mut trial = Trial::new(options, listing(), Timestamp::from_millis(now)).unwrap();
+    trial
+        .push(&rows(0, 0, &[("1", now), ("1", 0), ("1", now - 700)]))
+        .unwrap();
+    assert_eq!(
+        (trial.task().tally().counts.late, trial.task().tally().behind_ms),
+        (2, 700)
+    );
+}

@@ -132,7 +132,7 @@ struct Outcome {
 }
 
 /// Processes the first `live` records as they arrive, and the others `delay_ms` after the last one has.
-fn process(options: &TaskOptions, sent: &[Sent], live: usize, delay_ms: i64) -> Outcome {
+fn run(options: &TaskOptions, sent: &[Sent], live: usize, delay_ms: i64) -> Trial {
     let plugin = match &options.definition {
         Definition::Transform => Plugin::Transform(Box::new(Bursts)),
         definition if definition.emit().is_some() => listing(),
@@ -155,6 +155,11 @@ fn process(options: &TaskOptions, sent: &[Sent], live: usize, delay_ms: i64) -> 
     let backlog = Vec::from_iter(sides.iter().filter(|it| !it.is_empty()).map(|it| fetched(it)));
     trial.push_merged(&Vec::from_iter(&backlog)).unwrap();
     trial.flush().unwrap();
+    trial
+}
+
+fn process(options: &TaskOptions, sent: &[Sent], live: usize, delay_ms: i64) -> Outcome {
+    let mut trial = run(options, sent, live, delay_ms);
     let output = trial.take();
     let mut dead_letters = Vec::from_iter(output.dead_letters.iter().filter_map(|it| match it.source {
         DeadLetterSource::Row(offset) => Some((it.input, offset.get())),
@@ -215,12 +220,12 @@ fn in_a_load_of_old_events_a_row_from_a_fast_clock_does_not_wait_for_the_whole_t
     assert_eq!(crate::clocks::values(&mut trial), ["[1,7]", "[2,7]"]);
 }
 
-/// One record a second on each side, for a minute. `time` gives the event time from the input and the arrival.
-fn misordered(time: impl Fn(u32, i64) -> i64, live: usize) -> u64 {
-    let join = r#"{"join":{"type":"stream-table","with":"t","kind":"left"}}"#;
-    let options = TaskOptions::of(&serde_json::from_str(join).unwrap()).unwrap();
+/// 120 records that alternate between the sides. `time` gives the event time from the input and the arrival.
+fn joined(join: &str, step_ms: i64, time: impl Fn(u32, i64) -> i64, live: usize) -> plugin::tally::Tally {
+    let join = format!(r#"{{"join":{{"with":"t","kind":"left",{join}}}}}"#);
+    let options = TaskOptions::of(&serde_json::from_str(&join).unwrap()).unwrap();
     let record = |number: i64| {
-        let (input, at) = ((number % 2) as u32, START_MS + number * 500);
+        let (input, at) = ((number % 2) as u32, START_MS + number * step_ms);
         let (offset, key, value, time) = (number / 2, Some("a"), Some("1".to_owned()), time(input, at));
         (
             Record {
@@ -233,9 +238,46 @@ fn misordered(time: impl Fn(u32, i64) -> i64, live: usize) -> u64 {
             at,
         )
     };
-    process(&options, &Vec::from_iter((0..120).map(record)), live, HOUR_MS)
-        .counts
-        .misordered
+    run(&options, &Vec::from_iter((0..120).map(record)), live, HOUR_MS)
+        .task()
+        .tally()
+        .clone()
+}
+
+fn misordered(time: impl Fn(u32, i64) -> i64, live: usize) -> u64 {
+    joined(r#""type":"stream-table""#, 500, time, live).counts.misordered
+}
+
+#[test]
+fn each_join_of_a_stream_measures_how_far_its_clocks_differ() {
+    for join in [
+        r#""type":"stream-table""#,
+        r#""type":"stream-table","history_ms":600000,"grace_ms":60000"#,
+        r#""type":"stream-stream","before_ms":900,"after_ms":900,"grace_ms":60000"#,
+    ] {
+        for (step_ms, live) in [(130, 0), (130, 120), (7_130, 0)] {
+            let skew_ms = |time: &dyn Fn(u32, i64) -> i64| joined(join, step_ms, time, live).skew_ms;
+            for slow_ms in [500, 1_500, 20_000, HOUR_MS, -20_000] {
+                for (side, sign) in [(0, -1), (1, 1)] {
+                    let found_ms = sign * skew_ms(&|input, at| at - slow_ms * i64::from(input == side));
+                    assert!(
+                        found_ms != 0 && (found_ms - slow_ms).abs() < 1_000,
+                        "{found_ms} for {slow_ms} on side {side} of {join}, {step_ms} ms apart"
+                    );
+                }
+            }
+            assert_eq!(
+                skew_ms(&|input, at| at - HOUR_MS - 100 * i64::from(input)),
+                0,
+                "equal clocks"
+            );
+            assert_eq!(
+                skew_ms(&|input, at| (at - START_MS) * 50 + HOUR_MS * i64::from(input)),
+                0,
+                "old records"
+            );
+        }
+    }
 }
 
 #[test]

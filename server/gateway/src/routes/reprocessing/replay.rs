@@ -18,7 +18,6 @@ use crate::dead_letters::redrive::dismiss_inherited;
 use crate::deployments::{Writer, await_start, delete_changelog, prepare_topics};
 use crate::fields::{optional, parsed, required};
 use crate::gateway::Gateway;
-use crate::log_bounds::has_records;
 use crate::problem::{Document, Problem};
 use crate::routes::parameters::{Caller, NamedProcessor};
 use crate::routes::processors::{Processor, check, find_primary};
@@ -84,13 +83,6 @@ pub(crate) async fn replay(
     // Whatever can refuse the request comes before the state is discarded.
     check(&gateway, &name, &next).await?;
     prepare_topics(&writer, &name, &next, false).await?;
-    next.is_output_repeated = next.output == current.output
-        && match from {
-            From::Latest => current.is_output_repeated,
-            _ => has_records(&gateway.client, &context, &next.output)
-                .await
-                .unwrap_or(true),
-        };
 
     writer.write_processor(&name, Some(&paused)).await?;
     writer.confirm_turn().await?;
@@ -99,7 +91,7 @@ pub(crate) async fn replay(
         dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
     }
     next.first_partitions = prepare_topics(&writer, &name, &next, false).await?;
-    writer.write_processor(&name, Some(&next)).await?;
+    writer.change_processor(&name, Some(&next), true).await?;
     await_start(&writer, &name).await;
     Ok(Json(Processor::show(&gateway, &name, &next)))
 }

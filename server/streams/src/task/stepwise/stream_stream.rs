@@ -66,6 +66,7 @@ impl StreamStream {
 
 impl Pattern for StreamStream {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
+        call.core.note_delay(event);
         let (input, time, now) = (event.row.input(), event.time, call.observe(event));
         let Some(value) = call.value(event) else { return Ok(()) };
         let (own, (behind_ms, ahead_ms)) = (Side { value, time }, self.reach_ms(input));

@@ -40,6 +40,13 @@ impl StreamTable {
         self.history_ms.map(|history_ms| Versions { history_ms })
     }
 
+    /// A history gives the same results whatever the order of arrival.
+    fn delay_ms(&self, input: usize, call: &Call<'_>) -> Option<i64> {
+        call.core.delays[input]
+            .steady_ms()
+            .filter(|_| self.history_ms.is_none())
+    }
+
     fn on_table_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
         let Some(key) = call.key(event) else { return Ok(()) };
         let entry = Key::new(Table::Right).bytes(key);
@@ -52,7 +59,7 @@ impl StreamTable {
         if call.outcome.unused.late == late {
             // With a slow clock, the stream's rows from this time on arrived after this row.
             let arrival = call.core.arrival_at(1, event.row.offset());
-            let later = arrival.zip(call.core.delays[0].steady_ms);
+            let later = arrival.zip(self.delay_ms(0, call));
             let later = later.map_or(i64::MAX, |(arrival, delay_ms)| {
                 arrival.millis() - delay_ms + DELAY_ERROR_MS
             });
@@ -84,8 +91,8 @@ impl StreamTable {
             call.core.recent_lookups.note(key, time);
         }
         // With a slow clock, the table's rows from this time on arrived after this row.
-        let later = call.core.delays[1]
-            .steady_ms
+        let later = self
+            .delay_ms(1, call)
             .map(|delay_ms| arrival_ms.saturating_add(DELAY_ERROR_MS - delay_ms));
         let is_newer = |it: &Side| time.min(later.unwrap_or(time)) < it.time && it.time <= arrival_ms;
         call.outcome.unused.misordered += u64::from(found.as_ref().is_some_and(is_newer));
@@ -108,12 +115,7 @@ impl StreamTable {
 
 impl Pattern for StreamTable {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
-        // A history gives the same results whatever the order of arrival.
-        if let Some(arrival) = call.core.arrival_at(event.row.input(), event.row.offset())
-            && self.history_ms.is_none()
-        {
-            call.core.delays[event.row.input() as usize].note(event.time, arrival.millis());
-        }
+        call.core.note_delay(event);
         if event.row.input() == 1 {
             return self.on_table_row(event, call);
         }

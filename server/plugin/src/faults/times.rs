@@ -1,0 +1,95 @@
+//! Finds event times that are probably not the intended ones.
+
+use std::ops::Range;
+
+use super::{Fault, incomplete, rounded_up};
+use crate::json_field::split_unit;
+use crate::operation::TimeSource;
+use crate::running::ProcessorStatus;
+use crate::tally::DAY_MS;
+
+/// Seconds that are read as milliseconds are below this.
+const FIRST_YEAR_MS: i64 = 365 * DAY_MS;
+/// The Unix seconds of the years 2001 to 2096.
+const RECENT_SECONDS: Range<i64> = 1_000_000_000..4_000_000_000;
+/// Times of this century that are written as year, month, day, hour and minute.
+const DATES_AS_DIGITS: Range<i64> = 200_001_010_000..210_000_000_000;
+
+impl ProcessorStatus {
+    pub(super) fn unclear_time_unit(&self) -> Option<Fault> {
+        let is_in = |range: Range<i64>| {
+            let mut times = self.tasks.iter().filter_map(|task| task.stream_time);
+            times.any(|time| range.contains(&time.millis()))
+        };
+        let (detail, remedy) = match &self.operation().time {
+            TimeSource::Record if self.operation().window.is_some() && is_in(RECENT_SECONDS) => (
+                "The records' timestamps are in early 1970. They are probably seconds, and must be milliseconds.".to_owned(),
+                "Correct the producer, or take the time from a field with `--time field:NAME`. Then replay the processor.".to_owned(),
+            ),
+            TimeSource::Field(name) if split_unit(name).is_none() && is_in(0..FIRST_YEAR_MS) => (
+                format!("The numbers in field {name:?} are read as milliseconds, so the event times are in 1970."),
+                format!(
+                    "If they are seconds, deploy with `--time field:{name}:s` and replay the processor. Otherwise deploy with \
+                     `--time field:{name}:ms`."
+                ),
+            ),
+            TimeSource::Field(name) if split_unit(name).is_none() && is_in(DATES_AS_DIGITS) => (
+                format!("The numbers in field {name:?} look like dates, such as 202612280700, and are read as milliseconds."),
+                format!("Write Unix times or RFC 3339 times. If the year 1976 is right, deploy with `--time field:{name}:ms`."),
+            ),
+            _ => return None,
+        };
+        Some(incomplete(
+            "unclear_time_unit",
+            "may misread its event times",
+            detail,
+            &remedy,
+        ))
+    }
+
+    /// The field may be a birthday, so this is only a warning. It stays after `time` is corrected, until a replay.
+    pub(super) fn unused_time_field(&self) -> Option<Fault> {
+        let field = self.tasks.iter().find_map(|task| task.tally.unused_time.as_ref())?;
+        let (path, distance) = (&field.path, rounded_up(field.distance_ms));
+        // The name comes from a record, and people paste the remedy into a shell.
+        let is_plain = path.chars().all(|it| it.is_alphanumeric() || "._-@".contains(it));
+        let remedy = match self.operation().time {
+            TimeSource::Record => format!(
+                "If the field is the time of the event, deploy with `--time field:{}`, and replay the processor with a new \
+                 `--output-topic`.",
+                if is_plain { path } else { "NAME" }
+            ),
+            _ => "Its `time` has changed since. To correct the earlier results, replay it with a new `--output-topic`."
+                .to_owned(),
+        };
+        let detail = format!(
+            "It has used the records' timestamps. A record has another time in its field {path:?}, {distance} from its timestamp."
+        );
+        Some(incomplete(
+            "unused_time_field",
+            "may use the wrong event time",
+            detail,
+            &remedy,
+        ))
+    }
+
+    /// A slow clock looks the same as a slow delivery, so this is only a warning.
+    pub(super) fn clock_skew(&self) -> Option<Fault> {
+        let skews = self.tasks.iter().map(|task| task.tally.skew_ms).filter(|it| *it != 0);
+        let skew_ms = skews.max_by_key(|it| it.unsigned_abs())?;
+        let [behind, ahead] = [skew_ms > 0, skew_ms < 0].map(|it| self.deployed.deployment.input_at(it.into()));
+        let detail = format!(
+            "Records of {behind} had event times about {} before those of {ahead} that arrived at the same moment. If a \
+             producer's clock is wrong, records have met the wrong partners.",
+            rounded_up(skew_ms.unsigned_abs())
+        );
+        let remedy =
+            "Correct that clock, or use `--time append`. A topic that is merely delivered later needs no correction.";
+        Some(incomplete(
+            "clock_skew",
+            "joins topics whose clocks may differ",
+            detail,
+            remedy,
+        ))
+    }
+}

@@ -1,0 +1,184 @@
+//! Tracks the topics that hold the results of two runs, and the processors that read both.
+//!
+//! ```text
+//! orders ──► rekey (replayed) ──► by-shop ──► count ──► totals ──► table
+//!                                 has each record twice  is too high
+//! ```
+//! The finding belongs to the topic, so it outlasts the processor that caused it. It ends for a reader that starts again after
+//! the earlier results, and for all when the topic is deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{TopicId, TopicName};
+use serde::{Deserialize, Serialize};
+
+use crate::deployment::{Deployment, From, ProcessorName};
+use crate::running::Deployed;
+use crate::string_encoded::{text, texts};
+
+/// What earlier runs have left in a topic.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct OutputHistory {
+    /// A processor has written to the topic, and was then deleted, replayed or given another output.
+    pub has_earlier_run: bool,
+    pub repeats: Option<Repeats>,
+}
+
+/// The record in the deployments topic. A topic that is created again under the same name has no history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredHistory {
+    #[serde(with = "text")]
+    pub topic_id: TopicId,
+    #[serde(flatten)]
+    pub history: OutputHistory,
+}
+
+/// A topic holds repeated records, or results that were computed from them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repeats {
+    /// The processor that started over.
+    #[serde(with = "text")]
+    pub processor: ProcessorName,
+    /// Its output: this topic, or one upstream.
+    #[serde(with = "text")]
+    pub origin: TopicName,
+    /// False if the earlier records may have come from an ordinary producer.
+    pub is_certain: bool,
+    /// By partition: where the earlier records end. `None` if that is unknown, as it is downstream.
+    pub ends: Option<Vec<i64>>,
+    /// The processors that started after the earlier records.
+    #[serde(with = "texts")]
+    pub unaffected: Vec<ProcessorName>,
+}
+
+/// The offsets of a topic, by partition, when a processor starts without a state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicOffsets {
+    /// Where the processor starts in an input. The log start offsets in an output.
+    pub starts: Vec<i64>,
+    pub ends: Vec<i64>,
+}
+
+/// A deployment, replay or deletion that is about to be stored.
+pub struct Change<'a> {
+    pub name: &'a ProcessorName,
+    /// `None` for a deletion.
+    pub next: Option<&'a Deployment>,
+    /// Present if the processor starts without a state. A topic whose offsets are unknown is missing, and counts as filled.
+    pub fresh_start: Option<BTreeMap<TopicName, TopicOffsets>>,
+}
+
+pub type Histories = BTreeMap<TopicName, OutputHistory>;
+
+impl OutputHistory {
+    #[must_use]
+    pub fn repeats_for(&self, processor: &ProcessorName) -> Option<&Repeats> {
+        self.repeats.as_ref().filter(|it| !it.unaffected.contains(processor))
+    }
+}
+
+impl TopicOffsets {
+    /// Partitions that were added later have no earlier records.
+    fn starts_after(&self, ends: &[i64]) -> bool {
+        self.starts.iter().zip(ends).all(|(start, end)| start >= end)
+    }
+}
+
+impl Change<'_> {
+    /// `deployed` are the processors before the change.
+    pub fn apply(&self, histories: &mut Histories, deployed: &[Deployed]) {
+        let (own, others): (Vec<_>, Vec<_>) = deployed.iter().partition(|it| it.name == *self.name);
+        let current = own.first().map(|it| &*it.deployment);
+        let continues_in = |topic: &TopicName| {
+            let writes = |it: Option<&Deployment>| it.is_some_and(|it| it.writes_to(topic));
+            self.fresh_start.is_none() && writes(current) && writes(self.next)
+        };
+        for (_, topic) in current.into_iter().flat_map(Deployment::written_topics) {
+            if !continues_in(topic) {
+                histories.entry(topic.clone()).or_default().has_earlier_run = true;
+            }
+        }
+        let Some(next) = self.next else { return };
+        if let Some(offsets) = &self.fresh_start {
+            self.start_reading(next, offsets, histories);
+        }
+        let mut inputs = next.inputs().filter_map(|it| histories.get(it));
+        let inherited = inputs.find_map(|it| it.repeats_for(self.name)).map(downstream);
+        let outputs = next.written_topics().map(|(_, topic)| topic.clone());
+        let dead_letters = self.fresh_start.as_ref().map(|_| self.name.dead_letter_topic());
+        for topic in outputs.filter(|it| !continues_in(it)).chain(dead_letters) {
+            let own = || self.own_repeats(next, &topic, histories, &others);
+            if let Some(repeats) = inherited.clone().or_else(own) {
+                spread(topic, repeats, histories, &others);
+            }
+        }
+    }
+
+    fn start_reading(&self, next: &Deployment, offsets: &BTreeMap<TopicName, TopicOffsets>, histories: &mut Histories) {
+        for (input, from) in next.input_starts() {
+            if let Some(repeats) = histories.get_mut(input).and_then(|it| it.repeats.as_mut()) {
+                let known = offsets.get(input).zip(repeats.ends.as_ref());
+                repeats.unaffected.retain(|it| it != self.name);
+                if from == From::Latest || known.is_some_and(|(offsets, ends)| offsets.starts_after(ends)) {
+                    repeats.unaffected.push(self.name.clone());
+                }
+            }
+        }
+    }
+
+    fn own_repeats(
+        &self,
+        next: &Deployment,
+        topic: &TopicName,
+        histories: &Histories,
+        others: &[&Deployed],
+    ) -> Option<Repeats> {
+        let offsets = self.fresh_start.as_ref()?.get(topic);
+        let has_earlier_run = histories.get(topic).is_some_and(|it| it.has_earlier_run);
+        let writers = Vec::from_iter(others.iter().filter(|it| it.deployment.writes_to(topic)));
+        // Several processors may merge different inputs into one topic.
+        let is_merge = !writers.is_empty() && writers.iter().all(|it| it.deployment.input != next.input);
+        let was_never_written = offsets.is_some_and(|it| it.ends.iter().all(|end| *end == 0));
+        if next.from == From::Latest || was_never_written || (is_merge && !has_earlier_run) {
+            return None;
+        }
+        // Deleted records still matter to the readers that have had them.
+        let is_empty = offsets.is_some_and(|it| it.starts_after(&it.ends));
+        Some(Repeats {
+            processor: self.name.clone(),
+            origin: topic.clone(),
+            is_certain: has_earlier_run && offsets.is_some(),
+            ends: offsets.map(|it| it.ends.clone()),
+            unaffected: Vec::from_iter(is_empty.then(|| self.name.clone())),
+        })
+    }
+}
+
+fn downstream(repeats: &Repeats) -> Repeats {
+    Repeats {
+        ends: None,
+        unaffected: Vec::new(),
+        ..repeats.clone()
+    }
+}
+
+/// Marks a topic, and all topics that its records reach through `processors`.
+fn spread(first: TopicName, repeats: Repeats, histories: &mut Histories, processors: &[&Deployed]) {
+    let (mut seen, mut waiting) = (BTreeSet::from([first.clone()]), vec![(first, repeats)]);
+    while let Some((topic, mut repeats)) = waiting.pop() {
+        let readers = processors
+            .iter()
+            .filter(|it| it.deployment.inputs().any(|input| *input == topic));
+        for (_, output) in readers.flat_map(|it| it.deployment.written_topics()) {
+            if seen.insert(output.clone()) {
+                waiting.push((output.clone(), downstream(&repeats)));
+            }
+        }
+        let known = &mut histories.entry(topic).or_default().repeats;
+        repeats.is_certain |= known.as_ref().is_some_and(|it| it.is_certain);
+        *known = Some(repeats);
+    }
+}
+
+#[cfg(test)]
+mod tests;

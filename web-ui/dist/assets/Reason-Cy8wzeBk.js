@@ -1,1 +1,0 @@
-import{gn as e}from"./shared-C_N2TgUJ.js";import{s as t,t as n}from"./describe-CN0-zhrM.js";function r({text:r}){let[i]=e();return t(n(r),i)}export{r as t};
