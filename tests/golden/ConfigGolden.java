@@ -1,5 +1,5 @@
 // Prints a running Apache Kafka node's responses to DescribeConfigs and IncrementalAlterConfigs, in the format of the
-// golden files in server/metadata/golden:
+// golden files in server/config/golden:
 //
 //     java -cp 'LIB/*' ConfigGolden.java describe 127.0.0.1:PORT DIR
 //     java -cp 'LIB/*' ConfigGolden.java alter 127.0.0.1:PORT DIR

@@ -3,7 +3,7 @@
 //
 //     java -cp 'LIB/*' StaticConfigs.java < CASES
 //
-// `cut -f1` of server/metadata/golden/static_configs.txt gives the cases.
+// `cut -f1` of server/config/golden/static_configs.txt gives the cases.
 
 import java.io.BufferedReader;
 import java.io.InputStreamReader;

@@ -28,6 +28,6 @@ fn with_tables(page: &str) -> anyhow::Result<String> {
     let (_, after) = rest
         .split_once(END)
         .with_context(|| format!("{PAGE} has no line {END}"))?;
-    let tables = metadata::config_keys::compatibility_table();
+    let tables = config::compatibility_table();
     Ok(format!("{before}{BEGIN}\n{}\n\n{END}{after}", tables.trim()))
 }

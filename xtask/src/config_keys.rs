@@ -1,5 +1,5 @@
 //! `cargo xtask config-keys [--jars DIR]`: reads the configuration keys from Kafka's classes and prints the differences
-//! from the golden file in `server/metadata`.
+//! from the golden file in `server/config`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, bail, ensure};
 
-const FACTS: &str = "server/metadata/golden/config_keys.tsv";
+const FACTS: &str = "server/config/golden/config_keys.tsv";
 const PROGRAM: &str = "tests/golden/ConfigKeys.java";
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {

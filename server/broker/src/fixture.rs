@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::config_keys::{BrokerSettings, ServerProperties, Setting};
+use config::{BrokerSettings, ServerProperties, Setting};
 use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicId, TopicName, Uuid};
 use protocol::Request;
 use replication::{PartitionState, Replica};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use metadata::config_keys::BrokerSettings;
+use config::BrokerSettings;
 use model::{PartitionIndex, TopicId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -255,7 +255,7 @@ async fn on_pool(broker: &Arc<Broker>, work: impl FnOnce(&Arc<Broker>) + Send + 
 
 #[cfg(test)]
 mod tests {
-    use metadata::config_keys::ServerProperties;
+    use config::ServerProperties;
 
     use super::*;
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::config_keys::Address;
+use config::Address;
 use metadata::image::TopicImage;
 use metadata::{Image, mark_millstream_broker};
 use model::{ErrorCode, Uuid};

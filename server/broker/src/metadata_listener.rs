@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use config::{BrokerSettings, TopicSettings};
 use metadata::Delta;
-use metadata::config_keys::{BrokerSettings, TopicSettings};
 use metadata::image::{ConfigResource, ConfigResourceType, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
 use model::{BrokerId, Gather, PartitionIndex, TopicPartition, Uuid};
 use replication::{PartitionKey, PartitionState};

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use metadata::config_keys::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
+use config::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
 use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
 use protocol::Text;

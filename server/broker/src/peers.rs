@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use metadata::config_keys::Address;
+use config::Address;
 use model::{BrokerId, ErrorCode};
 use network::{CallError, Peer};
 use protocol::messages::fetch_request::FetchRequest;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use config::{AckDurability, BrokerSettings, CompressionType, ProduceValidation, TopicSettings};
 use coordinator::group::GroupConfig;
-use metadata::config_keys::{AckDurability, BrokerSettings, CompressionType, ProduceValidation, TopicSettings};
 use model::record_batch::{self, Compression, DecompressionLimit};
 use model::{PartitionIndex, TopicId};
 use storage::compaction::CompactionOptions;
@@ -43,8 +43,8 @@ pub(crate) fn log_options(topic: &TopicSettings, broker: &BrokerSettings, jitter
         },
         max_message_bytes: topic.max_message_bytes as usize,
         timestamp_type: match topic.timestamp_type {
-            metadata::config_keys::TimestampType::CreateTime => record_batch::TimestampType::CreateTime,
-            metadata::config_keys::TimestampType::LogAppendTime => record_batch::TimestampType::LogAppendTime,
+            config::TimestampType::CreateTime => record_batch::TimestampType::CreateTime,
+            config::TimestampType::LogAppendTime => record_batch::TimestampType::LogAppendTime,
         },
         timestamp_before_max_ms: topic.timestamp_before_max.map_or(i64::MAX, millis),
         timestamp_after_max_ms: topic.timestamp_after_max.map_or(i64::MAX, millis),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use metadata::config_keys::Configs;
+use config::Configs;
 use metadata::image::{BrokerRegistration, Image, PartitionImage};
 use model::{BrokerId, Gather};
 use protocol::Text;

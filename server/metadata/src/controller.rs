@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use config::Configs;
 use model::{BrokerId, ControllerEpoch, ErrorCode, Monotonic, Offset, Timestamp, Uuid};
 use protocol::internal_records::metadata::MetadataRecord;
 
-use crate::config_keys::Configs;
 use crate::delta::{Delta, Replay};
 use crate::image::{BrokerRegistration, Image, ReplayError};
 use crate::{MetadataVersion, RecordError, SealedRecord, seal};

@@ -13,7 +13,6 @@
 //! This crate performs no I/O. A record that cannot be replayed stops the node, because its state would diverge from
 //! that of other nodes.
 
-pub mod config_keys;
 pub mod controller;
 pub mod delta;
 mod forwarding;

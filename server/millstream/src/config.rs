@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use metadata::Image;
-use metadata::config_keys::{
+use config::{
     BrokerSettings, ConfigError, Configs, DEFAULT_LOG_DIRECTORY, Scope, ServerProperties, Setting, decode_text, lookup,
 };
+use metadata::Image;
 use metadata::image::ConfigResource;
 use storage::log_directory::META_PROPERTIES;
 use tracing::warn;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use metadata::config_keys::{BrokerConfigs, BrokerSettings, Configs, ConnectionSettings};
+use config::{BrokerConfigs, BrokerSettings, Configs, ConnectionSettings};
 use metadata::image::{ConfigResource, ConfigResourceType};
 use model::BrokerId;
 use network::{Admission, ConnectionQuotas};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use broker::LogDisk;
-use metadata::config_keys::BrokerSettings;
+use config::BrokerSettings;
 use model::{BrokerId, Uuid};
 use storage::disk::is_out_of_files;
 use storage::log_directory::{DirectoryError, META_PROPERTIES, MetaProperties, MetaPropertiesError};
@@ -253,7 +253,7 @@ pub(crate) fn draw() -> anyhow::Result<Uuid> {
 
 #[cfg(test)]
 mod tests {
-    use metadata::config_keys::{ServerProperties, Setting};
+    use config::{ServerProperties, Setting};
     use storage::log_directory;
 
     use super::*;

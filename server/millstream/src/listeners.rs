@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use broker::Advertised;
+use config::{Address, BrokerSettings, ConnectionSettings, Endpoint, Listener as Setting, SecurityProtocol};
 use gateway::AllowedHosts;
-use metadata::config_keys::{
-    Address, BrokerSettings, ConnectionSettings, Endpoint, Listener as Setting, SecurityProtocol,
-};
 use network::{ConnectionLimits, Listener, ListenerLimits, ListenerMetrics, SocketOptions};
 use rustix::system::uname;
 use tokio::net::TcpListener;

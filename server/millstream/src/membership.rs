@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use broker::Advertised;
-use metadata::config_keys::{Address, BrokerSettings};
+use config::{Address, BrokerSettings};
 use metadata::image::ConfigResourceType;
 use model::BrokerId;
 use network::{Listener, Pool};

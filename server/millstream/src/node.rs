@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use broker::{Advertised, LogDisk};
-use metadata::config_keys::{Address, BrokerSettings, Configs, QuorumSettings};
+use config::{Address, BrokerSettings, Configs, QuorumSettings};
 use metadata::image::Endpoint;
 use metadata::{ControllerOptions, Entropy};
 use model::{Timestamp, Uuid};

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use metadata::config_keys::ReplicationSettings;
+use config::ReplicationSettings;
 use model::{BrokerId, ErrorCode, Monotonic, PartitionIndex};
 use protocol::messages::fetch_request::{FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 use protocol::messages::fetch_response::FetchResponse;

@@ -5,14 +5,15 @@
 
 use std::path::Path;
 
-use metadata::config_keys::{KeySupport, Scope, all};
+use config::{KeySupport, Scope, all};
 
 use crate::root;
 
-const PARSERS: &str = "server/metadata/src/config_keys";
-const TABLE: &str = "server/metadata/src/config_keys/keys";
-const USERS: [&str; 5] = [
+const PARSERS: &str = "server/config/src";
+const TABLE: &str = "server/config/src/keys";
+const USERS: [&str; 6] = [
     "server/broker/src",
+    "server/config/src",
     "server/quorum/src",
     "server/replication/src",
     "server/millstream/src",

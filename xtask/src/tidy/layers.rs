@@ -43,8 +43,9 @@ const LAYERS: &[Layer] = &[
     deterministic("plugin", &["model"]),
     deterministic("storage", &["model", "protocol"]),
     deterministic("raft", &["model", "protocol"]),
-    deterministic("metadata", &["model", "protocol"]),
-    deterministic("replication", &["model", "protocol", "storage", "metadata"]),
+    deterministic("config", &["model"]),
+    deterministic("metadata", &["model", "protocol", "config"]),
+    deterministic("replication", &["model", "protocol", "storage", "config", "metadata"]),
     deterministic("coordinator", &["model", "protocol", "metadata"]),
     deterministic("streams", &["model", "plugin"]),
     shell("schema-attributes", &[]),
@@ -59,6 +60,7 @@ const LAYERS: &[Layer] = &[
             "plugin",
             "storage",
             "replication",
+            "config",
             "metadata",
             "coordinator",
             "streams",
@@ -68,7 +70,7 @@ const LAYERS: &[Layer] = &[
     ),
     shell(
         "quorum",
-        &["model", "protocol", "storage", "raft", "metadata", "network"],
+        &["model", "protocol", "storage", "raft", "config", "metadata", "network"],
     ),
     shell("registry", &["model", "client"]),
     shell(

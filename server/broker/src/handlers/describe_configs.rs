@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use client::admin::ConfigHints;
-use metadata::config_keys::{Check, ConfigEntry, Configs, Described, KeySupport, Scope, describe, lookup};
+use config::{Check, ConfigEntry, Configs, Described, KeySupport, Scope, describe, lookup};
 use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{ErrorCode, TopicName};
 use network::Answer;

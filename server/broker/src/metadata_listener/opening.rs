@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use metadata::config_keys::TopicSettings;
+use config::TopicSettings;
 use metadata::image::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
 use model::{LeaderEpoch, PartitionIndex, TopicPartition};
 use replication::Replica;

@@ -1,6 +1,7 @@
 //! Resolves configuration for the controller. Dynamic values from the metadata log override the node's static values.
 
-use crate::config_keys::{BrokerConfigs, Configs};
+use config::{BrokerConfigs, Configs};
+
 use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
 
 use super::Controller;

@@ -3,6 +3,7 @@
 //! Each resource changes atomically. Lists support append and subtract. While eligible leader replicas are enabled,
 //! `min.insync.replicas` must stay set for the cluster and cannot be set per broker (KIP-966).
 
+use config::{Change, Operation, Target, alter};
 use model::ErrorCode;
 use protocol::Text;
 use protocol::internal_records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
@@ -13,7 +14,6 @@ use protocol::messages::incremental_alter_configs_response::{
 
 use super::internal_topics::check_cleanup_policy;
 use super::{Controller, Outcome, Refusal, check_batch, duplicates};
-use crate::config_keys::{Change, Operation, Target, alter};
 use crate::image::{ConfigResource, ConfigResourceType, wire_ids};
 
 const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";

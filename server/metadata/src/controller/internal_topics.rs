@@ -5,13 +5,13 @@
 //!
 //! Unless the operator sets its replication factor, an internal topic has a replica on each broker, up to three.
 
+use config::{BrokerConfigs, Configs};
 use model::ErrorCode;
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
 use super::configs::config_record;
 use super::{Controller, Refusal};
-use crate::config_keys::{BrokerConfigs, Configs};
 use crate::image::{ConfigResource, ConfigResourceType, Image, TopicImage};
 
 const CLEANUP_POLICY: &str = "cleanup.policy";

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use config::{BrokerConfigs, Configs};
 use model::{BrokerId, Monotonic, PartitionIndex, TopicId};
 use protocol::internal_records::metadata::MetadataRecord;
 
 use super::internal_topics::is_internal_topic;
 use super::partition_change::PartitionChange;
 use super::{Controller, Entropy, OpContext};
-use crate::config_keys::{BrokerConfigs, Configs};
 use crate::image::CORDONED_DIRECTORIES;
 use crate::image::{Image, TopicImage};
 use crate::placement::Growth;

@@ -1,5 +1,6 @@
 //! The test harness: a controller whose records are appended and replayed immediately.
 
+use config::ServerProperties;
 use model::PartitionIndex;
 use protocol::Text;
 use protocol::internal_records::metadata::{ConfigRecord, NoOpRecord};
@@ -10,7 +11,6 @@ use protocol::messages::controller_registration_request::ControllerRegistrationR
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
 use super::*;
-use crate::config_keys::ServerProperties;
 use crate::image::{ConfigResource, FeaturesImage, PartitionImage};
 
 mod brokers;

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use config::{ConfigEntry, Configs, Described, check_topic, describe};
 use model::{BrokerId, ErrorCode, TopicName, TopicNameError};
 use protocol::internal_records::metadata::{ConfigRecord, MetadataRecord, TopicRecord};
 use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
@@ -12,7 +13,6 @@ use protocol::messages::create_topics_response::{CreatableTopicConfigs, Creatabl
 
 use super::partition_creation::placed;
 use super::{Controller, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
-use crate::config_keys::{ConfigEntry, Configs, Described, check_topic, describe};
 use crate::image::ConfigResourceType;
 use crate::placement::UsableBroker;
 

@@ -7,7 +7,7 @@ use broker::Clock;
 use clap::Args;
 use cli::options::ConfirmArgs;
 use cli::output::{counted, print_line};
-use metadata::config_keys::Address;
+use config::Address;
 use model::rfc3339;
 use quorum::Survivor;
 use raft::{ReplicaKey, Voter};

@@ -11,7 +11,7 @@
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
-use metadata::config_keys::{Configs, DEFAULT_LOG_DIRECTORY, KeySupport, Scope, Setting, decode_text, lookup};
+use config::{Configs, DEFAULT_LOG_DIRECTORY, KeySupport, Scope, Setting, decode_text, lookup};
 use tracing::warn;
 
 use super::{holds_data, read_bounded, read_properties};
@@ -168,7 +168,7 @@ fn check_allowed(path: &Path, allowed: Option<&str>) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use metadata::config_keys::ServerProperties;
+    use config::ServerProperties;
 
     use super::*;
 

@@ -9,8 +9,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
+use config::BrokerSettings;
 use gateway::{AllowedHosts, Build, GatewayParts, Limits, ProbeParts, Readiness, Server};
-use metadata::config_keys::BrokerSettings;
 use network::ListenerMetrics;
 use quorum::ControllerHandle;
 use tokio::net::TcpListener;

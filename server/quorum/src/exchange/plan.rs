@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use config::{KeySupport, Scope, lookup};
 use metadata::MetadataVersion;
-use metadata::config_keys::{KeySupport, Scope, lookup};
 use metadata::image::{ConfigResource, ConfigResourceType, Image};
 use model::{BrokerId, ControllerEpoch, DirectoryId, LeaderEpoch, TopicPartition, Uuid};
 use protocol::internal_records::metadata::MetadataRecord;

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use metadata::config_keys::{BrokerConfigs, ConfigEntry, Configs, Described, describe};
+use config::{BrokerConfigs, ConfigEntry, Configs, Described, describe};
 use metadata::image::{ConfigResource, ConfigResourceType};
 use metadata::{ControllerOptions, Image};
 use model::ErrorCode;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, Client, FetchLimits, ProduceRecord, Producer, ProducerOptions, Start};
+use config::{BrokerSettings, ServerProperties, Setting};
 use metadata::Replay;
-use metadata::config_keys::{BrokerSettings, ServerProperties, Setting};
 use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition, Uuid};
 use plugin::builtin::{Aggregate, JsonAggregate};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 use cli::output::tell;
-use metadata::config_keys::ServerProperties;
+use config::ServerProperties;
 use quorum::exchange::{Direction, ExtraFile, LOG_FOLDER};
 
 use super::exchange::{ExchangeArgs, target_directory};

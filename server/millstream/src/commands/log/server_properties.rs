@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use metadata::config_keys::ServerProperties;
+use config::ServerProperties;
 use metadata::image::Endpoint;
 use quorum::exchange::Plan;
 use raft::VoterEndpoint;

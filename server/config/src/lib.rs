@@ -1,7 +1,7 @@
 //! The typed table of all configuration keys, and the code that parses, describes and alters their values.
 //!
 //! Keys, types, defaults and checks match Apache Kafka 4.4.0. Millstream's own keys begin with `millstream.`. This
-//! module turns strings from a properties file, the environment or the metadata log into typed settings. Other modules
+//! crate turns strings from a properties file, the environment or the metadata log into typed settings. Other crates
 //! use these settings and do not look up keys by name.
 
 mod alter;

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 /// Changes and Apache Kafka 4.4.0's responses. tests/golden/ConfigGolden.java generates the responses from the input
 /// columns.
-const GOLDEN: &str = include_str!("../../../golden/alter_configs.txt");
+const GOLDEN: &str = include_str!("../../golden/alter_configs.txt");
 
 /// The intended differences from Kafka, with reasons.
 const DEVIATIONS: &[(&str, &str)] = &[
