@@ -12,6 +12,11 @@ impl Receipt {
         self.0.store(true, Ordering::Relaxed);
     }
 
+    /// Whether the server still watches the connection.
+    pub(crate) fn is_pending(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
     pub(crate) fn is_broken(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }

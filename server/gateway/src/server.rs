@@ -19,7 +19,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -40,6 +40,8 @@ const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
 /// How long a request waits for a starting broker. A single node usually needs less.
 const START_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a response with a [`Receipt`] waits for the client to close its side.
+const LINGER_MAX: Duration = Duration::from_secs(5);
 const CONSUMERS_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Serves HTTP until `stop` becomes true or its sender is dropped, then lets in-flight requests finish.
@@ -237,16 +239,29 @@ async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Recei
         Pin::new(&mut serving).graceful_shutdown();
         break poll_fn(|context| serving.poll_without_shutdown(context)).await;
     };
-    let mut stream = serving.into_parts().io.into_inner();
-    // A client that closes its socket with unread data resets the connection, and a socket that was reset has no peer.
-    if let Some(receipt) = replace_receipt(None)
-        && (stream.peer_addr().is_err() || ended.as_ref().is_err_and(hyper::Error::is_incomplete_message))
-    {
-        receipt.mark_broken();
-    }
-    let _ = stream.shutdown().await;
+    let receipt = replace_receipt(None);
     if let Err(error) = ended {
         tracing::debug!(%error, %remote, "HTTP connection failed");
+        receipt
+            .iter()
+            .filter(|_| error.is_incomplete_message())
+            .for_each(Receipt::mark_broken);
+    }
+    tokio::select! {
+        biased;
+        () = close(serving.into_parts().io.into_inner(), receipt) => {}
+        () = stopped(&mut stop) => {}
+    }
+}
+
+/// A client that closes its socket with unread data resets the connection. After `Connection: close`, that is yet to come.
+async fn close(mut stream: TcpStream, receipt: Option<Receipt>) {
+    let was_reset = receipt.is_some() && stream.peer_addr().is_err();
+    let _ = stream.shutdown().await;
+    if let Some(receipt) = receipt
+        && (was_reset || matches!(timeout(LINGER_MAX, stream.read(&mut [0])).await, Ok(Err(_))))
+    {
+        receipt.mark_broken();
     }
 }
 

@@ -167,9 +167,9 @@ def reads_that_nobody_receives_consume_nothing():
 
 @case
 def a_response_that_the_client_abandons_is_sent_again():
-    def hang_up(instance, read_bytes):
+    def hang_up(instance, read_bytes, mode):
         broken = connection()
-        broken.request("GET", f"{instance.path}/records?timeout=30000")
+        broken.request("GET", f"{instance.path}/records?timeout=30000", headers={"connection": mode})
         assert broken.sock.recv(read_bytes) if read_bytes else broken.getresponse().read()
         broken.close()
         server.wait_for(lambda: "millstream_http_connections 1\n" in call("GET", "/metrics").text, "the node has noticed")
@@ -177,15 +177,15 @@ def a_response_that_the_client_abandons_is_sent_again():
     with own_node():
         name = topic()
         with Instance(name) as instance:
-            for value, commits in (("small", False), ("x" * 900_000, True)):
+            for value, mode, commits in (("small", "keep-alive", False), ("small", "close", False), ("x" * 900_000, "keep-alive", True)):
                 produce(name, [value])
-                hang_up(instance, 10)
+                hang_up(instance, 10, mode)
                 if commits:
                     instance.post("offsets", 200)
                 assert instance.values("timeout=5000") == [value]
-            produce(name, ["received"])
-            hang_up(instance, 0)
-            assert instance.values("timeout=100") == []
+                produce(name, ["received"])
+                hang_up(instance, 0, mode)
+                assert instance.values("timeout=100") == []
 
 
 @case
@@ -195,6 +195,11 @@ def a_read_with_the_same_idempotency_key_returns_its_records_again():
     with Instance(name) as instance:
         pages = [v2("GET", f"{instance.path}/records?timeout=5000&max_bytes=1", idempotency_key=key).json for key in "aabbbc"]
         assert [row["value"] for page in pages for row in page] == [1, 1, 2, 2, 2, 3]
+        # A delayed attempt, whose response nobody reads, must not consume further records.
+        produce(name, [4])
+        refused(40903, "GET", f"{instance.path}/records", idempotency_key="b")
+        pages = [v2("GET", f"{instance.path}/records?timeout=5000", idempotency_key=key).json for key in "cd"]
+        assert [[row["value"] for row in page] for page in pages] == [[3], [4]]
 
 
 @case

@@ -20,7 +20,6 @@ use super::last_page::{Fate, LastPage};
 use super::progress::{Offsets, Progress};
 use super::source::Source;
 use crate::problem::Problem;
-use crate::receipt::Receipt;
 
 /// How long a request other than a read waits for a rebalance.
 const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -166,7 +165,7 @@ impl Consumer {
     pub(crate) async fn commit(&self, wanted: Option<Commit>) -> Result<Offsets, Problem> {
         let deadline = Instant::now() + REBALANCE_WAIT_MAX;
         let is_implicit = wanted.is_none();
-        if is_implicit && self.view(|state| state.last_page.receipt.as_ref().is_some_and(Receipt::is_broken)) {
+        if is_implicit && self.view(|state| state.last_page.is_lost_without_key()) {
             self.update(|state| self.settle_last_page(state, None));
         }
         let mut commit = wanted.unwrap_or_else(|| Commit {
@@ -266,10 +265,11 @@ impl Consumer {
                  send an Idempotency-Key with each read"
             );
         }
-        if fate == Fate::Lost || self.settings.delivery == Delivery::UntilCommitted {
-            state.progress.rewind();
-        } else {
-            state.progress.confirm();
+        match fate {
+            _ if self.settings.delivery == Delivery::UntilCommitted => state.progress.rewind(),
+            Fate::WantedAgain => state.progress.rewind(),
+            Fate::Lost => state.progress.withdraw(),
+            Fate::Received | Fate::BrokenTooOften => state.progress.confirm(),
         }
     }
 

@@ -1,7 +1,11 @@
 //! Decides whether the client of a REST Proxy instance has the last response. That API has no acknowledgement but the next request.
 
+use std::collections::VecDeque;
+use std::hash::{BuildHasher, RandomState};
+
 use crate::receipt::Receipt;
 
+const EARLIER_KEYS_MAX: usize = 256;
 /// Some proxies end every connection with a reset. Their clients must not get the same page for ever.
 const BREAKS_IN_A_ROW_MAX: u32 = 2;
 
@@ -9,6 +13,9 @@ const BREAKS_IN_A_ROW_MAX: u32 = 2;
 pub(super) struct LastPage {
     /// The `Idempotency-Key` of the last read.
     key: Option<String>,
+    /// The hashes of the keys before it, the latest first.
+    earlier_keys: VecDeque<u64>,
+    hasher: RandomState,
     /// Present from a response with records until the next request.
     pub(super) receipt: Option<Receipt>,
     breaks_in_a_row: u32,
@@ -18,16 +25,32 @@ pub(super) struct LastPage {
 pub(super) enum Fate {
     Received,
     Lost,
+    /// The client has repeated its key.
+    WantedAgain,
     /// From this page on, a broken connection no longer counts as a loss.
     BrokenTooOften,
 }
 
 impl LastPage {
+    /// Whether the client has used this key and then another one.
+    pub(super) fn is_outdated(&self, key: &str) -> bool {
+        self.earlier_keys.contains(&self.hasher.hash_one(key))
+    }
+
+    /// Whether only the connection tells the page's fate, and says that it is lost.
+    pub(super) fn is_lost_without_key(&self) -> bool {
+        self.key.is_none() && self.receipt.as_ref().is_some_and(Receipt::is_broken)
+    }
+
     /// `key` belongs to the client's next request. A client that sends keys says by them what it has.
     pub(super) fn settle(&mut self, key: Option<String>) -> Fate {
         let (last_key, receipt) = (std::mem::replace(&mut self.key, key), self.receipt.take());
         if last_key.is_some() && last_key == self.key {
-            return Fate::Lost;
+            return Fate::WantedAgain;
+        }
+        if let Some(last_key) = &last_key {
+            self.earlier_keys.truncate(EARLIER_KEYS_MAX - 1);
+            self.earlier_keys.push_front(self.hasher.hash_one(last_key));
         }
         let Some(receipt) = receipt.filter(|_| last_key.is_none() || self.key.is_none()) else {
             return Fate::Received;
@@ -70,6 +93,7 @@ mod tests {
         let page = &mut LastPage::default();
         let fates =
             [(false, "a"), (false, "a"), (true, "b")].map(|(is_broken, key)| settle(page, is_broken, Some(key)));
-        assert_eq!(fates, [Received, Lost, Received]);
+        assert_eq!(fates, [Received, Fate::WantedAgain, Received]);
+        assert_eq!(["a", "b", "c"].map(|key| page.is_outdated(key)), [true, false, false]);
     }
 }

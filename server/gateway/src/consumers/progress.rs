@@ -29,6 +29,8 @@ struct Marks {
     committed: Option<Offset>,
     confirmed: Option<Offset>,
     position: Option<Offset>,
+    /// Where the shortest response to the current `Idempotency-Key` ended. The client has one of them.
+    offered: Option<Offset>,
     /// The highest position since the last seek.
     furthest: Option<Offset>,
     /// The log had the records up to `furthest` in this leader epoch.
@@ -41,6 +43,7 @@ impl Marks {
             committed,
             confirmed: start,
             position: start,
+            offered: None,
             furthest: start,
             epoch: None,
         }
@@ -180,11 +183,30 @@ impl Progress {
         });
     }
 
-    /// The client has the last response.
-    pub(super) fn confirm(&mut self) {
+    /// A response to the current key ends at the positions.
+    pub(super) fn on_offered(&mut self) {
         self.partitions
             .values_mut()
-            .for_each(|marks| marks.confirmed = marks.position);
+            .for_each(|marks| marks.offered = marks.position);
+    }
+
+    /// Where a further response to the current key must end at the latest.
+    pub(super) fn offered(&self) -> Offsets {
+        self.select(|marks| marks.offered)
+    }
+
+    /// The client has the last response.
+    pub(super) fn confirm(&mut self) {
+        for marks in self.partitions.values_mut() {
+            marks.position = marks.offered.take().or(marks.position);
+            marks.confirmed = marks.position;
+        }
+    }
+
+    /// The client may lack the last response, and has not repeated its key.
+    pub(super) fn withdraw(&mut self) {
+        self.rewind();
+        self.partitions.values_mut().for_each(|marks| marks.offered = None);
     }
 
     /// The client may lack the last response.
@@ -260,6 +282,15 @@ mod tests {
         progress.confirm();
         progress.on_sent(&at(30));
         assert_eq!(progress.committable(), at(20));
+    }
+
+    #[test]
+    fn a_repeated_read_that_is_cancelled_changes_nothing() {
+        let mut progress = after_one_page();
+        progress.on_offered();
+        progress.rewind();
+        progress.confirm();
+        assert_eq!((progress.positions(), progress.offered()), (at(20), Offsets::new()));
     }
 
     #[test]

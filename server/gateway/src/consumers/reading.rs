@@ -29,6 +29,8 @@ const FETCH_BYTES_MAX: usize = 1024 * 1024;
 const FIRST_ASSIGNMENT_WAIT_MAX: Duration = Duration::from_secs(15);
 /// How often a waiting read looks for partitions that have become readable.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// A retry on a new connection can overtake the reset of the old one by this much.
+const RESET_WAIT: Duration = Duration::from_millis(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MEMBERSHIP_CHECK_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -86,6 +88,20 @@ impl Page {
             .extend(latest.map(|epoch| (partition.clone(), epoch)));
     }
 
+    fn hand_over(&self, state: &mut State, ends: &Offsets) -> bool {
+        if !self.is_current(state) {
+            return false;
+        }
+        state.progress.on_sent(ends);
+        state.progress.note_epochs(&self.leader_epochs);
+        if let Some((partition, _)) = self.records.last() {
+            state.last_read = Some(partition.clone());
+            state.last_page.receipt = Some(self.receipt.clone());
+            state.sent_at = Some(Instant::now());
+        }
+        true
+    }
+
     fn is_current(&self, state: &State) -> bool {
         state.is_stable() && state.epoch == self.epoch && state.reads == self.read
     }
@@ -108,7 +124,15 @@ impl Consumer {
     /// Returns as soon as there are records, or with none after the wait. A read with the same `key` as the last one starts where
     /// that one did.
     pub(crate) async fn read(&self, limits: &ReadLimits, key: Option<String>) -> Result<Page, Problem> {
+        let has_key = key.is_some();
+        if !has_key && self.view(|state| state.last_page.receipt.as_ref().is_some_and(Receipt::is_pending)) {
+            tokio::time::sleep(RESET_WAIT).await;
+        }
         let read = self.update(|state| {
+            if key.as_deref().is_some_and(|key| state.last_page.is_outdated(key)) {
+                let detail = "this Idempotency-Key belongs to an earlier read; use a new one";
+                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+            }
             if state.source == Source::Nothing {
                 let detail = "the consumer has no subscription and no assigned partitions";
                 return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
@@ -123,6 +147,9 @@ impl Consumer {
         let deadline = Instant::now() + limits.wait;
         while self.reaches(deadline, State::is_stable).await? {
             let (epoch, latest_read) = self.view(|state| (state.epoch, state.reads));
+            if latest_read != read && has_key {
+                break;
+            }
             if latest_read != read {
                 // The client has most likely given up on this request. If it reads from two threads instead, an
                 // immediate answer would make them displace each other without end.
@@ -142,24 +169,39 @@ impl Consumer {
                 break;
             }
         }
-        Ok(Page::default())
+        // No assignment has this epoch, so the page counts as outdated.
+        Ok(Page {
+            read,
+            epoch: u64::MAX,
+            ..Page::default()
+        })
     }
 
     /// Moves the positions past the page. If this returns false, the page is outdated and must not be sent.
     #[must_use]
     pub(crate) fn hand_over(&self, page: &Page) -> bool {
+        self.update(|state| page.hand_over(state, &page.next))
+    }
+
+    /// Like [`Consumer::hand_over`], for a read with a key. Returns the offsets at which the response must end.
+    ///
+    /// The node cannot tell which response to a key the client gets, so none reaches further than an earlier one.
+    pub(crate) fn offer(&self, page: &Page) -> Result<Offsets, Problem> {
         self.update(|state| {
-            if !page.is_current(state) {
-                return false;
+            if state.reads != page.read {
+                let detail =
+                    "another read of this instance began meanwhile; repeat this one with the same Idempotency-Key";
+                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
             }
-            state.progress.on_sent(&page.next);
-            state.progress.note_epochs(&page.leader_epochs);
-            if let Some((partition, _)) = page.records.last() {
-                state.last_read = Some(partition.clone());
-                state.last_page.receipt = Some(page.receipt.clone());
-                state.sent_at = Some(Instant::now());
+            let (mut ends, offered) = (page.next.clone(), state.progress.offered());
+            for (partition, end) in &mut ends {
+                *end = offered.get(partition).map_or(*end, |it| (*end).min(*it));
             }
-            true
+            if !page.hand_over(state, &ends) {
+                ends.clear();
+            }
+            state.progress.on_offered();
+            Ok(ends)
         })
     }
 

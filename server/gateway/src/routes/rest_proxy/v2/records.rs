@@ -8,8 +8,8 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use client::{FetchLimits, Start};
-use model::Offset;
 use model::record_batch::RecordHeader;
+use model::{Offset, TopicPartition};
 use plugin::serde::Part;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -43,6 +43,8 @@ pub(super) struct ReadParameters {
 
 #[derive(Serialize)]
 struct ShownRecord<'a> {
+    #[serde(skip)]
+    source: &'a TopicPartition,
     topic: &'a str,
     key: Option<Box<RawValue>>,
     value: Option<Box<RawValue>>,
@@ -94,11 +96,15 @@ pub(super) async fn of_instance(
         );
         return Err(Problem::new(StatusCode::NOT_ACCEPTABLE, "format_mismatch", detail));
     }
+    let key = key_of(&headers)?;
     let page = consumer
-        .read(&wanted.limits(consumer.settings.wait), key_of(&headers)?)
+        .read(&wanted.limits(consumer.settings.wait), key.clone())
         .await?;
     let mut records = show(&gateway, &page, format, &wanted).await;
-    if !consumer.hand_over(&page) {
+    if key.is_some() {
+        let ends = consumer.offer(&page)?;
+        records.retain(|it| ends.get(it.source).is_some_and(|end| it.offset < end.get()));
+    } else if !consumer.hand_over(&page) {
         records.clear();
     }
     Ok((Extension(page.receipt.clone()), respond(format, &records)).into_response())
@@ -171,6 +177,7 @@ async fn show<'a>(gateway: &Shared, page: &'a Page, format: Format, wanted: &Rea
         let (keys, values) = (render(Part::Key, keys).await, render(Part::Value, values).await);
         for (record, (key, value)) in records.iter().zip(keys.into_iter().zip(values)) {
             shown.push(ShownRecord {
+                source: partition,
                 topic: partition.topic.as_str(),
                 key: key.value.or_else(|| as_text(record.key.as_deref()?)),
                 value: value.value.or_else(|| as_text(record.value.as_deref()?)),
