@@ -255,7 +255,8 @@ impl RunningPlugins for FakePlugins {
         Some(ProcessorStatus {
             deployed: self.processor(name)?,
             tasks: tasks.unwrap_or_default(),
-            repeats: Vec::new(),
+            histories: Vec::new(),
+            upstream: Vec::new(),
         })
     }
 

@@ -4,6 +4,7 @@ mod keys;
 mod repeats;
 mod shares;
 mod times;
+mod upstream;
 
 use std::ops::Range;
 
@@ -106,10 +107,15 @@ impl ProcessorStatus {
             (Allowance::EventTime, self.clock_skew()),
             (Allowance::Repeated, self.possibly_repeated_input()),
             (Allowance::Repeated, self.repeated_output()),
+            (Allowance::Repeated, self.repeated_after_crash()),
+            (Allowance::MixedState, self.mixed_output()),
+            (Allowance::Idle, self.abandoned_input()),
             (Allowance::Idle, self.held_back(now)),
         ];
         let all = self.small_losses(now).into_iter().chain(signs);
-        all.filter_map(|it| self.unless_allowed(it)).collect()
+        all.filter_map(|it| self.unless_allowed(it))
+            .chain(self.upstream_fault(now))
+            .collect()
     }
 
     /// The counts of all tasks.
@@ -217,7 +223,8 @@ impl ProcessorStatus {
             first.partition,
             rounded_up(quiet_ms(first)?.unsigned_abs())
         );
-        let remedy = "Deploy it with `--idle-after`, so that the clock closes what is open.";
+        let remedy = "Deploy it with `--idle-after`, so that the clock closes what is open. That takes up to the length of a \
+                      window plus the grace period. With `--emit update`, windows give their results at once.";
         Some(incomplete("overdue_results", "holds back results", detail, remedy))
     }
 
@@ -234,7 +241,7 @@ impl ProcessorStatus {
                 "Its `config` or `time` has changed. The windows that were open then mix results of the old and the new \
                  settings."
                     .to_owned(),
-                "Replay the processor. Otherwise this fault ends when those windows have closed.",
+                "Replay the processor with a new `--output-topic`. Otherwise this fault ends when those windows have closed.",
             )
         })
     }

@@ -13,8 +13,9 @@ use model::{TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::deployment::{Deployment, From, ProcessorName};
+use crate::json_field::split_unit;
 use crate::running::Deployed;
-use crate::string_encoded::{text, texts};
+use crate::string_encoded::{optional_text, text, texts};
 
 /// What earlier runs have left in a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -22,6 +23,22 @@ pub struct OutputHistory {
     /// A processor has written to the topic, and was then deleted, replayed or given another output.
     pub has_earlier_run: bool,
     pub repeats: Option<Repeats>,
+    /// The last processor that wrote to the topic, if none does now.
+    #[serde(with = "optional_text")]
+    pub abandoned_by: Option<ProcessorName>,
+    pub mixture: Option<Mixture>,
+}
+
+/// Why a topic does not hold what the current settings of its processor would have written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mixture {
+    /// Earlier results have other keys or times.
+    Settings,
+    /// The processor has skipped records that its new start position includes.
+    Start,
+    /// The processor has moved to the output of an earlier run.
+    Runs,
 }
 
 /// The record in the deployments topic. A topic that is created again under the same name has no history.
@@ -42,7 +59,7 @@ pub struct Repeats {
     /// Its output: this topic, or one upstream.
     #[serde(with = "text")]
     pub origin: TopicName,
-    /// False if the earlier records may have come from an ordinary producer.
+    /// False if the earlier records may have come from an ordinary producer, or from input that is not read again.
     pub is_certain: bool,
     /// By partition: where the earlier records end. `None` if that is unknown, as it is downstream.
     pub ends: Option<Vec<i64>>,
@@ -64,6 +81,8 @@ pub struct Change<'a> {
     pub name: &'a ProcessorName,
     /// `None` for a deletion.
     pub next: Option<&'a Deployment>,
+    /// Whether the processor has used a record so far.
+    pub has_results: bool,
     /// Present if the processor starts without a state. A topic whose offsets are unknown is missing, and counts as filled.
     pub fresh_start: Option<BTreeMap<TopicName, TopicOffsets>>,
 }
@@ -95,12 +114,25 @@ impl Change<'_> {
         };
         for (_, topic) in current.into_iter().flat_map(Deployment::written_topics) {
             if !continues_in(topic) {
-                histories.entry(topic.clone()).or_default().has_earlier_run = true;
+                let history = histories.entry(topic.clone()).or_default();
+                let is_last = !others.iter().any(|it| it.deployment.writes_to(topic));
+                (history.has_earlier_run, history.abandoned_by) = (true, is_last.then(|| self.name.clone()));
             }
         }
         let Some(next) = self.next else { return };
+        for (_, topic) in next.written_topics() {
+            if let Some(history) = histories.get_mut(topic) {
+                history.abandoned_by = None;
+                // What a new start finds in the topic counts as repeats instead.
+                history
+                    .mixture
+                    .take_if(|_| self.fresh_start.is_some() && next.from != From::Latest);
+            }
+        }
         if let Some(offsets) = &self.fresh_start {
             self.start_reading(next, offsets, histories);
+        } else if let Some(mixture) = current.and_then(|current| self.mixture(current, next, histories)) {
+            histories.entry(next.output.clone()).or_default().mixture = Some(mixture);
         }
         let mut inputs = next.inputs().filter_map(|it| histories.get(it));
         let inherited = inputs.find_map(|it| it.repeats_for(self.name)).map(downstream);
@@ -111,6 +143,23 @@ impl Change<'_> {
             if let Some(repeats) = inherited.clone().or_else(own) {
                 spread(topic, repeats, histories, &others);
             }
+        }
+    }
+
+    fn mixture(&self, current: &Deployment, next: &Deployment, histories: &Histories) -> Option<Mixture> {
+        let settings = |it: &Deployment| {
+            let time = it.operation.time.to_string();
+            (
+                it.operation.rekey.clone(),
+                split_unit(&time).map_or(&*time, |(name, _)| name).to_owned(),
+            )
+        };
+        if current.output != next.output {
+            histories.get(&next.output)?.has_earlier_run.then_some(Mixture::Runs)
+        } else if self.has_results && settings(current) != settings(next) {
+            Some(Mixture::Settings)
+        } else {
+            (current.from != next.from && next.from == From::Earliest).then_some(Mixture::Start)
         }
     }
 
@@ -147,7 +196,7 @@ impl Change<'_> {
         Some(Repeats {
             processor: self.name.clone(),
             origin: topic.clone(),
-            is_certain: has_earlier_run && offsets.is_some(),
+            is_certain: has_earlier_run && next.from == From::Earliest && offsets.is_some(),
             ends: offsets.map(|it| it.ends.clone()),
             unaffected: Vec::from_iter(is_empty.then(|| self.name.clone())),
         })

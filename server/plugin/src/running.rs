@@ -18,7 +18,7 @@ use crate::host::{Digest, Module, ModuleError, ModuleInfo};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
 use crate::operation::FieldError;
-use crate::repeats::{OutputHistory, Repeats};
+use crate::repeats::OutputHistory;
 use crate::state::{QueryError, StatePage, StateQuery};
 use crate::tally::Tally;
 use crate::trial::TrialReport;
@@ -127,8 +127,10 @@ pub struct ProcessorStatus {
     pub deployed: Deployed,
     /// The tasks, sorted by input partition.
     pub tasks: Vec<TaskStatus>,
-    /// The repeats that affect the processor in the topics that it reads or writes.
-    pub repeats: Vec<(TopicName, Repeats)>,
+    /// Of the topics that the processor reads or writes.
+    pub histories: Vec<(TopicName, OutputHistory)>,
+    /// The processors that its input comes from, the nearest first. Empty unless the caller asks for them.
+    pub upstream: Vec<ProcessorStatus>,
 }
 
 /// The offsets below which the modules and deployments topics have been applied.
@@ -236,6 +238,20 @@ pub trait RunningPlugins: Send + Sync {
     fn processor(&self, name: &ProcessorName) -> Option<Deployed>;
 
     fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus>;
+
+    /// Like `status`, with that of the processors upstream.
+    fn pipeline_status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
+        let (mut status, mut others) = (self.status(name)?, self.processors());
+        others.retain(|it| it.name != *name);
+        let mut readers = std::collections::VecDeque::from([status.deployed.deployment.clone()]);
+        while let Some(reader) = readers.pop_front() {
+            for source in others.extract_if(.., |it| reader.inputs().any(|input| it.deployment.writes_to(input))) {
+                status.upstream.extend(self.status(&source.name));
+                readers.push_back(source.deployment);
+            }
+        }
+        Some(status)
+    }
 
     fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress>;
 

@@ -9,7 +9,7 @@
 //! | joined at + 1, or 0 | settings | settings changed at + 1, or 0 | misordered, for the three times |
 //! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
-//! | the unused time field: distance, length of its path or 0, each byte … |
+//! | for each input, the unused time field: distance, length of its path or 0, each byte … |
 //! ```
 
 mod keys;
@@ -84,8 +84,8 @@ pub struct Tally {
     pub may_have_split_sessions: bool,
     /// The most by which the clock of a join's right side was steadily behind that of its left side. Negative if it was ahead.
     pub skew_ms: i64,
-    /// A time that a record had in its value while the task went by timestamps.
-    pub unused_time: Option<TimeField>,
+    /// By input: a time that a record had in its value while the task went by timestamps.
+    pub unused_times: [Option<TimeField>; 2],
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -266,12 +266,11 @@ impl Tally {
             self.may_have_split_sessions.into(),
             self.skew_ms.cast_unsigned(),
         ]);
-        let (distance_ms, path) = self
-            .unused_time
-            .as_ref()
-            .map_or((0, ""), |it| (it.distance_ms, &it.path));
-        numbers.extend([distance_ms, path.len() as u64]);
-        numbers.extend(path.bytes().map(u64::from));
+        for field in &self.unused_times {
+            let (distance_ms, path) = field.as_ref().map_or((0, ""), |it| (it.distance_ms, &it.path));
+            numbers.extend([distance_ms, path.len() as u64]);
+            numbers.extend(path.bytes().map(u64::from));
+        }
         numbers
     }
 
@@ -333,11 +332,14 @@ impl Tally {
                 *worst = (Share { count, total }, at_ms.cast_signed());
             }
         }
-        let [behind_ms, has_split, skew_ms, distance_ms, length] = [(); 5].map(|()| numbers.next().unwrap_or(0));
+        let [behind_ms, has_split, skew_ms] = [(); 3].map(|()| numbers.next().unwrap_or(0));
         (tally.behind_ms, tally.skew_ms) = (behind_ms, skew_ms.cast_signed());
         tally.may_have_split_sessions = has_split != 0;
-        let path = String::from_utf8(numbers.take(length as usize).map(|it| it as u8).collect()).ok()?;
-        tally.unused_time = (length > 0).then_some(TimeField { path, distance_ms });
+        for field in &mut tally.unused_times {
+            let [distance_ms, length] = [(); 2].map(|()| numbers.next().unwrap_or(0));
+            let path = String::from_utf8(numbers.by_ref().take(length as usize).map(|it| it as u8).collect()).ok()?;
+            *field = (length > 0).then_some(TimeField { path, distance_ms });
+        }
         Some(tally)
     }
 
@@ -466,7 +468,7 @@ mod tests {
         let stored = Vec::from_iter(
             first
                 .chain([8, 9, 0, 0, 0])
-                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116]),
+                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0]),
         );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
@@ -481,7 +483,10 @@ mod tests {
             (&[40, 41][..], 64)
         );
         assert_eq!(tally.worst(Loss::Unmatched, Timestamp::from_millis(90)).total, 80);
-        assert_eq!((tally.skew_ms, &*tally.unused_time.as_ref().unwrap().path), (6, "at"));
+        assert_eq!(
+            (tally.skew_ms, &*tally.unused_times[0].as_ref().unwrap().path),
+            (6, "at")
+        );
         assert_eq!((tally.behind_ms, &tally.numbers()), (95, &stored));
         assert!(Tally::from_numbers(stored.iter().copied().take(37)).is_some());
         assert_eq!(Tally::from_numbers(stored.into_iter().take(36)), None);

@@ -14,6 +14,8 @@ const DISTANCE_MS_MIN: u64 = 1_500;
 /// A number of ten digits is often an id or a phone number. It needs one of these in its name, or must be near the timestamp.
 const NAME_PARTS: [&str; 6] = ["time", "date", "epoch", "when", "created", "occurred"];
 const NAME_ENDINGS: [&str; 4] = ["at", "ts", "ms", ".t"];
+/// These name a time that is not that of an event.
+const OTHER_TIMES: [&str; 4] = ["birth", "born", ".dob", "expir"];
 const NEAR_MS: u64 = 30 * DAY_MS.unsigned_abs();
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,10 +59,12 @@ impl TimeField {
 
     /// `path` has a dot before each name.
     fn read(path: &str, text: &str, timestamp_ms: i64) -> Option<Self> {
-        let is_named_as_time = || {
-            let name = path.to_lowercase();
-            NAME_PARTS.iter().any(|it| name.contains(it)) || NAME_ENDINGS.iter().any(|it| name.ends_with(it))
-        };
+        let name = path.to_lowercase();
+        if OTHER_TIMES.iter().any(|it| name.contains(it)) {
+            return None;
+        }
+        let is_named_as_time =
+            || NAME_PARTS.iter().any(|it| name.contains(it)) || NAME_ENDINGS.iter().any(|it| name.ends_with(it));
         let number = unix_millis(text, None).filter(|it| it.abs_diff(timestamp_ms) < NEAR_MS || is_named_as_time());
         Some(TimeField {
             distance_ms: number.or_else(|| parse_millis(text))?.abs_diff(timestamp_ms),
@@ -77,7 +81,7 @@ mod tests {
     fn a_time_that_differs_from_the_timestamp_is_found_however_it_is_written() {
         for (value, path) in [
             (
-                r#"{"order":{"placed":"2023-11-14T20:00:00+01:00"},"born":"1980-01-01"}"#,
+                r#"{"order":{"placed":"2023-11-14T20:00:00+01:00"},"joined":"1980-01-01"}"#,
                 Some("order.placed"),
             ),
             (r#"[{"n":1},{"x":1699999000.25}]"#, Some("1.x")),
@@ -87,8 +91,8 @@ mod tests {
                 r#"{"ts_ms":1700000000497,"source":{"ts_ms":1699990000000}}"#,
                 Some("source.ts_ms"),
             ),
-            (r#"{"at":1700000000500,"born":"1980-01-01"}"#, None),
-            (r#"{"at":1700000000}"#, None),
+            (r#"{"at":1700000000500,"joined":"1980-01-01"}"#, None),
+            (r#"{"at":1700000000,"birthDate":"1990-01-01"}"#, None),
             (
                 r#"{"phone":"4155550123","id":1234567890123,"name":"May","took_ms":12}"#,
                 None,

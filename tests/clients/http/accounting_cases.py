@@ -162,6 +162,34 @@ def a_time_field_that_windows_do_not_use_is_a_warning_until_a_replay():
 
 
 @case
+def a_join_with_a_table_warns_of_time_fields_if_both_sides_have_one():
+    orders, placed = source(), {"at": "2024-05-01T10:00:00Z"}
+    tables = {"": {}, "deploy with `--time field:at`": placed, "`--repartition --time field:at`": {"since": "2024-01-01"}}
+    send(orders, ("a", placed, 2000))
+    for remedy, value in tables.items():
+        customers = source()
+        send(customers, ("a", value, 1000))
+        with Processor(orders, **join(customers)) as joined:
+            assert [remedy in it["remedy"] for it in warnings(joined).values()] == [True] * bool(remedy)
+
+
+@case
+def readers_are_warned_if_a_processor_upstream_has_a_fault_changes_its_keys_or_moves_away():
+    events = source()
+    send(events, *[("a", {"town": "y"}, 1)] * 12, ("a", {"shop": "x", "town": "y"}, 1))
+    with (
+        Processor(events, rekey={"field": "shop"}) as copy,
+        Processor(copy.wait().output, rekey={"field": ""}) as between,
+        Processor(between.wait().output, table={}) as last,
+    ):
+        assert f"{copy.name}, which gets records without a key" in warnings(last)["upstream_fault"]["detail"]
+        redeploy(copy, rekey={"field": "town"}, allow=["without_key"])
+        assert list(warnings(copy)) == ["mixed_output"] and "does not match" in warnings(last)["upstream_fault"]["detail"]
+        assert warnings(replay(copy, output=source())) == {}
+        assert list(warnings(between)) == ["abandoned_input"] and between.name in warnings(last)["upstream_fault"]["detail"]
+
+
+@case
 def a_quiet_key_whose_records_are_all_late_is_a_fault():
     events = source()
     send(events, *[("quiet", 1, 5) if number % 100 == 99 else ("busy", 1, 600_000) for number in range(1000)])

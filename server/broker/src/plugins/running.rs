@@ -174,14 +174,10 @@ impl NodePlugins {
             .deployment
             .read_topics()
             .chain(deployed.deployment.written_topics());
-        let repeats = topics.filter_map(|(_, topic)| {
-            Some((
-                topic.clone(),
-                self.output_history(topic)?.repeats_for(&deployed.name)?.clone(),
-            ))
-        });
+        let histories = topics.filter_map(|(_, topic)| Some((topic.clone(), self.output_history(topic)?)));
         ProcessorStatus {
-            repeats: repeats.collect(),
+            histories: histories.collect(),
+            upstream: Vec::new(),
             deployed,
             tasks,
         }

@@ -39,7 +39,13 @@ impl Writer<'_> {
             None => None,
         };
         let mut after = before.clone();
+        let has_results = self
+            .gateway
+            .plugins
+            .status(name)
+            .is_some_and(|it| it.records().used > 0);
         Change {
+            has_results,
             name,
             next,
             fresh_start,

@@ -305,6 +305,6 @@ pub(crate) async fn status(
     State(gateway): State<Gateway>,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<ProcessorStatus>, Problem> {
-    let status = gateway.plugins.status(&name).ok_or_else(|| unknown(&name))?;
+    let status = gateway.plugins.pipeline_status(&name).ok_or_else(|| unknown(&name))?;
     Ok(Json(ProcessorStatus::show(&status)))
 }

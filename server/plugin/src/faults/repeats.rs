@@ -4,7 +4,7 @@ use model::TopicName;
 
 use super::{Fault, incomplete};
 use crate::operation::Kind;
-use crate::repeats::Repeats;
+use crate::repeats::{Mixture, OutputHistory, Repeats};
 use crate::running::ProcessorStatus;
 
 impl ProcessorStatus {
@@ -27,8 +27,8 @@ impl ProcessorStatus {
 
     pub(super) fn repeated_output(&self) -> Option<Fault> {
         let is_own =
-            |(topic, it): &&(TopicName, Repeats)| it.origin == *topic && self.deployed.deployment.writes_to(topic);
-        let (topic, repeats) = self.repeats.iter().find(is_own)?;
+            |(topic, it): &(&TopicName, &Repeats)| it.origin == **topic && self.deployed.deployment.writes_to(topic);
+        let (topic, repeats) = self.repeats_in(self.histories.iter()).find(is_own)?;
         let detail = format!(
             "{} Consumers get both. A new result does not replace an earlier one with another key or window.",
             cause(repeats)
@@ -44,21 +44,81 @@ impl ProcessorStatus {
         ))
     }
 
-    fn repeated_inputs(&self) -> impl Iterator<Item = &(TopicName, Repeats)> {
-        let is_input = |topic: &TopicName| self.deployed.deployment.inputs().any(|it| it == topic);
-        self.repeats.iter().filter(move |(topic, _)| is_input(topic))
+    /// The repeated results of other kinds replace their first copies.
+    pub(super) fn repeated_after_crash(&self) -> Option<Fault> {
+        let writes_events = match &self.operation().table {
+            Some(table) => table.count_by.is_some(),
+            None => self.operation().kind() != Kind::Aggregate,
+        };
+        let (partition, offset) = self.tasks.iter().filter(|_| writes_events).find_map(|task| {
+            let mut inputs = task
+                .tally
+                .repeated_from
+                .iter()
+                .zip([task.position, task.right_position]);
+            let (from, _) = inputs.find(|(from, position)| position.is_some_and(|it| it.get() > **from))?;
+            Some((task.partition, from))
+        })?;
+        let detail =
+            format!("After a crash or a failover, the task of partition {partition} went back to offset {offset}.");
+        let remedy =
+            "If its readers must count each record once, replay it with a new `--output-topic` and replace them.";
+        Some(incomplete(
+            "repeated_after_crash",
+            "may have written some results twice",
+            detail,
+            remedy,
+        ))
+    }
+
+    pub(super) fn mixed_output(&self) -> Option<Fault> {
+        let output = &self.deployed.deployment.output;
+        let (_, history) = self.histories.iter().find(|(topic, _)| topic == output)?;
+        let detail = match history.mixture? {
+            Mixture::Settings => {
+                format!("Its `rekey` or `time` has changed, and {output} still has the earlier results.")
+            }
+            Mixture::Start => "Its `from` has changed, which has no effect while it keeps its state.".to_owned(),
+            Mixture::Runs => {
+                format!("It now writes to {output}, which has the results of an earlier run and not those of this one.")
+            }
+        };
+        let remedy = "Replay the processor with a new `--output-topic`.";
+        Some(incomplete(
+            "mixed_output",
+            "has an output that does not match its settings",
+            detail,
+            remedy,
+        ))
+    }
+
+    pub(super) fn input_histories(&self) -> impl Iterator<Item = &(TopicName, OutputHistory)> {
+        self.histories
+            .iter()
+            .filter(|(topic, _)| self.deployed.deployment.inputs().any(|it| it == topic))
+    }
+
+    fn repeated_inputs(&self) -> impl Iterator<Item = (&TopicName, &Repeats)> {
+        self.repeats_in(self.input_histories())
+    }
+
+    fn repeats_in<'a>(
+        &'a self,
+        histories: impl Iterator<Item = &'a (TopicName, OutputHistory)>,
+    ) -> impl Iterator<Item = (&'a TopicName, &'a Repeats)> {
+        histories.filter_map(|(topic, it)| Some((topic, it.repeats_for(&self.deployed.name)?)))
     }
 }
 
-fn describe_input((input, repeats): &(TopicName, Repeats), condition: &'static str) -> Fault {
+fn describe_input((input, repeats): (&TopicName, &Repeats), condition: &'static str) -> Fault {
     let Repeats { processor, origin, .. } = repeats;
     let mut detail = cause(repeats);
     if origin != input {
         detail += &format!(" The input {input} was computed from that topic.");
     }
     let remedy = format!(
-        "Replay {processor} into a new topic instead of {origin}. Then replace each processor downstream with one that has the new \
-         input and a new output."
+        "Pause {processor}, deploy it with new topics for {origin} and its other outputs, and replay it. Then replace each \
+         processor downstream with one that has the new input and a new output."
     );
     incomplete("repeated_input", condition, detail, &remedy)
 }

@@ -173,13 +173,21 @@ impl ProcessorStatus {
     }
 
     fn rejected_records(&self) -> Rule {
+        let reason = self
+            .tasks
+            .iter()
+            .find_map(|task| task.last_rejection.as_deref()?.lines().next());
+        let reason = reason
+            .map(|it| format!(" The latest reason: {it}."))
+            .unwrap_or_default();
         Rule {
             allowance: Allowance::Rejected,
             threshold: Threshold::High,
             code: "rejected_records",
             condition: "has rejected records",
-            what: format!("went to {}.", self.deployed.name.dead_letter_topic()),
-            remedy: "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed.",
+            what: format!("went to {}.{reason}", self.deployed.name.dead_letter_topic()),
+            remedy: "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed \
+                     or they belong to the right side of a join.",
         }
     }
 
@@ -235,7 +243,8 @@ impl ProcessorStatus {
             remedy: match join {
                 Some(JoinSpec::StreamTable { .. }) => {
                     "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
-                     records miss a table that was loaded after them, unless it is written with older timestamps. If either topic is out \
+                     records miss a table that was loaded after them, unless you write it to a new topic with older timestamps. \
+                     If either topic is out \
                      of order, the join needs a `--history` that is twice as long as the disorder."
                 }
                 _ => {

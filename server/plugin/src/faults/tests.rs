@@ -24,7 +24,8 @@ fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
             since: Timestamp::from_millis(0),
         },
         tasks: (0..partitions).map(task).collect(),
-        repeats: Vec::new(),
+        histories: Vec::new(),
+        upstream: Vec::new(),
     }
 }
 
@@ -348,10 +349,13 @@ fn a_field_name_from_a_record_is_part_of_a_command_only_if_it_is_plain() {
         ("$(reboot) at", "`--time field:NAME`"),
     ] {
         let (mut status, path) = (join(2, ""), path.to_owned());
-        status.tasks[1].tally.unused_time = Some(crate::time_fields::TimeField {
-            path,
-            distance_ms: 5000,
-        });
+        status.tasks[1]
+            .tally
+            .unused_times
+            .fill(Some(crate::time_fields::TimeField {
+                path,
+                distance_ms: 5000,
+            }));
         assert!(status.warnings(Timestamp::from_millis(0))[0].remedy.contains(shown));
     }
 }
@@ -366,5 +370,22 @@ fn a_warning_about_clocks_names_the_topic_that_is_behind() {
             detail.starts_with(&format!("Records of {behind} had event times about 9s")),
             "{detail}"
         );
+    }
+}
+
+#[test]
+fn a_rekey_that_has_read_records_again_after_a_crash_warns_its_readers_too() {
+    let warnings =
+        |status: &ProcessorStatus| Vec::from_iter(status.warnings(Timestamp::from_millis(0)).iter().map(|it| it.code));
+    for (fields, position, count) in [
+        (r#""rekey":{"field":"a"}"#, 8, 1),
+        (r#""rekey":{"field":"a"}"#, 7, 0),
+        (r#""table":{}"#, 8, 0),
+    ] {
+        let (mut source, mut reader) = (processor(2, fields), join(1, ""));
+        (source.tasks[1].tally.repeated_from, source.tasks[1].position) = (vec![7], Some(model::Offset::new(position)));
+        assert_eq!(warnings(&source), ["repeated_after_crash"][..count]);
+        reader.upstream.push(source);
+        assert_eq!(warnings(&reader), ["upstream_fault"][..count]);
     }
 }

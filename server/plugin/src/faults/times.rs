@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{Fault, incomplete, rounded_up};
 use crate::json_field::split_unit;
-use crate::operation::TimeSource;
+use crate::operation::{JoinSpec, TimeSource};
 use crate::running::ProcessorStatus;
 use crate::tally::DAY_MS;
 
@@ -47,23 +47,37 @@ impl ProcessorStatus {
         ))
     }
 
-    /// The field may be a birthday, so this is only a warning. It stays after `time` is corrected, until a replay.
+    /// The field may be a due date, so this is only a warning. It stays after `time` is corrected, until a replay.
     pub(super) fn unused_time_field(&self) -> Option<Fault> {
-        let field = self.tasks.iter().find_map(|task| task.tally.unused_time.as_ref())?;
+        let [left, right] = [0, 1].map(|side| {
+            self.tasks
+                .iter()
+                .find_map(|task| task.tally.unused_times[side].as_ref())
+        });
+        let field = match &self.operation().join {
+            // A plain lookup needs no time, unless the table has one too.
+            Some(JoinSpec::StreamTable { history_ms: None, .. }) => right.and(left)?,
+            _ => left.or(right)?,
+        };
+        let input = self.deployed.deployment.input_at(left.is_none().into());
+        let is_in_all_inputs = self.operation().join.is_none() || left.map(|it| &it.path) == right.map(|it| &it.path);
         let (path, distance) = (&field.path, rounded_up(field.distance_ms));
         // The name comes from a record, and people paste the remedy into a shell.
         let is_plain = path.chars().all(|it| it.is_alphanumeric() || "._-@".contains(it));
+        let option = format!("--time field:{}", if is_plain { path } else { "NAME" });
         let remedy = match self.operation().time {
+            TimeSource::Record if is_in_all_inputs => format!(
+                "If the field is the time of the event, deploy with `{option}`, and replay the processor with a new `--output-topic`."
+            ),
             TimeSource::Record => format!(
-                "If the field is the time of the event, deploy with `--time field:{}`, and replay the processor with a new \
-                 `--output-topic`.",
-                if is_plain { path } else { "NAME" }
+                "If the field is the time of the event, copy {input} with `--repartition {option}`, and join the copy. Do the same \
+                 for the other topic if it has its time in a field."
             ),
             _ => "Its `time` has changed since. To correct the earlier results, replay it with a new `--output-topic`."
                 .to_owned(),
         };
         let detail = format!(
-            "It has used the records' timestamps. A record has another time in its field {path:?}, {distance} from its timestamp."
+            "It has used the records' timestamps. A record of {input} has another time in its field {path:?}, {distance} from its timestamp."
         );
         Some(incomplete(
             "unused_time_field",
@@ -83,8 +97,8 @@ impl ProcessorStatus {
              producer's clock is wrong, records have met the wrong partners.",
             rounded_up(skew_ms.unsigned_abs())
         );
-        let remedy =
-            "Correct that clock, or use `--time append`. A topic that is merely delivered later needs no correction.";
+        let remedy = "Correct that clock. The records that were written keep their wrong times, so a replay does not correct their \
+                      results. A topic that is merely delivered later needs no correction.";
         Some(incomplete(
             "clock_skew",
             "joins topics whose clocks may differ",

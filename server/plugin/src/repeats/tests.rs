@@ -50,6 +50,7 @@ impl Cluster {
         fresh_start: Option<BTreeMap<TopicName, TopicOffsets>>,
     ) {
         Change {
+            has_results: true,
             name,
             next,
             fresh_start,
@@ -140,6 +141,7 @@ fn a_kept_state_and_a_start_at_the_end_repeat_nothing() {
     let mut cluster = pipeline();
     cluster.delete("copy").deploy("copy in a", false);
     assert_eq!(cluster.start(&["copy in a latest"]).readers(), "");
+    assert_eq!(cluster.start(&["copy in a offset:10"]).readers(), "count?");
 }
 
 #[test]
@@ -178,9 +180,45 @@ fn a_loop_of_processors_is_followed_once() {
 fn the_stored_form_stays() {
     let repeats = r#"{"processor":"p","origin":"a","is_certain":true,"ends":[4,0],"unaffected":["q"]}"#;
     let id = TopicId::from_bytes([5; 16]);
-    let stored = format!(r#"{{"topic_id":"{id}","has_earlier_run":true,"repeats":{repeats}}}"#);
+    let stored = format!(
+        r#"{{"topic_id":"{id}","has_earlier_run":true,"repeats":{repeats},"abandoned_by":null,"mixture":"runs"}}"#
+    );
     assert_eq!(
         encode_value(&decode_value::<StoredHistory>(stored.as_bytes()).unwrap()),
         stored
     );
+}
+
+#[test]
+fn an_output_that_does_not_match_the_new_settings_is_marked_until_a_replay() {
+    for (first, second, expected) in [
+        (
+            r#"p in a earliest "rekey":{"field":"x"},"#,
+            r#"p in a earliest "rekey":{"field":"y"},"#,
+            Some(Mixture::Settings),
+        ),
+        (
+            "p in a",
+            r#"p in a earliest "time":"field:at","#,
+            Some(Mixture::Settings),
+        ),
+        (
+            r#"p in a earliest "time":"field:at","#,
+            r#"p in a earliest "time":"field:at:ms","#,
+            None,
+        ),
+        ("p in a latest", "p in a", Some(Mixture::Start)),
+        ("p in b", "p in a", Some(Mixture::Runs)),
+    ] {
+        let (mut cluster, output) = (Cluster::default(), TopicName::new("a").unwrap());
+        cluster.start(&["p in a", first]).deploy(second, false);
+        assert_eq!(
+            (
+                cluster.histories[&output].mixture,
+                &cluster.histories[&output].abandoned_by
+            ),
+            (expected, &None)
+        );
+        assert_eq!(cluster.start(&[second]).histories[&output].mixture, None);
+    }
 }

@@ -25,7 +25,7 @@ use crate::window::TIME_MS_MAX;
 const FIRST_INSPECTED_ROWS: u64 = 128;
 const INSPECTION_INTERVAL_ROWS: u64 = 4_096;
 /// A row that is further behind has a time that was never set or has the wrong unit. It says nothing about the grace period.
-const DISORDER_MS_MAX: u64 = 30 * 365 * 86_400_000;
+pub(super) const DISORDER_MS_MAX: u64 = 30 * 365 * 86_400_000;
 
 #[derive(Clone, Default)]
 pub(super) struct Outcome {
@@ -226,10 +226,17 @@ impl Core {
 
     #[cold]
     fn look_for_time_field(&self, row: &Row<'_>, time: Timestamp, outcome: &mut Outcome) {
-        let definition = &self.options.definition;
-        let needs_time = definition.closes_by_time() && !matches!(definition, Definition::Transform);
+        let needs_time = match &self.options.definition {
+            Definition::Transform => false,
+            Definition::StreamTable(_) => true,
+            other => other.closes_by_time(),
+        };
         let uses_timestamp = self.options.time == TimeSource::Record && time == row.timestamp();
-        if needs_time && uses_timestamp && self.tally.unused_time.is_none() && outcome.unused_time.is_none() {
+        if needs_time
+            && uses_timestamp
+            && self.tally.unused_times[row.input() as usize].is_none()
+            && outcome.unused_time.is_none()
+        {
             outcome.unused_time = row.value().and_then(|value| TimeField::find(value, time.millis()));
         }
     }
@@ -362,6 +369,9 @@ impl Core {
             end
         };
         self.last_row = Some((rows.input(), rows.row(count - 1).offset()));
+        if let Some(field) = outcome.unused_time.take() {
+            self.tally.unused_times[rows.input() as usize] = Some(field);
+        }
         for key in &outcome.sampled_keys {
             self.tally.keys[rows.input() as usize].add(*key, self.place);
         }
@@ -377,7 +387,6 @@ impl Core {
         self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
         self.tally.behind_ms = self.tally.behind_ms.max(outcome.behind_ms);
         self.tally.may_have_split_sessions |= outcome.may_have_split_sessions;
-        self.tally.unused_time = self.tally.unused_time.take().or(outcome.unused_time);
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;

@@ -295,3 +295,33 @@ fn a_slow_clock_on_one_side_of_a_join_is_noticed_live_and_in_a_backlog() {
     let load = |input, at| (at - START_MS) * 1000 + HOUR_MS * i64::from(input);
     assert_eq!(misordered(load, 0), 0, "a load of old records");
 }
+
+#[test]
+fn one_update_of_a_loaded_table_is_enough_to_compare_the_clocks() {
+    let join = r#"{"join":{"type":"stream-table","with":"t","kind":"left","history_ms":7200000}}"#;
+    let options = TaskOptions::of(&serde_json::from_str(join).unwrap()).unwrap();
+    let sent = |input, offset, at, slow_ms: i64| {
+        let (key, value, time) = (Some("a"), Some("1".to_owned()), START_MS + at - slow_ms);
+        (
+            Record {
+                offset,
+                input,
+                key,
+                value,
+                time,
+            },
+            START_MS + at,
+        )
+    };
+    for (stream_ms, table_ms) in [(0, 0), (60_000, 0), (-30_000, 0), (0, 600_000), (0, -30_000)] {
+        let mut all = vec![sent(1, 0, 0, HOUR_MS), sent(1, 1, 8_000, table_ms)];
+        all.extend((0..100).map(|offset| sent(0, offset, 200 * (offset + 1), stream_ms)));
+        all.sort_by_key(|(_, at)| *at);
+        for live in [0, all.len()] {
+            assert_eq!(
+                run(&options, &all, live, HOUR_MS).task().tally().skew_ms,
+                table_ms - stream_ms
+            );
+        }
+    }
+}

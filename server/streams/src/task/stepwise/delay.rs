@@ -7,6 +7,7 @@ use plugin::operation::TimeSource;
 
 use super::Event;
 use crate::task::operator::Core;
+use crate::task::outcome::DISORDER_MS_MAX;
 
 const SPAN_MS: i64 = 3_000;
 const ROUNDING_MS: i64 = 1_000;
@@ -23,6 +24,11 @@ pub(in crate::task) struct Delay {
     agreed: Option<Bounds>,
     /// At least two spans agree.
     is_steady: bool,
+    /// The first arrival of the spans that agree.
+    agreed_since_ms: i64,
+    /// The input had no row for a while before the current span.
+    is_sparse: bool,
+    latest_time: i64,
 }
 
 #[derive(Clone, Copy)]
@@ -35,11 +41,19 @@ impl Core {
     /// Notes the delay of a join's row, and compares the clocks of both sides.
     pub(super) fn note_delay(&mut self, event: &Event<'_>) {
         let input = event.row.input();
-        if event.has_time
-            && self.options.time != TimeSource::Processing
-            && let Some(arrival) = self.arrival_at(input, event.row.offset())
-            && self.delays[input as usize].note(event.time, arrival.millis())
-            && let [Some(left), Some(right)] = self.delays.each_ref().map(Delay::steady)
+        let has_clock = event.has_time && self.options.time != TimeSource::Processing;
+        let Some(arrival) = self.arrival_at(input, event.row.offset()).filter(|_| has_clock) else {
+            return;
+        };
+        let own = &mut self.delays[input as usize];
+        own.note(event.time, arrival.millis());
+        // A table does not move stream time, so nothing else measures its disorder.
+        own.latest_time = own.latest_time.max(event.time);
+        if let behind_ms @ ..DISORDER_MS_MAX = own.latest_time.abs_diff(event.time) {
+            self.tally.behind_ms = self.tally.behind_ms.max(behind_ms);
+        }
+        let [left, right] = &self.delays;
+        if let Some((left, right)) = left.beside(right).zip(right.beside(left))
             && left.is_apart_from(right)
             && (right.most_ms - left.most_ms).unsigned_abs() > self.tally.skew_ms.unsigned_abs()
         {
@@ -58,17 +72,30 @@ impl Delay {
         self.agreed.filter(|_| self.is_steady)
     }
 
-    /// Returns whether a span has ended.
-    fn note(&mut self, time: i64, arrival_ms: i64) -> bool {
+    /// The delay to compare with that of the other side. A single update of a table counts if it arrived while the stream was live.
+    fn beside(&self, other: &Delay) -> Option<Bounds> {
+        let is_update =
+            |(start_ms, _): &(i64, Bounds)| self.is_sparse && other.is_steady && *start_ms > other.agreed_since_ms;
+        let update = self
+            .span
+            .filter(is_update)
+            .map(|(_, rows)| Bounds::new(rows.least_ms - ROUNDING_MS, rows.least_ms));
+        self.steady().or(update)
+    }
+
+    fn note(&mut self, time: i64, arrival_ms: i64) {
         let delay_ms = arrival_ms - time;
         if let Some((start_ms, rows)) = &mut self.span
             && arrival_ms - *start_ms < SPAN_MS
         {
             *rows = Bounds::new(rows.least_ms.min(delay_ms), rows.most_ms.max(delay_ms));
-            return false;
+            return;
         }
-        let Some((_, rows)) = self.span.replace((arrival_ms, Bounds::new(delay_ms, delay_ms))) else {
-            return false;
+        self.is_sparse = self
+            .span
+            .is_none_or(|(start_ms, _)| arrival_ms - start_ms > SPAN_MS + ROUNDING_MS);
+        let Some((start_ms, rows)) = self.span.replace((arrival_ms, Bounds::new(delay_ms, delay_ms))) else {
+            return;
         };
         // If rows are out of order, only the fastest one tells something about the clock.
         let is_in_order = rows.most_ms - rows.least_ms <= ROUNDING_MS + JITTER_MS;
@@ -76,12 +103,14 @@ impl Delay {
         let span = Bounds::new(slowest_ms - ROUNDING_MS, rows.least_ms);
         let earlier = self.agreed.filter(|it| !it.is_apart_from(span));
         self.is_steady = earlier.is_some();
+        if !self.is_steady {
+            self.agreed_since_ms = start_ms;
+        }
         let earlier = earlier.unwrap_or(span);
         self.agreed = Some(Bounds::new(
             earlier.least_ms.max(span.least_ms),
             earlier.most_ms.min(span.most_ms),
         ));
-        true
     }
 }
 

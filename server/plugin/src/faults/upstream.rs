@@ -1,0 +1,48 @@
+//! Warns a processor of trouble in those that write its input.
+
+use model::Timestamp;
+
+use super::{Fault, Impact, incomplete};
+use crate::running::ProcessorStatus;
+
+/// The warnings that say that results are wrong or missing, and that do not reach a reader in another way.
+const INHERITED_WARNINGS: [&str; 3] = ["mixed_output", "repeated_after_crash", "abandoned_input"];
+
+impl ProcessorStatus {
+    pub(super) fn upstream_fault(&self, now: Timestamp) -> Option<Fault> {
+        let (source, fault) = self.upstream.iter().find_map(|source| {
+            let mut faults = source.faults(now).into_iter();
+            let fault = faults.find(|it| it.impact != Impact::Delayed && it.code != "repeated_input");
+            let warning = || {
+                source
+                    .warnings(now)
+                    .into_iter()
+                    .find(|it| INHERITED_WARNINGS.contains(&it.code))
+            };
+            Some((&source.deployed.name, fault.or_else(warning)?))
+        })?;
+        let detail = format!("Its input comes from processor {source}, which {}.", fault.condition);
+        let remedy = format!("The status of {source} gives the remedy.");
+        Some(incomplete(
+            "upstream_fault",
+            "may read wrong or incomplete results",
+            detail,
+            &remedy,
+        ))
+    }
+
+    /// An ordinary producer may have taken over, so this is only a warning.
+    pub(super) fn abandoned_input(&self) -> Option<Fault> {
+        let (input, writer) = self
+            .input_histories()
+            .find_map(|(input, it)| Some((input, it.abandoned_by.as_ref()?)))?;
+        let detail = format!("Processor {writer} wrote to {input}, and was deleted or now writes to another topic.");
+        let remedy = "Replace this processor with one that reads the new topic and has a new output.";
+        Some(incomplete(
+            "abandoned_input",
+            "reads a topic that no processor writes any more",
+            detail,
+            remedy,
+        ))
+    }
+}
